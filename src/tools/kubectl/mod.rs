@@ -20,6 +20,7 @@ pub mod helper_pod;
 pub(crate) mod kubeconfig;
 pub mod lease;
 pub mod lease_object;
+pub mod objects;
 pub mod permissions;
 pub mod recovery;
 pub mod restart;
