@@ -2,7 +2,7 @@
 
 use regex::Regex;
 
-/// Compiles a constant pattern. The argument must be a literal: `tests/it/shipped.rs` finds all literals and tests
+/// Compiles a constant pattern. The argument must be a literal: `tests/it/repository/embedded.rs` finds all literals and tests
 /// them.
 #[expect(
     clippy::expect_used,

@@ -1,0 +1,204 @@
+//! Corrected defaults of external charts in `plan` and `inspect`, and other differences between the families: names,
+//! claims, and support for a force boot.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::{AUTO, deadlock, khepri, stateful_set, story};
+use crate::upgrade::DEPLOYED;
+
+fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
+    let world = World::new();
+    speak(&world, chart, more);
+    let file = world.path("work/profiles/prodmq.yaml");
+    let text = std::fs::read_to_string(&file).unwrap().replace("4.3.6-management", tag);
+    std::fs::write(file, text).unwrap();
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    run.changed_nothing();
+    run
+}
+
+#[test]
+fn plan_names_corrected_chart_defaults() {
+    assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @"
+    test / rabbitmq / prodmq     cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 nodes · 8Gi default class
+
+      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
+      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
+      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
+                   peerDiscoveryK8sPlugin.enabled: true                without it, the brokers form no cluster
+                   serviceAccount.automountServiceAccountToken: true   brokers before 4.1 need the token to ask the API server for their peers
+                   livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
+      4  waits     3 nodes booted                   up to 10m
+      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+    assert_snapshot!(plan("groundhog2k", "4.3.6-management", "").stdout, @"
+    test / rabbitmq / prodmq     groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
+      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
+      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
+                   podManagementPolicy: Parallel          pods that start in order wait for each other for ever after a full shutdown
+                   k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers form no cluster
+                   startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, but the default probe kills it after that time
+                   terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
+      4  waits     3 nodes booted                   up to 10m
+      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
+    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 nodes · 8Gi default class
+
+      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
+      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
+      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
+                   podManagementPolicy: Parallel            pods that start in order wait for each other for ever after a full shutdown
+                   livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+      4  waits     3 nodes booted                   up to 10m
+      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+}
+
+#[test]
+fn does_not_correct_values_of_the_profile() {
+    let run = plan("groundhog2k", "4.3.6", ", podManagementPolicy: OrderedReady, startupProbe: {failureThreshold: 40}");
+    assert!(!run.stdout.contains("podManagementPolicy") && !run.stdout.contains("failureThreshold"), "{run}");
+    assert!(run.stdout.contains("k8sPeerDiscoveryPlugin.enabled: true"), "{run}");
+}
+
+#[test]
+fn inspect_names_corrected_chart_defaults() {
+    let world = World::new();
+    speak(&world, "groundhog2k", "");
+    let run = world.run(&["inspect", "prodmq"]).ended(0);
+    let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
+    let told: Vec<&str> = told.take_while(|line| !line.starts_with("objects")).collect();
+    assert_snapshot!(told.join("\n"), @"
+    image.registry                          docker.io                          derived: image.repository   values
+    authentication.existingSecret           prodmq-mqctl-credentials           derived: release            values
+    authentication.user.secretKey           username                           derived: mqctl's Secret     values
+    authentication.password.secretKey       password                           derived: mqctl's Secret     values
+    authentication.erlangCookie.secretKey   erlang-cookie                      derived: mqctl's Secret     values
+    podManagementPolicy                     Parallel                           mqctl, see below            values
+    k8sPeerDiscoveryPlugin.enabled          true                               mqctl, see below            values
+    startupProbe.failureThreshold           75                                 mqctl, see below            values
+    terminationGracePeriodSeconds           120                                mqctl, see below            values
+
+    profile   profiles/prodmq.yaml
+    chart     groundhog2k rabbitmq-2.3.6
+    image     rabbitmq:4.3.6-management
+
+    chart defaults that mqctl overrides, unless `values:` sets them
+    podManagementPolicy: Parallel          pods that start in order wait for each other for ever after a full shutdown
+    k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers form no cluster
+    startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, but the default probe kills it after that time
+    terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
+    ");
+    let fields = world.run(&["inspect", "prodmq", "-o", "json"]).json()["fields"].clone();
+    let field = |path: &str| fields.as_array().unwrap().iter().find(|field| field["path"] == path).unwrap().clone();
+    let from = &field("startupProbe.failureThreshold")["from"];
+    assert_eq!(from["kind"], "correction");
+    assert!(from["message"].as_str().unwrap().contains("300 s"), "{from}");
+    assert_eq!(field("credentials.username")["passedAs"], json!({"kind": "secret"}));
+}
+
+/// Installed with a chart of this family and ordered pods, like plain Helm would do it.
+fn in_order(chart: &str) -> World {
+    let world = World::installed();
+    speak(&world, chart, "");
+    world.object("release", &release("1.0.0"));
+    let mut set = stateful_set("OrderedReady", false);
+    set["status"]["readyReplicas"] = 3.into();
+    world.object("statefulset.prodmq", &set);
+    world
+}
+
+/// Returns the values for the next revision.
+fn rendered(run: &Transcript) -> Value {
+    let render = run.calls.iter().find(|call| call.stdin.contains("fullnameOverride")).unwrap();
+    serde_json::from_str(&render.stdin).unwrap()
+}
+
+#[test]
+fn keeps_an_ordered_statefulset() {
+    for (chart, policy) in
+        [("bitnami", Value::Null), ("groundhog2k", Value::Null), ("cloudpirates", json!("OrderedReady"))]
+    {
+        let run = in_order(chart).run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        assert_eq!(rendered(&run)["podManagementPolicy"], policy, "{run}");
+        run.changed_nothing();
+    }
+}
+
+#[test]
+fn stops_a_broker_without_a_hook_despite_critical_queues() {
+    for (chart, order) in [
+        ("cloudpirates", "prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s"),
+        ("groundhog2k", "prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s"),
+    ] {
+        let world = in_order(chart);
+        world.write("cluster/manifest", DEPLOYED);
+        world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "1Gi")}));
+        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        assert!(run.stdout.contains(order), "{run}");
+    }
+}
+
+#[test]
+fn rejects_a_force_boot_by_chart_that_cannot_work() {
+    for (chart, why) in [
+        ("cloudpirates", "a chart of `cloudpirates` has no value for a force boot"),
+        (
+            "groundhog2k",
+            "a chart of `groundhog2k` forces a boot by a postStart hook, which runs too late and kills the pod if it fails",
+        ),
+    ] {
+        let world = deadlock();
+        speak(&world, chart, "");
+        let args = ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+        let run = world.run(&args).ended(64);
+        assert!(run.calls.is_empty(), "{run}");
+        assert_eq!(
+            run.stderr,
+            format!("error: {why}; nothing was changed\nhint: mqctl force-boot prodmq --via live\n")
+        );
+    }
+}
+
+#[test]
+fn rejects_a_cookie_rotation_that_reaches_no_broker() {
+    let world = in_order("groundhog2k");
+    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"]).ended(64);
+    assert!(run.calls.is_empty(), "{run}");
+    assert_eq!(
+        run.stderr,
+        "error: charts of `groundhog2k` write the Erlang cookie to a volume only once, so no broker would get a new one; nothing was changed\n\
+         hint: mqctl credentials rotate prodmq   # changes the password instead\n"
+    );
+}
+
+/// This chart uses its own names for the claims and the headless Service.
+#[test]
+fn resolves_a_deadlock_of_groundhog2k() {
+    let world = deadlock();
+    speak(&world, "groundhog2k", "");
+    for pod in PODS {
+        let claim = format!("rabbitmq-volume-{pod}");
+        world.remove(&format!("cluster/persistentvolumeclaim.data-{pod}"));
+        world.object(&format!("persistentvolumeclaim.{claim}"), &objects::claim(&claim));
+        khepri(&world, pod);
+    }
+    let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-internal"}, "spec": {"clusterIP": "None"}});
+    world.object("service.prodmq-internal", &headless);
+    let run = world.run(&AUTO).ended(0);
+    let read: Vec<&str> =
+        run.calls.iter().map(|call| call.stdin.as_str()).filter(|text| text.contains("claimName")).collect();
+    assert!(read.iter().any(|pods| pods.contains("rabbitmq-volume-prodmq-1")), "{run}");
+    let story = story(&run);
+    assert!(story.contains("kubectl patch service prodmq-internal"), "{story}");
+    assert!(story.contains("(StatefulSet: \"Parallel\", 3 replicas"), "{story}");
+    assert!(!run.stdout.contains("to keep it so"), "{run}");
+}

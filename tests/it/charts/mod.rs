@@ -1,0 +1,11 @@
+//! The built-in chart, the families of external charts, and custom charts.
+
+pub mod custom;
+mod custom_layout;
+mod export;
+pub mod external;
+mod families;
+mod pitfalls;
+mod references;
+mod rendered_names;
+mod secret_lookup;

@@ -1,0 +1,353 @@
+//! Known pitfalls of charts that mqctl avoids, rejects or reports. `docs/chart-traps.md` lists all of them with their
+//! tests, and the comments here contain its numbers.
+
+use serde_json::{Value, json};
+
+use crate::charts::custom::{self, BY_VALUE};
+use crate::charts::external::{release, speak};
+use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
+use crate::harness::plain_helm::{self, FILE, text};
+use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::world::World;
+use crate::plan::lint::{manifest, rendered, section, wished};
+use crate::program;
+use crate::recover::stateful_set;
+use crate::repository::error_coverage::{Tests, tests_below};
+
+/// The families with a version and a pod management policy.
+const FAMILIES: [(&str, &str, &str); 4] = [
+    ("stable", "6.18.2", "OrderedReady"),
+    ("bitnami", "16.0.16", "Parallel"),
+    ("cloudpirates", "0.21.18", "Parallel"),
+    ("groundhog2k", "2.3.6", "Parallel"),
+];
+
+/// An empty cluster. An install creates the objects of this chart family.
+fn fresh(family: &str) -> World {
+    let world = World::with_secrets();
+    let (_, version, policy) = FAMILIES.into_iter().find(|(word, ..)| *word == family).unwrap();
+    speak(&world, family, "");
+    world.chart("release", &release(version));
+    let mut set = stateful_set(policy, false);
+    set["status"]["readyReplicas"] = 3.into();
+    world.chart("statefulset.prodmq", &set);
+    world
+}
+
+/// An installed release of this family.
+fn installed(family: &str) -> World {
+    let world = fresh(family);
+    world.run(&["install", "prodmq", "--yes"]).ended(0);
+    world
+}
+
+fn has(call: &Recorded, word: &str) -> bool {
+    call.args.iter().any(|arg| arg == word)
+}
+
+/// Returns the input of the last Helm command that contains this word.
+fn fed(run: &Transcript, word: &str) -> Value {
+    let call = run.calls.iter().rev().find(|call| call.program == "helm" && has(call, word));
+    serde_json::from_str(&call.unwrap_or_else(|| panic!("{run}")).stdin).unwrap()
+}
+
+/// Adds a line to the profile.
+fn saying(world: &World, more: &str) {
+    let text = text(world, FILE);
+    world.profile("prodmq", &format!("{text}{more}\n"));
+}
+
+#[test]
+fn rejects_pods_with_secrets_from_elsewhere() {
+    for family in ["stable", "bitnami"] {
+        let world = wished(family);
+        let other = manifest(family).replace("prodmq-mqctl-credentials", "prodmq");
+        world.object("next", &json!({"manifest": other}));
+        let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+        run.changed_nothing();
+        let said = "error: `StatefulSet/prodmq`: the pods read cookie and password from Secret prodmq, so the credentials \
+                    of the profile will not work; nothing was changed\n\
+                    hint: the value of this chart that names the Secret prodmq-mqctl-credentials\n\
+                    see: mqctl explain CRED-MISMATCH\n";
+        assert_eq!(run.stderr, said, "{family}");
+        world.object("next", &rendered(family));
+        world.run(&["install", "prodmq", "--yes"]).ended(0);
+    }
+}
+
+/// 2: a chart would convert digits to a number, and `1e3` to `1000`.
+#[test]
+fn keeps_digits_as_text() {
+    let (cookie, password) = ("12345678901", "1234567890123456");
+    for family in ["bitnami", "cloudpirates", "stable"] {
+        let world = fresh(family);
+        world.secrets_file(cookie, password);
+        saying(&world, "credentials: {username: '1e3'}");
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let tree = if family == "stable" { "rabbitmq" } else { "auth" };
+        assert_eq!(values[tree]["username"], json!("1e3"), "{family}");
+        let secret = text(&world, "cluster/secret.prodmq-mqctl-credentials");
+        for kept in [base64(cookie), base64(password), base64("1e3")] {
+            assert!(secret.contains(&format!(":\"{kept}\"")), "{family}: {secret}");
+        }
+    }
+    let world = World::with_secrets();
+    world.secrets_file(cookie, password);
+    custom::speak(&world, BY_VALUE);
+    let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+    assert_eq!((&values["login"]["password"], &values["login"]["cookie"]), (&json!(password), &json!(cookie)));
+}
+
+/// 3: the chart puts the password into a URL, a sed script, or a shell command without quotes.
+#[test]
+fn rejects_a_password_that_the_chart_would_change() {
+    let url = "the chart puts it into a URL and a sed script without escaping; use letters, digits and -._~";
+    let unquoted =
+        "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\";
+    for (family, password, why) in
+        [("stable", "p@ss/word", url), ("bitnami", "two words", unquoted), ("bitnami", "p*ssword", unquoted)]
+    {
+        let world = fresh(family);
+        world.secrets_file(COOKIE, password);
+        let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+        run.changed_nothing();
+        let hint = "hint: remove it from the source and from the secrets file, and mqctl generates a password\n";
+        let said = format!("error: `credentials.password`: {why}; nothing was changed\n{hint}");
+        assert_eq!(run.stderr, said, "{family}");
+    }
+    for (family, password) in [
+        ("stable", "a-b._~1"),
+        ("bitnami", "p@ss/word:'$"),
+        ("cloudpirates", "two words *"),
+        ("groundhog2k", "two words *"),
+    ] {
+        let world = fresh(family);
+        world.secrets_file(COOKIE, password);
+        world.run(&["install", "prodmq", "--yes"]).ended(0);
+    }
+}
+
+/// 3: existing releases keep working, and a rotation never generates such a password.
+#[test]
+fn warns_about_an_installed_password_and_generates_a_safe_one() {
+    let world = installed("stable");
+    world.secrets_file(COOKIE, "p@ss/word");
+    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(65);
+    run.changed_nothing();
+    assert!(run.stderr.contains("`credentials.password`: the chart puts it into a URL"), "{run}");
+    world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "p@ss/word"));
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(run.to_string().contains("`credentials.password`: the chart puts it into a URL"), "{run}");
+}
+
+/// 4
+#[test]
+fn passes_numbers_and_booleans_with_their_type() {
+    for (family, ..) in FAMILIES {
+        let world = fresh(family);
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let count = if family == "stable" { "replicas" } else { "replicaCount" };
+        assert_eq!(values[count], json!(3), "{family}");
+        let size = if family == "groundhog2k" { "/storage/requestedSize" } else { "/persistence/size" };
+        assert_eq!(values.pointer(size), Some(&json!("8Gi")), "{family}");
+        saying(&world, "replicas: '3'");
+        let run = world.run(&["plan", "prodmq"]).ended(65);
+        assert!(run.stderr.contains("`replicas`"), "{run}");
+    }
+}
+
+/// 7, 8, 9: each revision contains all values, and no secret that a chart could lose or regenerate.
+#[test]
+fn each_revision_has_all_values_and_no_secret() {
+    for (family, ..) in FAMILIES {
+        let world = fresh(family);
+        let first = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        assert_eq!(fed(&run, "--dry-run"), first, "{family}");
+        let told = first.to_string();
+        assert!(!told.contains(COOKIE) && !told.contains(PASSWORD), "{family}: {told}");
+        assert!(told.contains("\"prodmq-mqctl-credentials\""), "{family}: {told}");
+        let reuses = |call: &&Recorded| has(call, "--reuse-values") || has(call, "--reset-then-reuse-values");
+        assert!(!run.calls.iter().any(|call| reuses(&call)), "{run}");
+    }
+}
+
+/// 7: a rotation does not depend on what the chart does with credentials during an upgrade.
+#[test]
+fn rotates_without_helm() {
+    for (family, ..) in FAMILIES {
+        let world = installed(family);
+        world.object(
+            "statefulset.prodmq",
+            &crate::credentials::rotate_login_probes::set_with("prodmq-mqctl-credentials"),
+        );
+        let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(0);
+        assert!(run.work().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
+        let old = format!("\"rabbitmq-password\":\"{}\"", base64(PASSWORD));
+        assert!(!text(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old), "{family}");
+    }
+}
+
+/// 11: the other families have the user in values that Helm returns.
+#[test]
+fn finds_the_default_user_of_groundhog2k() {
+    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/groundhog2k-like", "--yes"];
+    let world = plain_helm::plain(&plain_helm::groundhog2k(&json!({"value": "user"})));
+    world.remove("cluster/secret.prodmq");
+    world.run(&init).ended(0);
+    let profile = text(&world, FILE);
+    assert!(profile.contains("\n  username: user ") && !profile.contains("authentication"), "{profile}");
+    let world = plain_helm::plain(&plain_helm::groundhog2k(&Value::Null));
+    world.remove("cluster/secret.prodmq");
+    let run = world.run(&init).ended(78);
+    run.changed_nothing();
+    assert!(
+        run.stderr.contains("credentials.username  RabbitMQ lets this user log in only from the broker's own host"),
+        "{run}"
+    );
+}
+
+/// 1: such a key had no effect, and a profile must not contain it.
+#[test]
+fn removes_and_reports_values_that_the_chart_ignores() {
+    let mut family = plain_helm::stable();
+    family.given["replicaCount"] = 5.into();
+    family.given["service"]["managerNodePort"] = 30673.into();
+    let world = plain_helm::plain(&family);
+    let run = world.run(&plain_helm::STABLE).ended(0);
+    for path in ["replicaCount", "service.managerNodePort"] {
+        let said = format!("warning: `values.{path}` was left out: this chart ignores it\n");
+        assert!(run.stderr.contains(&said), "{path}: {run}");
+    }
+    let profile = text(&world, FILE);
+    assert!(!profile.contains("replicaCount") && profile.contains("type: LoadBalancer"), "{profile}");
+}
+
+/// 12
+#[test]
+fn secret_has_the_keys_of_all_families() {
+    let world = installed("bitnami");
+    let secret: Value = serde_json::from_str(&text(&world, "cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    for (key, held) in [
+        ("rabbitmq-password", PASSWORD),
+        ("rabbitmq-erlang-cookie", COOKIE),
+        ("password", PASSWORD),
+        ("erlang-cookie", COOKIE),
+        (".erlang.cookie", COOKIE),
+        ("username", "user"),
+    ] {
+        assert_eq!(secret["data"][key], json!(base64(held)), "{key}");
+    }
+}
+
+/// 13, 15, 16: the Service refers to ports by number, and Helm does not wait for an address.
+#[test]
+fn opens_only_client_ports() {
+    for (family, ..) in FAMILIES {
+        let world = fresh(family);
+        let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+        let waits =
+            |call: &Recorded| ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag));
+        assert!(!run.calls.iter().any(waits), "{run}");
+        saying(&world, "expose: {type: LoadBalancer, ports: [amqp]}");
+        let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).ended(0);
+        let plan = run.json().to_string();
+        assert!(plan.contains("Service prodmq-external"), "{plan}");
+        world.rule("kubectl * get *service/prodmq-external", 0, "", "");
+        let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]);
+        let applied = run.calls.iter().find(|call| call.stdin.contains("prodmq-external")).unwrap();
+        let service: Value = serde_json::from_str(&applied.stdin).unwrap();
+        let ports = json!([{"name": "amqp", "port": 5672, "protocol": "TCP", "targetPort": 5672}]);
+        assert_eq!(service["spec"]["ports"], ports, "{family}");
+    }
+}
+
+/// 14
+#[test]
+fn rejects_one_volume_claim_for_all_pods() {
+    for (family, key) in [
+        ("stable", "persistence: {existingClaim: mine}"),
+        ("bitnami", "persistence: {existingClaim: mine}"),
+        ("cloudpirates", "persistence: {existingClaim: mine}"),
+        ("groundhog2k", "storage: {persistentVolumeClaimName: mine}"),
+    ] {
+        let world = World::new();
+        speak(&world, family, &format!(", {key}"));
+        let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+        assert!(run.calls.is_empty() && run.stderr.contains("each broker needs its own volume"), "{run}");
+    }
+}
+
+/// 18: Helm reports it before it creates anything.
+#[test]
+fn rejects_a_disruption_budget_with_a_removed_api() {
+    let world = fresh("stable");
+    let words = "Error: unable to build kubernetes objects from release manifest: resource mapping not found for name: \
+                 \"prodmq\" namespace: \"\" from \"\": no matches for kind \"PodDisruptionBudget\" in version \"policy/v1beta1\"";
+    world.rule("helm upgrade * --dry-run *", 1, "", words);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+    run.changed_nothing();
+    assert!(run.stderr.contains("no matches for kind") && run.stderr.contains("nothing was changed"), "{run}");
+}
+
+/// 21, 22: the image of the profile replaces the default of the chart version.
+#[test]
+fn sets_the_complete_image() {
+    let digest = format!("4.3.6-management@sha256:{}", "0a".repeat(32));
+    for (family, ..) in FAMILIES {
+        let world = fresh(family);
+        let profile = text(&world, FILE).replace("repository: rabbitmq", "repository: hub.example/mq");
+        world.profile("prodmq", &profile.replace("4.3.6-management", &digest));
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let image = json!({"registry": "hub.example", "repository": "mq", "tag": digest});
+        assert_eq!(values["image"], image, "{family}");
+    }
+}
+
+/// 21
+#[test]
+fn rejects_unsupported_rabbitmq_upgrades_on_each_chart() {
+    for (family, ..) in FAMILIES {
+        let world = installed(family);
+        let profile = text(&world, FILE).replace("4.3.6-management", "3.13.7-management");
+        world.profile("prodmq", &profile);
+        let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+        run.changed_nothing();
+        assert!(run.stderr.contains("see: mqctl explain VERSION-STEP"), "{family}: {run}");
+    }
+}
+
+/// 23
+#[test]
+fn rejects_an_upgrade_that_does_not_replace_pods() {
+    let world = installed("bitnami");
+    let told = manifest("bitnami").replace("OrderedReady", "Parallel");
+    let set = told.replace("{type: RollingUpdate}", "{type: OnDelete}");
+    world.write("cluster/manifest", &set);
+    world.object("next", &json!({"manifest": set}));
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"), "{run}");
+    world.object("next", &json!({"manifest": set.replace("initialDelaySeconds: 120", "initialDelaySeconds: 600")}));
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert!(run.stderr.contains("hint: values: {updateStrategy: {type: RollingUpdate}}"), "{run}");
+    assert!(run.stderr.contains("see: mqctl explain CONF-NOT-ROLLED"), "{run}");
+}
+
+/// Each name in backticks in the last column is a test.
+#[test]
+fn each_listed_pitfall_names_existing_tests() {
+    let mut tests = Tests::default();
+    let root = std::path::Path::new(program::REPOSITORY);
+    ["src", "tests/it"].iter().for_each(|folder| tests_below(&root.join(folder), &mut tests));
+    let page = std::fs::read_to_string(root.join("docs/chart-traps.md")).unwrap();
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with('|') && line.contains('`')).collect();
+    assert!(rows.len() >= 24, "{} rows", rows.len());
+    for row in rows {
+        let last = row.trim_end_matches('|').rsplit('|').next().unwrap();
+        let named: Vec<&str> = last.split('`').skip(1).step_by(2).collect();
+        assert!(!named.is_empty(), "no test: {row}");
+        let missing: Vec<_> = named.iter().filter(|name| !tests.0.contains(**name)).collect();
+        assert!(missing.is_empty(), "there is no test {missing:?}: {row}");
+    }
+}

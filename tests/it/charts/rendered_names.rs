@@ -1,0 +1,125 @@
+//! A StatefulSet with other names than the chart renders: mqctl does not look for volumes under a wrong name.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::custom::{BY_SECRET, speak};
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+use crate::recover::{deadlock, stateful_set};
+
+fn set(change: impl Fn(&mut Value)) -> Value {
+    let mut set = stateful_set("OrderedReady", false);
+    set["spec"]["serviceName"] = "prodmq-headless".into();
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "logs"}}, {"metadata": {"name": "data"}}]);
+    change(&mut set);
+    set
+}
+
+/// A deadlocked cluster whose volumes have other names than the profile expects.
+fn custom(change: impl Fn(&mut Value)) -> World {
+    let world = deadlock();
+    speak(&world, BY_SECRET);
+    world.object("statefulset.prodmq", &set(change));
+    world
+}
+
+fn named_otherwise(set: &mut Value) {
+    set["spec"]["volumeClaimTemplates"][1]["metadata"]["name"] = "mq-data".into();
+}
+
+#[test]
+fn rejects_a_wrong_volume_claim_template() {
+    for verb in [&["recover", "prodmq", "--strategy", "auto", "--yes"][..], &["doctor", "prodmq"]] {
+        let run = custom(named_otherwise).run(verb).ended(65);
+        run.changed_nothing();
+        let words = "profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed\n\
+                     hint: name the chart and the version that created it: `chart.ref` and `chart.version`";
+        assert!(run.stderr.contains(words), "{run}");
+    }
+    custom(|_| ()).run(&["recover", "prodmq"]).ended(64);
+}
+
+#[test]
+fn rejects_a_wrong_container_or_headless_service() {
+    let said = |change: &dyn Fn(&mut Value)| custom(change).run(&["recover", "prodmq"]).ended(65).stderr;
+    assert_snapshot!(said(&|set| set["spec"]["template"]["spec"]["containers"][0]["name"] = "broker".into()), @"
+    error: profiles/prodmq.yaml: this chart has `rabbitmq` as container, but StatefulSet `prodmq` has broker; nothing was changed
+    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    ");
+    assert_snapshot!(said(&|set| set["spec"]["serviceName"] = "prodmq-nodes".into()), @"
+    error: profiles/prodmq.yaml: this chart has `prodmq-headless` as headlessService, but StatefulSet `prodmq` has prodmq-nodes; nothing was changed
+    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    ");
+}
+
+/// mqctl finds all objects of the release by this label.
+#[test]
+fn rejects_a_wrong_release_label() {
+    let labelled = |label: &str| {
+        let labels = json!({"app": "mq", label: "prodmq"});
+        custom(move |set| set["spec"]["template"]["metadata"] = json!({"labels": labels}))
+    };
+    let said = labelled("helm").run(&["recover", "prodmq"]).ended(65).stderr;
+    assert!(said.contains("this chart has `release` as releaseLabel, but StatefulSet `prodmq` has helm;"), "{said}");
+    let run = custom(|set| set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}}));
+    assert!(
+        run.run(&["recover", "prodmq"]).ended(65).stderr.contains("has helm;"),
+        "claims have those of the selector"
+    );
+    labelled("release").run(&["recover", "prodmq"]).ended(64);
+}
+
+#[test]
+fn rejects_a_statefulset_of_another_chart_family() {
+    let world = deadlock();
+    world.object("statefulset.prodmq", &set(named_otherwise));
+    assert_snapshot!(world.run(&["recover", "prodmq"]).ended(65).stderr, @"
+    error: profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed
+    hint: name the chart and the version that created it: `chart.ref` and `chart.version`
+    ");
+}
+
+#[test]
+fn checks_the_rendered_chart_before_the_first_install() {
+    let world = World::with_secrets();
+    speak(&world, BY_SECRET);
+    let render = |change: fn(&mut Value)| {
+        let mut set = set(change);
+        set["metadata"]["namespace"] = "rabbitmq".into();
+        world.write("cluster/next", &json!({"manifest": set.to_string()}).to_string());
+    };
+    render(named_otherwise);
+    for verb in ["install", "plan"] {
+        let run = world.run(&[verb, "prodmq"]).ended(65);
+        run.changed_nothing();
+        assert!(run.stderr.contains("this chart has `data` as claimTemplate"), "{run}");
+    }
+    render(|_| ());
+    world.run(&["plan", "prodmq"]).ended(0);
+}
+
+/// A chart may install a database, whose objects have the label of the release, too.
+#[test]
+fn leaves_a_bundled_database_unchanged() {
+    let world = World::installed();
+    let mut database = stateful_set("OrderedReady", false);
+    database["metadata"]["name"] = "prodmq-db".into();
+    database["spec"]["replicas"] = 1.into();
+    world.object("statefulset.prodmq-db", &database);
+    world.object("pod.prodmq-db-0", &objects::pod("prodmq-db-0", &objects::running(true)));
+    let others = ["data-prodmq-db-0", "data-db-prodmq-0"];
+    for name in others {
+        let claim = json!({"kind": "PersistentVolumeClaim", "metadata": {"name": name}, "status": {"phase": "Bound"}});
+        world.object(&format!("persistentvolumeclaim.{name}"), &claim);
+    }
+    let logs =
+        json!({"kind": "PersistentVolumeClaim", "metadata": {"name": "logs-prodmq-0"}, "status": {"phase": "Bound"}});
+    world.object("persistentvolumeclaim.logs-prodmq-0", &logs);
+    world.object("statefulset.prodmq", &set(|_| ()));
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    let touched = run.work().iter().any(|call| call.to_string().contains("prodmq-db"));
+    assert!(!touched && run.stderr.contains(PODS[2]), "{run}");
+    assert!(others.iter().all(|name| world.path(&format!("cluster/persistentvolumeclaim.{name}")).exists()), "{run}");
+    assert!(!world.path("cluster/persistentvolumeclaim.logs-prodmq-0").exists(), "a volume of the broker's own pod");
+}

@@ -1,0 +1,66 @@
+//! `PASSWORDS ERROR` from a chart that looks up its Secret. mqctl renders it again with access to the cluster.
+
+use insta::assert_snapshot;
+
+use crate::charts::external::{release, speak};
+use crate::harness::world::World;
+use crate::plan::lint::rendered;
+
+const ERROR: &str = "Error: UPGRADE FAILED: execution error at (rabbitmq/templates/secrets.yaml:18:20): \nPASSWORDS ERROR: You must provide your current passwords when upgrading the release.\n    'auth.password' must not be empty, please add '--set auth.password=$RABBITMQ_PASSWORD' to the command.";
+
+/// A chart that finds no Secret in a dry run without cluster access.
+fn looks_up() -> World {
+    let world = World::installed();
+    speak(&world, "bitnami", "");
+    world.object("release", &release("16.0.16"));
+    world.rule("helm upgrade * --dry-run --output json *", 1, "", ERROR);
+    world
+}
+
+#[test]
+fn renders_again_with_cluster_access_if_needed() {
+    let run = looks_up().run(&["upgrade", "prodmq", "--yes"]).ended(0);
+    run.changed_nothing();
+    assert!(run.stdout.contains("nothing to change"), "{run}");
+    let looked = |arg: &String| arg == "--dry-run=server";
+    assert_eq!(
+        run.calls.iter().filter(|call| call.program == "helm" && call.args.iter().any(looked)).count(),
+        1,
+        "{run}"
+    );
+}
+
+#[test]
+fn reports_a_secret_without_the_expected_passwords() {
+    let world = looks_up();
+    world.rule("helm upgrade * --dry-run=server *", 1, "", ERROR);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert_snapshot!(run.stderr, @"
+    error: the chart did not find password and cookie in its Secret (PASSWORDS ERROR); nothing was changed
+    hint: mqctl credentials adopt prodmq   # restores the Secret from the brokers
+    see: mqctl explain HELM-PASSWORDS
+    ");
+}
+
+#[test]
+fn rejects_helm_versions_without_server_dry_run() {
+    let world = looks_up();
+    let words = "Error: invalid argument \"server\" for \"--dry-run\" flag: strconv.ParseBool: parsing \"server\": invalid syntax";
+    world.rule("helm upgrade * --dry-run=server *", 1, "", words);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(69);
+    run.changed_nothing();
+    assert_snapshot!(run.stderr, @"
+    error: this chart reads its Secret from the cluster, but a dry run of `helm` before 3.13 cannot; nothing was changed
+    hint: install helm 3.13 or later
+    ");
+}
+
+/// mqctl renders the chart twice to find values that the chart generates.
+#[test]
+fn uses_server_dry_run_for_each_rendering() {
+    let world = looks_up();
+    world.object("next", &rendered("bitnami"));
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]);
+    assert!(run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--dry-run=server")).count() > 1, "{run}");
+}

@@ -1,0 +1,91 @@
+//! Help pages as snapshot files, and tests of their examples.
+
+use clap::{Command, CommandFactory as _, Parser as _};
+use mqctl::cli::Cli;
+use mqctl::profile::draft::InitField;
+
+use crate::harness::world::World;
+
+/// Returns all commands with a help page, including the program itself.
+fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
+    let inner = command.get_subcommands().flat_map(|sub| pages(sub, &[path, &[sub.get_name().to_owned()]].concat()));
+    std::iter::once(path.to_vec()).chain(inner).collect()
+}
+
+/// Returns whether the command only has subcommands.
+fn is_group(path: &[String]) -> bool {
+    ["credentials", "profile", "chart"].iter().any(|group| path == [*group])
+}
+
+fn page(path: &[String], flag: &str) -> String {
+    let mut words: Vec<&str> = path.iter().map(String::as_str).collect();
+    words.push(flag);
+    let run = World::new().run(&words).ended(0);
+    assert!(run.stderr.is_empty() && run.calls.is_empty(), "{run}");
+    run.stdout
+}
+
+#[test]
+fn help_pages_match_the_snapshots() {
+    let mut settings = insta::Settings::clone_current();
+    settings.set_prepend_module_to_snapshot(false);
+    settings.set_omit_expression(true);
+    settings.bind(|| {
+        for path in pages(&Cli::command(), &[]) {
+            for (flag, kind) in [("-h", "short"), ("--help", "long")] {
+                let name = [&["mqctl".to_owned()][..], &path, &[kind.to_owned()]].concat().join("-");
+                insta::assert_snapshot!(name, page(&path, flag));
+            }
+        }
+    });
+}
+
+#[test]
+fn each_page_has_a_working_example() {
+    for path in pages(&Cli::command(), &[]).iter().filter(|path| !is_group(path)) {
+        let page = page(path, "--help");
+        let examples: Vec<&str> = page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
+        let examples: Vec<&str> = examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
+        assert!(!examples.is_empty(), "no example on the page of {path:?}");
+        for example in examples {
+            // A column of words stands beside some commands.
+            let command = ["     ", " | ", " > "].iter().fold(example, |line, end| line.split(end).next().unwrap());
+            let words = shell_words::split(command).unwrap();
+            let parsed = Cli::try_parse_from(words.iter().take_while(|word| !word.is_empty()));
+            assert!(parsed.is_ok(), "{example}: {}", parsed.unwrap_err());
+        }
+    }
+}
+
+/// Lists of commands and flags print one line for each.
+#[test]
+fn first_lines_are_short_without_a_full_stop() {
+    fn check(command: &Command) {
+        let flags = command.get_arguments().filter_map(clap::Arg::get_help);
+        for line in command.get_about().into_iter().chain(flags).map(ToString::to_string) {
+            assert!(line.chars().count() <= 70 && !line.ends_with('.'), "{}: {line}", command.get_name());
+        }
+        command.get_subcommands().for_each(check);
+    }
+    check(&Cli::command());
+}
+
+/// The help is written by hand, so a new default must be changed there, too.
+#[test]
+fn init_help_shows_the_defaults_of_a_profile() {
+    let page = page(&["init".to_owned()], "--help");
+    for field in InitField::ALL.into_iter().filter(|field| *field != InitField::Namespace) {
+        let Some(default) = field.default() else { continue };
+        assert!(page.contains(&format!("(default: {default})")), "{}: {default}", field.flag());
+    }
+    assert!(page.contains(InitField::Namespace.default().unwrap()));
+}
+
+#[test]
+fn help_fits_into_100_columns() {
+    for path in pages(&Cli::command(), &[]) {
+        let page = page(&path, "--help");
+        let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
+        assert!(wide.is_empty(), "{path:?}: {wide:?}");
+    }
+}

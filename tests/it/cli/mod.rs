@@ -1,0 +1,8 @@
+//! Help, prompts and other parts of the command line that all commands share.
+
+mod completions;
+mod escape_sequences;
+mod explain;
+mod help;
+pub mod prompts;
+mod version;

@@ -1,0 +1,205 @@
+//! `mqctl credentials adopt --new-password`, if the password is lost.
+
+use std::fs;
+
+use insta::assert_snapshot;
+
+use crate::credentials::adopt::{ADOPT, DRY, assert_adopted, forgotten, refused};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+const ANEW: [&str; 5] = ["credentials", "adopt", "prodmq", "--new-password", "--yes"];
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+/// The password that the pods were started with. It was changed later.
+const FORMER: &str = "former-password";
+
+/// Returns both secrets from the secrets file.
+#[track_caller]
+fn assert_done(world: &World, run: &Transcript) -> [String; 2] {
+    let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
+    let value = |key: &str| file.lines().find_map(|line| line.strip_prefix(&format!("{key}: \""))).unwrap();
+    let secrets = ["erlangCookie", "password"].map(|key| value(key).trim_end_matches('"').to_owned());
+    assert!(secrets[1] != PASSWORD && secrets[1].len() == 32, "generated");
+    assert_adopted(world, run, &secrets[0], &secrets[1]);
+    secrets
+}
+
+#[test]
+fn sets_a_new_password_in_running_brokers() {
+    let world = forgotten(FORMER);
+    assert_snapshot!(refused(&world, &ADOPT), @"
+    $ mqctl credentials adopt prodmq --yes   [exit 78]
+    error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
+    hint: set a new password and keep the data: mqctl credentials adopt prodmq --new-password
+    hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
+    see: mqctl explain CRED-UNKNOWN
+    ");
+    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).ended(0).words(), @"
+    $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
+    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+
+      1  changes   prodmq.secrets.yaml              Erlang cookie from prodmq-0
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
+      3  changes   password of user                 changed through prodmq-0; open connections stay open
+      4  changes   prodmq.secrets.yaml              the new password replaces the old one
+      5  changes   Secret prodmq-mqctl-credentials  removes the old password
+      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+    let run = world.run(&ANEW).ended(0);
+    assert_eq!(run.changing_verbs(), ["apply", "exec", "apply", "annotate"], "{run}");
+    assert_eq!(assert_done(&world, &run)[0], COOKIE);
+}
+
+/// `--new-password` does not replace a password that works.
+#[test]
+fn keeps_a_known_password() {
+    let world = forgotten(PASSWORD);
+    let run = world.run(&ANEW).ended(0);
+    assert_adopted(&world, &run, COOKIE, PASSWORD);
+}
+
+/// The secrets file and the Secret have the same password, which the brokers reject.
+#[test]
+fn backs_up_a_file_with_a_wrong_password() {
+    let world = World::installed();
+    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, FORMER));
+    world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, FORMER));
+    world.secrets_file(COOKIE, FORMER);
+    let run = world.run(&ANEW).ended(0);
+    assert_snapshot!(run.wrote.join("\n"), @"
+    work/profiles/old-99f3841895c3.prodmq.secrets.yaml (600)
+    work/profiles/prodmq.secrets.yaml (600)
+    ");
+    assert_eq!(assert_done(&world, &run)[0], COOKIE);
+}
+
+/// Only the volumes are left. Their brokers have the only copy of the password.
+fn volumes_only() -> World {
+    let world = forgotten(FORMER);
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.object("runs-with", &objects::runs_with(None, PASSWORD, FORMER));
+    world
+}
+
+#[test]
+fn reinstalls_on_existing_volumes_with_new_secrets() {
+    let world = volumes_only();
+    assert_snapshot!(refused(&world, &INSTALL), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: the Erlang cookie and the password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) were not found; nothing was changed
+    hint: set a new Erlang cookie and password, and keep the data: mqctl credentials adopt prodmq --new-password, then mqctl install prodmq
+    hint: or restore profiles/prodmq.secrets.yaml (keys erlangCookie, password; chmod 600)
+    see: mqctl explain CRED-UNKNOWN
+    ");
+    assert_snapshot!(refused(&world, &ADOPT), @"
+    $ mqctl credentials adopt prodmq --yes   [exit 78]
+    error: the password of `user` for `prodmq` was not found; nothing was changed
+    hint: set a new password and keep the data: mqctl credentials adopt prodmq --new-password, then mqctl install prodmq
+    hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
+    see: mqctl explain CRED-UNKNOWN
+    ");
+    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).ended(0).words(), @"
+    $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
+    test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
+
+      1  changes   prodmq.secrets.yaml              Erlang cookie generated
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
+      3  changes   prodmq.secrets.yaml              the new password replaces the old one
+
+    warning: no broker has booted yet, so mqctl could not test the adopted credentials
+    warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
+    ");
+    let run = world.run(&ANEW).ended(0);
+    assert_eq!(run.changing_verbs(), ["apply"], "{run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl credentials adopt prodmq --new-password --yes   [exit 0]
+    adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers and sets the new password
+    test/rabbitmq/prodmq: credentials adopt: 3 to change, 0 to destroy
+    warning: no broker has booted yet, so mqctl could not test the adopted credentials
+    warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
+       0.0s prodmq.secrets.yaml written
+       0.0s new password stored in the Secret
+       0.0s prodmq.secrets.yaml rewritten
+    ");
+    assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).ended(0).words(), @"
+    $ mqctl install prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+                   reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      2  changes   password of user                 changed through prodmq-0; open connections stay open
+      3  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
+      4  waits     3 nodes booted                   up to 10m
+      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+    let run = world.run(&INSTALL).ended(0);
+    assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate"], "{run}");
+    assert_ne!(assert_done(&world, &run)[0], COOKIE);
+}
+
+#[test]
+fn resumes_after_a_kill_with_running_brokers() {
+    for pattern in ["kubectl * apply *", "kubectl * exec *"] {
+        for moment in ["kill/before", "kill/after"] {
+            let world = forgotten(FORMER);
+            world.write(moment, &format!("{pattern}\n"));
+            let killed = world.run_to_the_last_child(&ANEW);
+            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            let run = world.run(&ANEW).ended(0);
+            assert_done(&world, &run);
+        }
+    }
+}
+
+/// Repeats both commands from the beginning.
+#[test]
+fn resumes_after_a_kill_without_running_brokers() {
+    for (args, pattern) in [
+        (&ANEW[..], "kubectl * apply *"),
+        (&INSTALL, "helm upgrade *"),
+        (&INSTALL, "kubectl * annotate *"),
+        (&INSTALL, "kubectl * exec *"),
+        (&INSTALL, "kubectl * apply *"),
+    ] {
+        for moment in ["kill/before", "kill/after"] {
+            let world = volumes_only();
+            if args == INSTALL {
+                world.run(&ANEW).ended(0);
+            }
+            world.write(moment, &format!("{pattern}\n"));
+            let killed = world.run_to_the_last_child(args);
+            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            if args == ANEW {
+                world.run(&ANEW).ended(0);
+            }
+            let run = world.run(&INSTALL).ended(0);
+            assert_done(&world, &run);
+        }
+    }
+}
+
+#[test]
+fn rejects_a_new_password_if_a_broker_has_the_cookie() {
+    let crashed = volumes_only();
+    let status = serde_json::json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
+    crashed.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
+    assert_snapshot!(refused(&crashed, &ANEW), @"
+    $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]
+    error: the Erlang cookie was not found: `prodmq-1` has it, but does not run and cannot be asked; nothing was changed
+    hint: stop all brokers and keep the volumes: mqctl delete prodmq
+    hint: then run the same command again, and mqctl install prodmq
+    see: mqctl explain CRED-UNKNOWN
+    ");
+
+    let sourced = forgotten(FORMER);
+    sourced.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"));
+    sourced.write("work/profiles/password.txt", FORMER);
+    assert_snapshot!(refused(&sourced, &ANEW), @"
+    $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]
+    error: the brokers refuse the password from profiles/password.txt, and mqctl cannot write a new one there; nothing was changed
+    hint: remove `credentials.password` from the profile, then run the same command again
+    see: mqctl explain CRED-MISMATCH
+    ");
+}

@@ -1,0 +1,126 @@
+//! Source commands of a profile run only after the user has approved them on this computer.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use insta::assert_snapshot;
+
+use crate::doctor::probed;
+use crate::harness::objects::PASSWORD;
+use crate::harness::world::{PROFILE, World};
+use crate::init::questions::Talk;
+
+/// An installed release, and a profile whose password comes from a script in the repository. The script logs each run.
+fn checkout() -> World {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}credentials:\n  password: {{command: [./password.sh, 'a b']}}\n"));
+    script(&world, &format!("echo ran >>runs; echo {PASSWORD}"));
+    world
+}
+
+fn script(world: &World, text: &str) {
+    world.write("work/password.sh", &format!("#!/bin/sh\n{text}\n"));
+    fs::set_permissions(world.path("work/password.sh"), fs::Permissions::from_mode(0o700)).unwrap();
+}
+
+fn runs(world: &World) -> usize {
+    fs::read_to_string(world.path("work/runs")).unwrap_or_default().lines().count()
+}
+
+#[test]
+fn rejects_unapproved_source_commands() {
+    let world = checkout();
+    for args in [
+        &["install", "prodmq", "--yes"][..],
+        &["install", "prodmq", "--dry-run"],
+        &["upgrade", "prodmq", "--yes"],
+        &["credentials", "show", "prodmq"],
+        &["credentials", "verify", "prodmq"],
+        &["credentials", "rotate", "prodmq", "--yes"],
+    ] {
+        world.run(args).ended(64).changed_nothing();
+    }
+    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(64).words(), @"
+    $ mqctl plan prodmq   [exit 64]
+    error: the profile runs a command that was not approved on this computer; nothing was changed
+      profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'
+    hint: mqctl credentials show prodmq   # at a terminal, asks for your approval
+    hint: in a pipeline that trusts the profile: --allow-commands, or MQCTL_ALLOW_COMMANDS=1
+    see: mqctl explain CONSENT
+    ");
+    assert_eq!(runs(&world), 0);
+}
+
+#[test]
+fn reads_a_release_despite_unapproved_commands() {
+    let world = probed(checkout());
+    for (args, code) in [(["status", "prodmq"], 0), (["doctor", "prodmq"], 0), (["logs", "prodmq"], 1)] {
+        let run = world.run(&args).ended(code);
+        assert!(run.stderr.contains("warning: the password is not compared: its command `./password.sh`"), "{run}");
+    }
+    let checked = world.run(&["profile", "check", "prodmq"]).ended(0);
+    assert!(checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"), "{checked}");
+    assert_eq!(runs(&world), 0);
+}
+
+#[test]
+fn runs_source_commands_that_a_pipeline_allows() {
+    let world = checkout();
+    world.run(&["plan", "prodmq", "--allow-commands"]).ended(0);
+    world.run_with(("MQCTL_ALLOW_COMMANDS", "1"), &["status", "prodmq"]).ended(0);
+    assert_eq!(runs(&world), 2);
+    world.run(&["plan", "prodmq"]).ended(64);
+}
+
+#[test]
+fn asks_for_approval_once_and_after_each_change() {
+    let world = checkout();
+    let plan = |answer: Option<&str>| {
+        let mut talk = Talk::begin(&world, &["plan", "prodmq"]);
+        if let Some(answer) = answer {
+            talk.hear("profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'");
+            talk.answer("until it changes? [y/N]", answer);
+        }
+        let (heard, code) = talk.end();
+        assert_eq!(code, i32::from(answer == Some("\r")), "{heard}");
+        runs(&world)
+    };
+    assert_eq!(plan(Some("\r")), 0, "Enter is no yes");
+    assert_eq!(plan(Some("y\r")), 1);
+    assert_eq!(plan(None), 2);
+    world.run(&["status", "prodmq"]).ended(0);
+    assert_eq!(runs(&world), 3, "an approval counts without a terminal, too");
+    script(&world, &format!("echo other >>runs; echo {PASSWORD}"));
+    world.run(&["plan", "prodmq"]).ended(64);
+    assert_eq!(plan(Some("\r")), 3, "the script has changed");
+}
+
+#[test]
+fn names_the_profile_that_is_read_if_two_exist() {
+    let world = World::installed();
+    fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
+    world.write("home/.config/mqctl/profiles/prodmq.yaml", PROFILE);
+    let run = world.run(&["status", "prodmq"]).ended(0);
+    assert_snapshot!(run.stderr, @"reading profiles/prodmq.yaml, not ~/home/.config/mqctl/profiles/prodmq.yaml");
+}
+
+/// Git runs the program that `core.fsmonitor` names in the configuration of a repository.
+#[test]
+fn ignores_programs_in_the_git_configuration() {
+    let world = World::installed();
+    script(&world, "echo ran >>runs");
+    let git = |args: &[&str]| {
+        let done = std::process::Command::new("git").args(args).current_dir(world.path("work")).output().unwrap();
+        assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
+    };
+    git(&["init", "--quiet"]);
+    git(&["add", "profiles/prodmq.yaml"]);
+    git(&["config", "core.fsmonitor", "./password.sh"]);
+    git(&["update-index", "--fsmonitor"]);
+    fs::remove_file(world.path("work/runs")).ok();
+    std::os::unix::fs::symlink("/usr/bin/git", world.path("bin/git")).unwrap();
+    for args in [&["plan", "prodmq"][..], &["profile", "check", "prodmq"]] {
+        world.run(args).ended(0);
+        assert_eq!(runs(&world), 0, "{args:?}");
+    }
+}

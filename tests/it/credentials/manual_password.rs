@@ -1,0 +1,170 @@
+//! The password was changed manually in the brokers. No command reports success, and each suggested command fixes it.
+
+use insta::assert_snapshot;
+
+use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+const BY_HAND: &str = "set-by-hand";
+
+/// Profile, Secret and release match, but the brokers have another password.
+fn changed_by_hand() -> World {
+    let world = World::installed();
+    world.object("runs-with", &objects::runs_with(Some(COOKIE), BY_HAND, PASSWORD));
+    world
+}
+
+fn succeeds(world: &World, line: &str) {
+    let args = shell_words::split(line).unwrap();
+    let args: Vec<&str> = args.iter().map(String::as_str).skip(1).chain(["--yes"]).collect();
+    world.run(&args).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    assert!(run.stdout.contains("nothing to change"), "{run}");
+}
+
+#[test]
+fn rejects_a_password_that_the_brokers_do_not_accept() {
+    let world = changed_by_hand();
+    let runs = [&["install", "prodmq", "--yes"][..], &["upgrade", "prodmq", "--yes"], &["plan", "prodmq"]];
+    let said = runs.map(|args| {
+        let run = world.run(args).ended(78);
+        run.changed_nothing();
+        run.stderr
+    });
+    assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
+    assert_snapshot!(said[0], @"
+    error: the password of `prodmq` differs from the brokers'; nothing was changed
+                                    cookie      password
+      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      broker prodmq-0               e79a…46     refused     <- differs
+      broker prodmq-1               e79a…46     refused     <- differs
+      broker prodmq-2               e79a…46     refused     <- differs
+    hint: set a new password: mqctl credentials rotate prodmq
+    hint: or write the brokers' password to prodmq.secrets.yaml (key password), then: mqctl credentials adopt prodmq
+    see: mqctl explain CRED-MISMATCH
+    ");
+}
+
+#[test]
+fn each_suggested_command_fixes_the_password() {
+    succeeds(&changed_by_hand(), "mqctl credentials rotate prodmq");
+    let world = changed_by_hand();
+    world.secrets_file(COOKIE, BY_HAND);
+    succeeds(&world, "mqctl credentials adopt prodmq");
+}
+
+/// mqctl does not write to an environment variable, so the user changes it first.
+#[test]
+fn names_a_source_that_mqctl_cannot_write() {
+    let source = format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n");
+    let world = changed_by_hand();
+    world.profile("prodmq", &source);
+    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).ended(78);
+    assert_snapshot!(run.stderr, @"
+    error: the password of `prodmq` differs from the brokers'; nothing was changed
+                                    cookie      password
+      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      broker prodmq-0               e79a…46     refused     <- differs
+      broker prodmq-1               e79a…46     refused     <- differs
+      broker prodmq-2               e79a…46     refused     <- differs
+    hint: write a new password to $MQ_PASSWORD, then: mqctl credentials rotate prodmq
+    hint: or write the brokers' password to $MQ_PASSWORD, then: mqctl credentials adopt prodmq
+    see: mqctl explain CRED-MISMATCH
+    ");
+    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"]).ended(78);
+    assert!(run.stderr.contains("hint: or remove `credentials.password` from the profile, then: mqctl"), "{run}");
+    for (password, verb) in [("new-password", "rotate"), (BY_HAND, "adopt")] {
+        let world = changed_by_hand();
+        world.profile("prodmq", &source);
+        let variable = ("MQ_PASSWORD", password);
+        world.run_with(variable, &["credentials", verb, "prodmq", "--yes"]).ended(0);
+        world.run_with(variable, &["install", "prodmq", "--yes"]).ended(0).changed_nothing();
+    }
+    world.profile("prodmq", PROFILE);
+    succeeds(&world, "mqctl credentials adopt prodmq --new-password");
+}
+
+#[test]
+fn restarts_a_broker_with_another_cookie() {
+    let world = World::installed();
+    let mut answer = objects::answer("prodmq-1");
+    answer["cookie"] = "ab".repeat(32).into();
+    world.object("answer.prodmq-1", &answer);
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).ended(78).stderr, @"
+    error: the Erlang cookie of `prodmq` differs from the brokers'; nothing was changed
+                                    cookie      password
+      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      broker prodmq-0               e79a…46     accepted
+      broker prodmq-1               abab…ab     accepted    <- differs
+      broker prodmq-2               e79a…46     accepted
+    hint: restart the broker that differs: kubectl --context test --namespace rabbitmq delete pod prodmq-1
+    hint: change the cookie of all brokers: mqctl credentials rotate prodmq --cookie
+    see: mqctl explain CRED-MISMATCH
+    ");
+}
+
+#[test]
+fn changes_cookie_and_password_with_one_command() {
+    let world = World::installed();
+    world.object("runs-with", &objects::runs_with(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD));
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).ended(78).stderr, @"
+    error: the Erlang cookie and the password of `prodmq` differ from the brokers'; nothing was changed
+                                    cookie      password
+      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      broker prodmq-0               deb8…55     refused     <- differs
+      broker prodmq-1               deb8…55     refused     <- differs
+      broker prodmq-2               deb8…55     refused     <- differs
+    hint: adopt the cookie and set a new password: mqctl credentials adopt prodmq --new-password
+    see: mqctl explain CRED-MISMATCH
+    ");
+    succeeds(&world, "mqctl credentials adopt prodmq --new-password");
+}
+
+/// mqctl asks the brokers until they answer or the timeout ends.
+#[test]
+fn does_not_report_silent_brokers_as_healthy() {
+    let world = World::installed();
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
+    run.changed_nothing();
+    assert!(run.stderr.contains("login as user: `prodmq-0` did not answer: "), "{run}");
+    let plan = world.run(&["plan", "prodmq"]).ended(0).stdout;
+    assert!(plan.contains("login as user") && !plan.contains("nothing to change"), "{plan}");
+}
+
+#[test]
+fn reports_a_split_cluster() {
+    let world = World::installed();
+    let mut answer = objects::answer("prodmq-2");
+    answer["up"] = serde_json::json!([answer["node"]]);
+    world.object("answer.prodmq-2", &answer);
+    let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(1);
+    assert!(run.stderr.contains("`prodmq-2` sees 1 of 3 members"), "{run}");
+}
+
+#[test]
+fn warns_about_an_alarm_if_nothing_changes() {
+    let world = World::installed();
+    let mut answer = objects::answer("prodmq-0");
+    answer["alarms"] = serde_json::json!(["{{resource_limit,memory,'rabbit@prodmq-0.prodmq-headless'},[]}"]);
+    ["prodmq-0", "prodmq-1"].iter().for_each(|pod| world.object(&format!("answer.{pod}"), &answer));
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).ended(0).words(), @"
+    $ mqctl install prodmq --yes   [exit 0]
+    test / rabbitmq / prodmq     nothing to change (revision 1, 3 nodes ready)
+    warning: memory alarm on prodmq-0: publishers are blocked
+    ");
+}
+
+/// The password was changed while no broker ran, so the brokers reject it until `install` sets it.
+#[test]
+fn accepts_a_new_password_that_the_brokers_do_not_have_yet() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.remove(SECRETS_FILE);
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    world.object("runs-with", &objects::runs_with(None, BY_HAND, PASSWORD));
+    world.run(&["credentials", "adopt", "prodmq", "--new-password", "--yes"]).ended(0);
+    world.write("kill/before", "kubectl * exec *change_password*\n");
+    world.run_to_the_last_child(&["install", "prodmq", "--yes"]);
+    succeeds(&world, "mqctl install prodmq");
+}

@@ -1,0 +1,11 @@
+//! `mqctl credentials`, and how mqctl keeps the Erlang cookie and the password secret.
+
+pub mod adopt;
+mod adopt_chart_secret;
+mod adopt_new_password;
+mod command_approval;
+pub mod leaks;
+mod manual_password;
+mod rotate;
+pub mod rotate_login_probes;
+mod show;

@@ -1,0 +1,97 @@
+//! `mqctl credentials show` prints fingerprints, and secrets only on request.
+
+use insta::assert_snapshot;
+
+use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::world::World;
+
+const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];
+
+#[test]
+fn shows_fingerprints_of_the_file_and_the_secret() {
+    let run = World::installed().run(&SHOW).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @r"
+    $ mqctl credentials show prodmq   [exit 0]
+    user user                  Erlang cookie   password
+    profile and secrets file   e79a…46         0cbf…e2
+    Secret in the cluster      e79a…46         0cbf…e2
+    ");
+}
+
+#[test]
+fn shows_a_dash_for_a_missing_secret() {
+    assert_snapshot!(World::new().run(&SHOW).ended(0).words(), @"
+    $ mqctl credentials show prodmq   [exit 0]
+    user user                  Erlang cookie   password
+    profile and secrets file   -               -
+    Secret in the cluster      -               -
+    mqctl install prodmq generates the missing credentials
+    ");
+}
+
+#[test]
+fn prints_fingerprints_as_json() {
+    let run = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).ended(0);
+    assert_snapshot!(run.stdout, @r#"
+    {
+      "apiVersion": "mqctl/v1",
+      "cluster": {
+        "erlangCookie": {
+          "fingerprint": "sha256:e79a60fa4346"
+        },
+        "password": {
+          "fingerprint": "sha256:0cbf130646e2"
+        }
+      },
+      "kind": "Credentials",
+      "profile": {
+        "erlangCookie": {
+          "fingerprint": "sha256:e79a60fa4346"
+        },
+        "password": {
+          "fingerprint": "sha256:0cbf130646e2"
+        }
+      },
+      "target": {
+        "context": "test",
+        "namespace": "rabbitmq",
+        "release": "prodmq"
+      }
+    }
+    "#);
+}
+
+#[test]
+fn reveals_no_secret_to_a_pipe() {
+    for output in ["text", "json"] {
+        let run = World::installed().run(&[&SHOW[..], &["--reveal", "-o", output]].concat()).ended(64);
+        assert!(run.stdout.is_empty() && run.calls.is_empty(), "{run}");
+        let words = "error: stdout is not a terminal, so no secret is printed\nhint: print it anyway: add --force\n";
+        assert_eq!(run.stderr, words);
+    }
+}
+
+#[test]
+fn force_reveals_secrets_to_a_pipe() {
+    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force"]].concat()).ended(0);
+    assert!(run.stdout.contains(COOKIE) && run.stdout.contains(PASSWORD), "{run}");
+    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force", "-o", "json"]].concat()).ended(0);
+    assert_eq!(run.json()["cluster"]["password"]["value"], PASSWORD);
+    World::installed().run(&[&SHOW[..], &["--force"]].concat()).ended(64);
+}
+
+#[test]
+fn shows_the_secrets_file_without_a_cluster() {
+    let world = World::with_secrets();
+    world.rule("kubectl * get *", 1, "", "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout");
+    assert_snapshot!(world.run(&SHOW).ended(69).words(), @r"
+    $ mqctl credentials show prodmq   [exit 69]
+    user user                  Erlang cookie   password
+    profile and secrets file   e79a…46         0cbf…e2
+    Secret in the cluster      unknown         unknown
+    warning: `kubectl get`: Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
+    hint: kubectl cluster-info   # does the API server answer?
+    see: mqctl explain UNREACHABLE
+    ");
+}

@@ -1,0 +1,82 @@
+//! Definitions that change after the install, and queues that the next version does not support.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::definitions::imported;
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::{PROFILE, World};
+
+const HASH: &str = "AQIDBENfDlUEy57NkRJitccUlRrNqUkZilROOL3xpJdEUTcO";
+
+fn with_definitions(definitions: &Value) -> World {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    world.write("work/profiles/d.json", &definitions.to_string());
+    world
+}
+
+#[test]
+fn upgrade_imports_definitions_that_the_brokers_lack() {
+    let queue = json!({"vhost": "/", "name": "letters", "durable": true});
+    let wished = json!({
+        "vhosts": [{"name": "/"}, {"name": "reports"}],
+        "users": [{"name": "reports", "tags": "", "password_hash": HASH}, {"name": "clerk", "tags": "", "password_hash": ""}],
+        "permissions": [{"vhost": "reports", "user": "reports", "configure": "", "write": ".*", "read": ".*"}],
+        "policies": [{"vhost": "/", "name": "limit", "pattern": ".*", "definition": {"max-length": 1000}}],
+        "queues": [queue],
+    });
+    let world = with_definitions(&wished);
+    let clerk = json!({"name": "clerk", "tags": [], "password_hash": HASH});
+    let there = json!({
+        "vhosts": [{"name": "/"}], "users": [{"name": "user"}, clerk], "permissions": [], "queues": [queue, {"vhost": "/", "name": "own"}],
+        "policies": [{"vhost": "/", "name": "limit", "pattern": ".*", "definition": {"max-length": 5}}],
+    });
+    world.object("definitions.json", &there);
+    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    plan.changed_nothing();
+    assert_snapshot!(plan.stdout, @"
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
+                   + virtual host `reports`
+                   + user `reports`
+                   + permission `reports reports`
+                   ~ policy `/ limit`
+
+    warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
+    ");
+    let mut after = wished.clone();
+    after["users"][1] = clerk;
+    world.object("definitions.json", &after);
+    assert!(world.run(&["upgrade", "prodmq", "--yes"]).ended(0).stdout.contains("nothing to change"));
+    // The broker has nothing of it before, and all of it after the import.
+    world.object("definitions.json", &there);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]);
+    let imported = imported(&run).remove(0);
+    assert!(imported.contains("reports") && imported.contains("limit"), "{imported}");
+    assert!(!imported.contains("clerk") && !imported.contains("letters"), "what is there stays as it is: {imported}");
+}
+
+#[test]
+fn reports_transient_queues_before_an_upgrade_to_4_3() {
+    let world = World::installed();
+    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, "4.2.1"));
+    for pod in PODS {
+        let mut answer = objects::answer(pod);
+        let said = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "transient": ["/ control-of-worker-1"]});
+        answer.as_object_mut().unwrap().extend(said.as_object().unwrap().clone());
+        world.object(&format!("answer.{pod}"), &answer);
+    }
+    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n"));
+    assert_snapshot!(crate::errors::invalid_input::refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78), @r#"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.2.1 to 4.3.6: the new brokers may refuse to boot with queues that are neither durable nor exclusive: `/ control-of-worker-1`; nothing was changed
+    hint: values: {configuration: "deprecated_features.permit.transient_nonexcl_queues = true"}   # in the profile
+    see: mqctl explain VERSION-STEP
+    "#);
+    let permit = "values: {configuration: 'deprecated_features.permit.transient_nonexcl_queues = true'}";
+    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n{permit}\n"));
+    world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+}

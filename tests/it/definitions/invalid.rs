@@ -1,0 +1,193 @@
+//! Finds all errors in definitions before a cluster is created, and never exposes users with default passwords.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::errors::invalid_input::refused;
+use crate::expose::with_profile;
+use crate::harness::world::{PROFILE, World};
+use crate::migrate::{MOVE, leaving};
+
+/// The password `shop` of user `shop`, hashed with SHA-256, and the password `guest` of `guest`, hashed with SHA-512.
+const SHOP: &str = "AQIDBM8Wg1UERZdnaus55yahs7LtsGffyR9MnCFtTHSzKftc";
+const GUEST: &str = "AQIDBANSvkE51MvG7pNDq4NjmP8SFay7rWsolg//30q7jnApCiuE049JxchapptDh7ryvu/VdvUXYHbwdpa9veVAv14=";
+/// The hash of a random password.
+const SAFE: &str = "AQIDBENfDlUEy57NkRJitccUlRrNqUkZilROOL3xpJdEUTcO";
+
+fn defined(definitions: &Value, more: &str) -> World {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n{more}"));
+    world.write("work/profiles/d.json", &serde_json::to_string_pretty(definitions).unwrap());
+    world
+}
+
+/// Returns the output of `profile check`, and checks that `plan` reports the same errors.
+fn checked(definitions: &Value, more: &str, code: i32) -> String {
+    let world = defined(definitions, more);
+    let said = world.run(&["profile", "check", "prodmq"]).ended(code).words();
+    if code == 65 {
+        let planned = refused(&world.run(&["plan", "prodmq"]), 65);
+        let error =
+            |text: &str| text.lines().skip_while(|line| !line.starts_with("error: ")).take(2).collect::<String>();
+        assert_eq!(error(&said), error(&planned));
+    }
+    said
+}
+
+#[test]
+fn reports_users_with_default_or_unusable_passwords() {
+    let user = |name: &str, hash: &str| json!({"name": name, "password_hash": hash, "tags": []});
+    let definitions = json!({"users": [
+        user("shop", SHOP), {"name": "admin", "password": "admin", "tags": "administrator"},
+        {"name": "MQ_USER", "password": "${MQ_PASSWORD}", "tags": []},
+        {"name": "clerk", "password_hash": "", "tags": ["administrator"]},
+        user("short", "bm90IGEgaGFzaA=="), user("auditor", "not base64"), {"name": "untagged", "password_hash": SAFE},
+        {"name": "guest", "password_hash": GUEST, "hashing_algorithm": "rabbit_password_hashing_sha512", "tags": []},
+        user("safe", SAFE),
+    ]});
+    assert_snapshot!(checked(&definitions, "", 65), @r#"
+    $ mqctl profile check prodmq   [exit 65]
+    warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder: mqctl does not replace it; write the name
+    warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
+    warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash has 10 bytes instead of 36; after the import: rabbitmqctl change_password short
+    error: profiles/d.json has 5 mistakes
+      4:15  `users[0].name`            everyone can log in as user `shop`: the password is the user name; write the output of `rabbitmqctl hash_password` as `password_hash` instead
+      9:15  `users[1].name`            everyone can log in as administrator `admin`: the password is the user name; write the output of `rabbitmqctl hash_password` as `password_hash` instead
+     15:19  `users[2].password`        the password of user `MQ_USER` is a placeholder: mqctl does not replace it; write the output of `rabbitmqctl hash_password` as `password_hash`
+     32:24  `users[5].password_hash`   RabbitMQ refuses user `auditor`: the password hash is not base64; write the output of `rabbitmqctl hash_password` as `password_hash`
+     35:5   `users[6].tags`            RabbitMQ refuses user `untagged` without tags: add `"tags": []`
+    "#);
+}
+
+#[test]
+fn reports_features_unknown_to_the_image_version() {
+    let definitions = json!({
+        "policies": [
+            {"vhost": "/", "name": "two-copies", "pattern": "^order", "apply-to": "queues",
+             "definition": {"ha-mode": "exactly", "ha-params": 2, "max-length": 1000}},
+            {"vhost": "/", "name": "typo", "pattern": ".*", "definition": {"max-lenght": 5}},
+        ],
+        "queues": [
+            {"vhost": "/", "name": "a", "durable": true, "arguments": {"x-queue-type": "quorum", "x-max-priority": 5}},
+            {"vhost": "/", "name": "b", "durable": false, "auto_delete": false, "arguments": {}},
+        ],
+        "exchanges": [{"vhost": "/", "name": "e", "type": "x-no-such-type", "durable": true}],
+    });
+    assert_snapshot!(checked(&definitions, "", 65), @r#"
+    $ mqctl profile check prodmq   [exit 65]
+    warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out
+    error: profiles/d.json has 4 mistakes
+      6:15  `exchanges[0].type`        exchange `e`: RabbitMQ 4.3 does not support `x-no-such-type`
+     13:21  `policies[0].definition`   policy `two-copies`: RabbitMQ 4.0 removed mirrored queues and refuses `ha-mode`, `ha-params`; delete these keys, and use quorum queues: `"arguments": {"x-queue-type": "quorum"}`
+     24:23  `policies[1].definition.max-lenght`   policy `typo`: RabbitMQ 4.3 does not support `max-lenght`
+     34:27  `queues[0].arguments.x-max-priority`   queue `a`: RabbitMQ refuses `x-max-priority` for a quorum queue; delete it
+    "#);
+    let mirrored = json!({"policies": [definitions["policies"][0]]});
+    let old = checked(&mirrored, "image: {tag: 3.13.7-management}\n", 0);
+    assert!(!old.contains("ha-mode"), "{old}");
+}
+
+#[test]
+fn reports_missing_plugins_and_references() {
+    let shovel = |name: &str, queue: &str| {
+        json!({"vhost": "/", "component": "shovel", "name": name, "value": {
+            "src-uri": "amqp://", "src-queue": "orders", "dest-uri": ["amqp://"], "dest-queue": queue,
+        }})
+    };
+    let definitions = json!({
+        "parameters": [
+            shovel("copy", "refunds"),
+            {"vhost": "/", "component": "federation-upstream", "name": "far", "value": {"uri": "amqp://far"}},
+        ],
+        "policies": [{"vhost": "/", "name": "shards", "pattern": ".*", "definition": {"shards-per-node": 2}}],
+        "exchanges": [
+            {"vhost": "/", "name": "late", "type": "x-delayed-message"}, {"vhost": "/", "name": "even", "type": "x-consistent-hash"},
+        ],
+        "queues": [{"vhost": "/", "name": "orders", "durable": true}, {"vhost": "sales", "name": "a", "durable": true}],
+        "permissions": [{"vhost": "/", "user": "ghost", "configure": "", "write": "", "read": ""}],
+        "bindings": [{"vhost": "/", "source": "even", "destination_type": "queue", "destination": "gone", "routing_key": "1"}],
+    });
+    assert_snapshot!(checked(&definitions, "", 65), @"
+    $ mqctl profile check prodmq   [exit 65]
+    warning: `profiles/d.json:3`: `bindings[0]`: `gone` is not in the file, so mqctl leaves out the binding to it
+    warning: `profiles/d.json:28`: `parameters[0].value.dest-queue`: shovel `copy` writes to the queue `refunds`, which is not in the file
+    error: profiles/d.json has 7 mistakes
+     14:15  `exchanges[0].type`         exchange `late` needs the plugin `rabbitmq_delayed_message_exchange`, which the profile does not enable
+     19:15  `exchanges[1].type`         exchange `even` needs the plugin `rabbitmq_consistent_hash_exchange`, which the profile does not enable
+     25:20  `parameters[0].component`   shovel `copy` needs the plugin `rabbitmq_shovel`, which the profile does not enable
+     38:20  `parameters[1].component`   federation-upstream `far` needs the plugin `rabbitmq_federation`, which the profile does not enable
+     50:15  `permissions[0].user`       user `ghost` is not in the file: add it to `users`, or delete the permission
+     58:28  `policies[0].definition.shards-per-node`   policy `shards` needs the plugin `rabbitmq_sharding`, which the profile does not enable
+     74:16  `queues[1].vhost`           virtual host `sales` is not in the file: add it to `vhosts`
+    hint: values: {plugins: [rabbitmq_management, rabbitmq_prometheus, rabbitmq_consistent_hash_exchange, rabbitmq_delayed_message_exchange, rabbitmq_federation, rabbitmq_sharding, rabbitmq_shovel]}   # in the profile
+    ");
+    let shoveled = json!({"parameters": [shovel("copy", "orders")], "queues": [definitions["queues"][0]]});
+    checked(&shoveled, "values: {plugins: [rabbitmq_management, rabbitmq_shovel_management]}\n", 0);
+}
+
+#[test]
+fn reports_null_values_that_rabbitmq_rejects() {
+    let definitions = json!({
+        "policies": [{"vhost": "/", "name": "limit", "pattern": ".*", "definition": {"max-length": null}}],
+        "queues": [
+            {"vhost": "/", "name": "a", "durable": true, "arguments": {"x-expires": null}},
+            {"vhost": "/", "name": "b", "durable": true, "arguments": {}},
+        ],
+    });
+    assert_snapshot!(checked(&definitions, "", 65), @"
+    $ mqctl profile check prodmq   [exit 65]
+    error: profiles/d.json has 2 mistakes
+      5:23  `policies[0].definition.max-length`   policy `/ limit`: RabbitMQ refuses `null`; write a value, or delete the key
+     15:22  `queues[0].arguments.x-expires`   queue `/ a`: RabbitMQ refuses `null`; write a value, or delete the key
+    ");
+}
+
+#[test]
+fn skips_guest_with_the_default_password() {
+    let definitions = json!({
+        "users": [{"name": "guest", "password": "guest", "tags": ["administrator"]}],
+        "permissions": [{"user": "guest", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
+        "queues": [{"vhost": "/", "name": "letters", "durable": true}],
+    });
+    let plan = defined(&definitions, "").run(&["install", "prodmq", "--dry-run"]).ended(0);
+    assert!(plan.stdout.contains("left out: 1 user, 1 permission: the password of `guest` is well known"), "{plan}");
+}
+
+/// Sets the users with default passwords that the broker reports.
+fn opened(world: &World, names: &[&str]) {
+    let words: Vec<String> =
+        names.iter().map(|name| format!("\"{}\"", crate::harness::objects::base64(name))).collect();
+    world.write("cluster/open-users", &words.join(","));
+}
+
+#[test]
+fn refuses_to_expose_users_with_default_passwords() {
+    let world = World::installed();
+    opened(&world, &["guest", "shop"]);
+    assert_snapshot!(refused(&world.run(&["expose", "prodmq", "--yes"]), 78), @"
+    $ mqctl expose prodmq --yes   [exit 78]
+    error: everyone can log in to `prodmq` as `guest`, `shop`: the password is the user name or a well-known default; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+    ");
+    let world = with_profile(world, "{}");
+    for verb in ["install", "upgrade", "plan"] {
+        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("everyone can log in"), "{verb}");
+    }
+    let world = crate::doctor::probed(World::installed());
+    opened(&world, &["bob"]);
+    world.profile("prodmq", &format!("{PROFILE}values: {{service: {{type: NodePort}}}}\n"));
+    let deployed = crate::plan::lint::manifest("builtin");
+    world.write("cluster/manifest", &deployed);
+    world.object("next", &json!({"manifest": deployed.replace("type: ClusterIP", "type: NodePort")}));
+    let refusal = refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
+    assert!(refusal.contains("everyone can log in"), "the chart's own Service opens the network: {refusal}");
+}
+
+#[test]
+fn refuses_to_migrate_users_with_default_passwords() {
+    let world = leaving();
+    opened(&world, &["guest", "shop"]);
+    assert!(refused(&world.run(&MOVE), 78).contains("as `shop`: "), "guest stays behind anyway");
+    opened(&world, &["guest"]);
+    world.run(&MOVE).ended(0);
+}

@@ -1,0 +1,240 @@
+//! Definitions of the profile are imported once after the first start, checked, and never printed.
+
+mod changed;
+mod invalid;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::errors::invalid_input::refused;
+use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::world::{PROFILE, World};
+use crate::migrate::{MOVE, leaving};
+
+const FILE: &str = "work/profiles/prodmq.definitions.json";
+const HASH: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+
+/// A profile with definitions. The fake broker exports them after the import.
+fn world() -> World {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}definitions: prodmq.definitions.json\n"));
+    world.write(
+        FILE,
+        &format!(
+            r#"{{"vhosts": [{{"name": "/"}}], "users": [{{"name": "shop", "password_hash": "{HASH}", "tags": []}}, {{"name": "user"}}],
+            "queues": [{{"name": "orders", "vhost": "/", "type": "quorum"}}]}}"#
+        ),
+    );
+    world
+}
+
+fn exports(world: &World, queues: &str) {
+    let text = format!(
+        r#"{{"vhosts": [{{"name": "/"}}], "users": [{{"name": "shop", "password_hash": "{HASH}"}}], "queues": [{queues}]}}"#
+    );
+    world.write("cluster/definitions.json", &text);
+}
+
+/// Returns the definitions that the broker received.
+pub fn imported(run: &Transcript) -> Vec<String> {
+    let import = |call: &Recorded| {
+        let (_, rest) = call.stdin.split_once("import_raw(base64:decode(\"")?;
+        let bytes = STANDARD.decode(rest.split_once('"')?.0).unwrap();
+        Some(String::from_utf8(bytes).unwrap())
+    };
+    run.calls.iter().filter_map(import).collect()
+}
+
+#[test]
+fn imports_definitions_on_the_first_install_only() {
+    let world = world();
+    exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
+    let run = world.run(&INSTALL).ended(0);
+    assert_snapshot!(run.words(), @"
+    $ mqctl install prodmq --yes   [exit 0]
+    prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
+    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+       0.0s helm release installed
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s definitions imported and verified: 1 virtual host, 1 user, 1 queue
+       0.0s one cluster, no alarm, logged in as user
+    ");
+    let imported = imported(&run);
+    assert_eq!(imported.len(), 1, "{run}");
+    assert!(imported[0].contains("orders") && imported[0].contains(HASH), "{}", imported[0]);
+    assert!(!imported[0].contains(r#""user""#), "the profile's own user keeps the profile's password: {}", imported[0]);
+    let again = world.run(&INSTALL).ended(0);
+    assert_eq!(self::imported(&again), Vec::<String>::new(), "{again}");
+}
+
+#[test]
+fn shows_no_password_hashes() {
+    let world = world();
+    exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
+    let run = world.run(&[&INSTALL[..], &["-vv"]].concat()).ended(0);
+    assert!(!format!("{}{}", run.stdout, run.stderr).contains(HASH), "{}", run.stderr);
+    assert!(run.stderr.contains("prodmq.definitions.json)"), "named in its place: {}", run.stderr);
+}
+
+#[test]
+fn retries_an_incomplete_import() {
+    let world = world();
+    exports(&world, "");
+    let run = world.run(&INSTALL).ended(1);
+    assert!(run.stderr.contains("not all definitions were imported; missing: queue `/ orders`"), "{run}");
+    exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
+    let again = world.run(&INSTALL).ended(0);
+    assert!(again.stderr.contains("definitions imported and verified: 1 virtual host, 1 user, 1 queue"), "{again}");
+}
+
+#[test]
+fn rejects_an_invalid_file_before_any_change() {
+    let world = world();
+    world.write(FILE, "{\n  \"queues\": [{\"name\": \"orders\"}]}");
+    let said = refused(&world.run(&INSTALL), 65);
+    assert_snapshot!(said, @"
+    $ mqctl install prodmq --yes   [exit 65]
+    error: profiles/prodmq.definitions.json has 1 mistake
+      2:14  `queues[0].vhost`   expected text; export the whole broker, not one virtual host
+    ");
+    std::fs::remove_file(world.path(FILE)).unwrap();
+    assert!(refused(&world.run(&INSTALL), 65).contains("file not found"));
+    assert_snapshot!(refused(&world.run(&["profile", "check", "prodmq"]), 65), @"
+    $ mqctl profile check prodmq   [exit 65]
+    error: `definitions`: `profiles/prodmq.definitions.json`: file not found
+    hint: rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions
+    ");
+}
+
+#[test]
+fn profile_check_summarizes_the_definitions() {
+    let run = world().run(&["profile", "check", "prodmq"]).ended(0);
+    assert!(run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"), "{run}");
+}
+
+#[test]
+fn quotes_the_reason_of_the_broker_and_retries_the_import() {
+    let world = world();
+    exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
+    let said = r#"{"error":"bad_request","reason":"{no_such_exchange,<<\"shop\">>}"}"#;
+    world.fails("kubectl * exec * <*import_raw*", 1, &format!("Error:\n{said}\ncommand terminated with exit code 69"));
+    let run = world.run(&INSTALL).ended(1);
+    let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
+    assert_snapshot!(error.join("\n"), @"
+    error: install: import definitions: RabbitMQ refuses to import `profiles/prodmq.definitions.json`: no such exchange: `shop`
+    hint: correct this in the file, then run the same command again
+    steps not run: login as user
+    ");
+    assert_eq!(imported(&world.run(&INSTALL).ended(0)).len(), 1, "the boot was not noted yet");
+}
+
+#[test]
+fn inspect_shows_definitions_and_exposed_ports() {
+    let world = world();
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}definitions: shop.json\nexpose: {{ip: 10.0.0.9, sourceRanges: [10.0.0.0/8]}}\n"),
+    );
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    let fields = page["fields"].as_array().unwrap();
+    let passed = |path: &str| {
+        fields.iter().find(|f| f["path"] == path).map(|f| (f["value"].to_string(), f["passedAs"]["kind"].to_string()))
+    };
+    let as_service = |value: &str| Some((value.to_owned(), r#""service""#.to_owned()));
+    assert_eq!(passed("definitions"), Some((r#""profiles/shop.json""#.to_owned(), r#""broker""#.to_owned())));
+    assert_eq!(passed("expose.type"), as_service(r#""LoadBalancer""#));
+    assert_eq!(passed("expose.ports"), as_service(r#"["amqp"]"#));
+    assert_eq!(passed("expose.ip"), as_service(r#""10.0.0.9""#));
+    assert_eq!(passed("expose.sourceRanges"), as_service(r#"["10.0.0.0/8"]"#));
+    let outside = |o: &Value| o["name"] == "prodmq-external" && o["madeBy"] == "mqctl";
+    assert!(page["objects"].as_array().unwrap().iter().any(outside), "{page:#}");
+}
+
+/// Returns an export of a busy broker, with cluster identity and exclusive queues.
+fn export_of_a_busy_broker() -> String {
+    let queue = |name: &str, durable: bool, more: &Value| {
+        let mut queue = json!({"name": name, "vhost": "/", "durable": durable, "auto_delete": false, "arguments": {}});
+        queue.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
+        queue
+    };
+    let binding = |source: &str, kind: &str, destination: &str| json!({"vhost": "/", "source": source, "destination_type": kind, "destination": destination, "routing_key": "", "arguments": {}});
+    let gone = json!({"auto_delete": true});
+    json!({
+        "rabbitmq_version": "3.13.7",
+        "vhosts": [{"name": "/", "metadata": {"description": "", "default_queue_type": "undefined"}}],
+        "global_parameters": [
+            {"name": "internal_cluster_id", "value": "id-of-the-old-cluster"},
+            {"name": "cluster_name", "value": "name-of-the-old-cluster"},
+            {"name": "mqtt_default_vhosts", "value": {}}, {"name": "cluster_tags", "value": {"region": "tags-of-the-old-cluster"}},
+        ],
+        "exchanges": [{"name": "news", "vhost": "/", "type": "fanout", "durable": true, "auto_delete": false}],
+        "queues": [
+            queue("archive", true, &Value::Null), queue("amq.gen-1", false, &gone), queue("screen-17", true, &gone),
+            queue("replies", true, &json!({"exclusive": true})), queue("status", false, &Value::Null),
+        ],
+        "bindings": [
+            binding("news", "queue", "archive"), binding("amq.topic", "queue", "archive"),
+            binding("news", "queue", "amq.gen-1"), binding("news", "queue", "reply-of-a-closed-client"),
+            binding("news", "exchange", "federation: news -> rabbit@far"), binding("gone", "queue", "archive"),
+        ],
+    })
+    .to_string()
+}
+
+#[test]
+fn skips_exclusive_queues_and_cluster_identity() {
+    let world = world();
+    world.write(FILE, &export_of_a_busy_broker());
+    // What RabbitMQ exports after the import.
+    world.write(
+        "cluster/definitions.json",
+        &json!({
+            "vhosts": [{"name": "/"}], "global_parameters": [{"name": "mqtt_default_vhosts", "value": {}}],
+            "exchanges": [{"name": "news", "vhost": "/"}], "queues": [{"name": "archive", "vhost": "/"}],
+            "bindings": [
+                {"vhost": "/", "source": "news", "destination_type": "queue", "destination": "archive", "routing_key": ""},
+                {"vhost": "/", "source": "amq.topic", "destination_type": "queue", "destination": "archive", "routing_key": ""},
+            ],
+        })
+        .to_string(),
+    );
+    let plan = world.run(&["install", "prodmq", "--dry-run"]).ended(0);
+    for line in [
+        "left out: 4 queues, 4 bindings: clients create",
+        "left out: 2 global parameters: ",
+        "left out: 1 global parameter: brokers take `cluster_tags` from `rabbitmq.conf`",
+    ] {
+        assert!(plan.stdout.contains(line), "{plan}");
+    }
+    let run = world.run(&INSTALL).ended(0);
+    assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 left out"), "{run}");
+    let imported = imported(&run).remove(0);
+    for name in
+        ["amq.gen-1", "screen-17", "replies", "status", "closed-client", "old-cluster", "far", "gone", "undefined"]
+    {
+        assert!(!imported.contains(name), "{name}: {imported}");
+    }
+    assert!(world.run(&INSTALL).ended(0).stdout.contains("nothing to change"));
+}
+
+#[test]
+fn migration_skips_identity_and_exclusive_queues() {
+    let world = leaving();
+    let queue = |name: &str, durable: bool| json!({"name": name, "vhost": "/", "type": "classic", "durable": durable});
+    let exported = json!({
+        "users": [{"name": "user"}], "global_parameters": [{"name": "internal_cluster_id", "value": "old-id"}],
+        "queues": [queue("orders", true), queue("bills", true), queue("amq.gen-1", false)],
+        "bindings": [{"vhost": "/", "source": "amq.fanout", "destination_type": "queue", "destination": "amq.gen-1", "routing_key": ""}],
+    });
+    world.object("definitions.json", &exported);
+    let run = world.run(&MOVE).ended(0);
+    let imported = imported(&run).remove(0);
+    assert!(imported.contains("bills") && !imported.contains("old-id") && !imported.contains("amq.gen"), "{imported}");
+}

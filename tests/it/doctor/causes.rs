@@ -1,0 +1,241 @@
+//! The doctor quotes the complete cause of a failure and suggests a value or command.
+
+use mqctl::error::code::ErrorCode;
+use serde_json::json;
+
+use crate::doctor::findings::{at, waits};
+use crate::doctor::scenarios::{Scenario, recorded};
+use crate::doctor::{DOCTOR, probed};
+use crate::harness::objects;
+use crate::harness::world::World;
+
+/// The last start of a pod ended with this log.
+pub fn crashed(log: &str) -> Scenario {
+    let mut scenario = recorded("healthy-khepri");
+    waits(&mut scenario, 2, "CrashLoopBackOff", "back-off 5m0s restarting failed container");
+    scenario.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(7);
+    log.clone_into(&mut scenario.logs[2]);
+    log.clone_into(&mut scenario.previous[2]);
+    scenario
+}
+
+const DENIED: &str = "\
+2026-03-02 08:00:01.100000+00:00 [error] <0.210.0> Deprecated features: `transient_nonexcl_queues`: can't deny deprecated feature because it is actively used
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0> BOOT FAILED
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0> ===========
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0> Error during startup: {error,
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0>                           {failed_to_deny_deprecated_features,
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0>                               [transient_nonexcl_queues]}}
+2026-03-02 08:00:01.200000+00:00 [error] <0.210.0> ";
+
+const PERMIT: &str = "fix:   values: {configuration: deprecated_features.permit.transient_nonexcl_queues = true}";
+
+#[test]
+fn names_a_denied_feature_and_the_setting_that_permits_it() {
+    let scenario = crashed(DENIED);
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), [ErrorCode::Deprecated], "{page}");
+    let term = "Error during startup: {error,{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}}";
+    assert!(page.contains(term) && page.contains(PERMIT), "{page}");
+}
+
+#[test]
+fn reports_clients_that_need_a_denied_feature() {
+    let mut scenario = recorded("healthy-khepri");
+    scenario.logs[0].push_str(
+        "\n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> Deprecated features: `transient_nonexcl_queues`: Feature `transient_nonexcl_queues` is deprecated.\
+         \n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> By default, this feature is not permitted anymore.",
+    );
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), [ErrorCode::Deprecated], "{page}");
+    assert!(
+        page.contains("is deprecated. By default, this feature is not permitted anymore.") && page.contains(PERMIT),
+        "{page}"
+    );
+}
+
+#[test]
+fn reports_the_lock_file_of_a_schema_upgrade() {
+    let scenario = crashed(
+        "2026-03-02 08:00:01.1+00:00 [error] <0.223.0> Found lock file at /var/lib/rabbitmq/mnesia/rabbit@rmq-2/schema_upgrade_lock.\n\
+         \x20           Either previous upgrade is in progress or has failed.\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.223.0> BOOT FAILED\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.223.0> Exception during startup:\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.223.0> \n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.223.0> throw:{error,previous_upgrade_failed}\n",
+    );
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), [ErrorCode::UpgradeLock], "{page}");
+    assert!(page.contains("Found lock file at /var/lib/rabbitmq/mnesia/rabbit@rmq-2/schema_upgrade_lock"), "{page}");
+    assert!(!page.contains("on its way"), "{page}");
+}
+
+#[test]
+fn quotes_other_startup_errors() {
+    let scenario = crashed(
+        "2026-03-02 08:00:01.1+00:00 [error] <0.144.0>   - load_definitions invalid, file does not exist\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.144.0> Error during startup: {error,failed_to_prepare_configuration}\n\n\
+         Crash dump is being written to: /var/log/rabbitmq/erl_crash.dump...done\n",
+    );
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
+    assert!(page.contains("log: Error during startup: {error,failed_to_prepare_configuration}"), "{page}");
+    assert!(page.contains("log: - load_definitions invalid, file does not exist"), "{page}");
+    assert!(page.contains("restarts: 7, each start fails"), "{page}");
+}
+
+/// The fake kubectl prints 400 lines if it is asked for 400, like the real one.
+#[test]
+fn finds_the_cause_thousands_of_lines_before_the_end() {
+    let world = probed(World::installed());
+    let mut status = objects::running(false);
+    status["containerStatuses"][0]["restartCount"] = 3.into();
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &status));
+    world.write("cluster/probe.prodmq-2", "");
+    let state = |n: usize| format!("2026-03-02 08:00:02.3+00:00 [error] <0.9.0>     state: {n}\n");
+    let log: String = std::iter::once(format!("{DENIED}\n")).chain((0..5000).map(state)).collect();
+    let log: String = log.lines().flat_map(|line| ["[pod/prodmq-2/rabbitmq] ", line, "\n"]).collect();
+    world.write("cluster/log.prodmq-2", &log);
+    let run = world.run(&DOCTOR).ended(4);
+    assert!(run.stdout.contains("{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}"), "{run}");
+}
+
+/// The API server rejects a pod with this message.
+fn refused(words: &str) -> String {
+    let mut scenario = recorded("healthy-khepri");
+    scenario.gone(2);
+    let message = format!("create Pod rmq-2 in StatefulSet rmq failed error: pods \"rmq-2\" is forbidden: {words}");
+    let time = at(&scenario, -5);
+    scenario
+        .objects
+        .push(json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": time, "message": message}));
+    assert_eq!(scenario.codes(), [ErrorCode::Admission], "{}", scenario.page());
+    let page = scenario.page();
+    let fix = page.lines().find_map(|line| line.trim().strip_prefix("fix:   ")).unwrap();
+    fix.split("     in the profile").next().unwrap().to_owned()
+}
+
+const REFUSALS: [(&str, &str); 22] = [
+    (
+        "unable to validate against any security context constraint: [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: []int64{999}: 999 is not an allowed group, provider restricted-v2: .containers[0].runAsUser: Invalid value: 999: must be in the ranges: [1000500000, 1000509999]]",
+        "values: {podSecurityContext: {fsGroup: null, runAsGroup: null, runAsUser: null}}",
+    ),
+    (
+        "exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5",
+        "values: {resources: {limits: {cpu: 1666m}}}",
+    ),
+    (
+        "exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2",
+        r#"kubectl --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"pods":"3"}}}'"#,
+    ),
+    ("failed quota: small: must specify limits.cpu for: rabbitmq", r#"values: {resources: {limits: {cpu: "1"}}}"#),
+    ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "values: {resources: {limits: {memory: 768Mi}}}"),
+    (
+        r#"violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false (containers "start-gate", "rabbitmq" must set securityContext.allowPrivilegeEscalation=false), unrestricted capabilities (container "rabbitmq" must set securityContext.capabilities.drop=["ALL"]), runAsNonRoot != true (pod or container "rabbitmq" must set securityContext.runAsNonRoot=true), seccompProfile (pod or container "rabbitmq" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")"#,
+        "values: {podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}, securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}",
+    ),
+    (
+        r#"admission webhook "validation.gatekeeper.sh" denied the request: [labels] you must provide labels: {"team", "cost-center"}"#,
+        "values: {podLabels: {cost-center: VALUE, team: VALUE}}",
+    ),
+    (
+        "admission webhook \"validate.kyverno.svc-fail\" denied the request: require-labels: validation error: the label `team` is required. rule check-team failed at path /metadata/labels/team/",
+        "values: {podLabels: {team: VALUE}}",
+    ),
+    (
+        r#"admission webhook "validation.gatekeeper.sh" denied the request: [repos] container <rabbitmq> has an invalid image repo <rabbitmq:4.3.6>, allowed repos are ["registry.example.com/approved/"]"#,
+        "image: {repository: registry.example.com/approved/rabbitmq}",
+    ),
+    (
+        r#"admission webhook "validation.gatekeeper.sh" denied the request: [users] Container rabbitmq is attempting to run as disallowed user 999. Allowed runAsUser: {"ranges": [{"max": 200, "min": 100}], "rule": "MustRunAs"}"#,
+        "values: {podSecurityContext: {runAsUser: 100}}",
+    ),
+    (
+        "ValidatingAdmissionPolicy 'limits' with binding 'limits' denied request: every container needs a CPU limit and a memory limit",
+        r#"values: {resources: {limits: {cpu: "1", memory: 1Gi}}}"#,
+    ),
+    (
+        "ValidatingAdmissionPolicy 'root' with binding 'root' denied request: containers must use a read-only root file system",
+        "values: {securityContext: {readOnlyRootFilesystem: true}}",
+    ),
+    (
+        "ValidatingAdmissionPolicy 'probes' with binding 'probes' denied request: every container needs a liveness probe and a readiness probe",
+        "values: {livenessProbe: {enabled: true}}",
+    ),
+    ("no PriorityClass with name very-high was found", r#"values: {priorityClassName: ""}"#),
+    (
+        r#"violates PodSecurity "restricted:latest": runAsUser=0 (pod must not set runAsUser=0)"#,
+        "values: {podSecurityContext: {runAsUser: 999}}",
+    ),
+    (
+        "admission webhook \"validate.kyverno.svc-fail\" denied the request: check-for-labels: 'validation error: The label `owner` is required.'",
+        "values: {podLabels: {owner: VALUE}}",
+    ),
+    (
+        "ValidatingAdmissionPolicy 'team' with binding 'team' denied request: failed expression: has(object.metadata.labels.team)",
+        "values: {podLabels: {team: VALUE}}",
+    ),
+    (
+        "admission webhook \"validate.kyverno.svc-fail\" denied the request: validate-registries: 'validation error: Unknown image registry.'",
+        "image: {repository: REGISTRY/rabbitmq}",
+    ),
+    (
+        r#"admission webhook "validation.gatekeeper.sh" denied the request: [digest] container <rabbitmq> uses an image without a digest <rabbitmq:4.3.6>"#,
+        "image: {tag: VERSION@sha256:DIGEST}",
+    ),
+    (
+        "admission webhook \"validate.kyverno.svc-fail\" denied the request: validate-probes: 'Liveness, readiness, or startup probes are required for all containers.'",
+        "values: {livenessProbe: {enabled: true}}",
+    ),
+    (r#"error looking up service account rabbitmq/rmq: serviceaccount "rmq" not found"#, "mqctl upgrade rmq"),
+    (
+        r#"Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": connect: connection refused"#,
+        "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations     names the Service behind validate.kyverno.svc-fail, which does not answer",
+    ),
+];
+
+#[test]
+fn suggests_a_value_for_a_rejected_field() {
+    for (words, fix) in REFUSALS {
+        assert_eq!(refused(words), fix, "{words}");
+    }
+}
+
+#[test]
+fn reports_a_rejected_claim_as_a_rejected_pod() {
+    let mut scenario = recorded("healthy-khepri");
+    scenario.gone(2);
+    scenario.without("PersistentVolumeClaim", "data-rmq-2");
+    let words = "create Claim data-rmq-2 for Pod rmq-2 in StatefulSet rmq failed error: persistentvolumeclaims \"data-rmq-2\" is forbidden: \
+                 exceeded quota: disks, requested: requests.storage=8Gi, used: requests.storage=16Gi, limited: requests.storage=20Gi";
+    scenario.objects.push(json!({"kind": "Event", "reason": "FailedCreate", "message": words}));
+    let page = scenario.page();
+    assert!(
+        page.contains(r#"patch resourcequota disks --patch '{"spec":{"hard":{"requests.storage":"24Gi"}}}'"#),
+        "{page}"
+    );
+}
+
+#[test]
+fn reports_a_container_that_cannot_be_created() {
+    let mut scenario = recorded("healthy-khepri");
+    waits(&mut scenario, 2, "ContainerCreating", "");
+    let (created, now) = (at(&scenario, -150), at(&scenario, -5));
+    scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
+    let words = "MountVolume.SetUp failed for volume \"configuration\" : secret \"rmq-rabbitmq\" not found";
+    scenario.objects.push(json!({"kind": "Event", "type": "Warning", "reason": "FailedMount", "lastTimestamp": now,
+        "involvedObject": {"kind": "Pod", "name": "rmq-2"}, "message": words}));
+    let page = scenario.page();
+    assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
+    assert!(page.contains(&format!("Kubernetes: {words}")) && !page.contains("on its way"), "{page}");
+}
+
+#[test]
+fn install_suggests_a_value_after_a_policy_violation() {
+    let world = World::with_secrets();
+    let words = "Error: INSTALLATION FAILED: statefulsets.apps \"prodmq\" is forbidden: ValidatingAdmissionPolicy 'root' with binding 'root' \
+        denied request: containers need a memory limit";
+    world.rule("helm upgrade *", 1, "", words);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    assert!(run.stderr.contains("hint: values: {resources: {limits: {memory: 1Gi}}}   # in the profile"), "{run}");
+}

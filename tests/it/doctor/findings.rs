@@ -1,0 +1,380 @@
+//! Recorded states with one change each, which the doctor must report only if it is a problem.
+
+use mqctl::error::code::ErrorCode;
+use serde_json::{Value, json};
+
+use crate::doctor::scenarios::{Scenario, recorded};
+
+pub type Change = fn(&mut Scenario);
+
+pub fn changed(name: &str, change: Change) -> Scenario {
+    let mut scenario = recorded(name);
+    change(&mut scenario);
+    scenario
+}
+
+pub fn at(scenario: &Scenario, seconds: i64) -> String {
+    scenario.now.plus(seconds).to_string()
+}
+
+/// The container of the pod has run for this many seconds and is not ready.
+pub fn boots(scenario: &mut Scenario, n: usize, seconds: i64) {
+    let began = at(scenario, -seconds);
+    scenario.silent(n);
+    scenario.pod(n)["metadata"]["creationTimestamp"] = json!(began);
+    let status = &mut scenario.pod(n)["status"]["containerStatuses"][0];
+    status["ready"] = json!(false);
+    status["state"] = json!({"running": {"startedAt": began}});
+}
+
+pub fn waits(scenario: &mut Scenario, n: usize, reason: &str, message: &str) {
+    scenario.silent(n);
+    let status = &mut scenario.pod(n)["status"]["containerStatuses"][0];
+    status["ready"] = json!(false);
+    status["state"] = json!({"waiting": {"reason": reason, "message": message}});
+}
+
+pub fn unscheduled(scenario: &mut Scenario, n: usize, words: &str, seconds: i64) {
+    scenario.silent(n);
+    let created = at(scenario, -seconds);
+    let pod = scenario.pod(n);
+    pod["metadata"]["creationTimestamp"] = json!(created);
+    pod["status"] = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": words}]});
+}
+
+/// The broker waits for the tables of its peers, this many seconds after its start.
+pub fn waits_for_tables(scenario: &mut Scenario, n: usize, seconds: i64, left: u32) {
+    boots(scenario, n, seconds);
+    let time = at(scenario, -2).replace('T', " ").replace('Z', ".000000+00:00");
+    scenario.logs[n] = format!("{time} [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, {left} retries left");
+}
+
+/// The kubelet kills the container after a failed probe.
+pub fn killed(pod: &str, time: &str) -> Value {
+    json!({"kind": "Event", "reason": "Killing", "lastTimestamp": time, "involvedObject": {"kind": "Pod", "name": pod},
+        "message": "Container rabbitmq failed liveness probe, will be restarted"})
+}
+
+const NOT_INSTALLED: Change = |s| {
+    s.objects.retain(|o| o["kind"] == "PersistentVolumeClaim");
+    (0..3).for_each(|n| s.silent(n));
+};
+
+const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
+    ("no StatefulSet", "healthy-mnesia", NOT_INSTALLED, &[ErrorCode::NotInstalled]),
+    (
+        "helm was killed",
+        "healthy-mnesia",
+        |s| s.release["status"] = json!("pending-upgrade"),
+        &[ErrorCode::HelmPending],
+    ),
+    (
+        "four nodes",
+        "healthy-mnesia",
+        |s| {
+            s.object("StatefulSet", "rmq")["spec"]["replicas"] = json!(4);
+        },
+        &[ErrorCode::TwoNodes],
+    ),
+    (
+        "scaled down by hand",
+        "healthy-mnesia",
+        |s| {
+            s.object("StatefulSet", "rmq")["spec"]["replicas"] = json!(2);
+        },
+        &[ErrorCode::FewerNodes],
+    ),
+    (
+        "the namespace ends",
+        "healthy-mnesia",
+        |s| {
+            let ends = json!({"name": "rabbitmq", "deletionTimestamp": "2026-11-22T15:00:00Z"});
+            s.objects.push(json!({"kind": "Namespace", "metadata": ends}));
+        },
+        &[ErrorCode::Namespace],
+    ),
+    (
+        "a change that was not rolled",
+        "healthy-mnesia",
+        |s| {
+            s.object("StatefulSet", "rmq")["status"]["updateRevision"] = json!("rmq-new");
+            s.now = s.now.plus(600);
+        },
+        &[ErrorCode::ConfNotRolled],
+    ),
+    (
+        "a quota refuses a pod",
+        "healthy-mnesia",
+        |s| {
+            s.gone(2);
+            s.objects.push(json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": "2026-11-22T15:00:00Z",
+            "message": "create Pod rmq-2 in StatefulSet rmq failed error: pods \"rmq-2\" is forbidden: exceeded quota: small"}));
+        },
+        &[ErrorCode::Admission],
+    ),
+    (
+        "the headless Service is gone, and nodes run on",
+        "healthy-mnesia",
+        |s| s.without("Service", "rmq-headless"),
+        &[ErrorCode::Dns],
+    ),
+    (
+        "the headless Service is gone: who waits finds nobody",
+        "mnesia-two-wait-for-the-third",
+        |s| s.without("Service", "rmq-headless"),
+        &[ErrorCode::Dns, ErrorCode::BootMnesia],
+    ),
+    (
+        "the headless Service selects other pods: who waits finds nobody",
+        "mnesia-two-wait-for-the-third",
+        |s| s.object("Service", "rmq-headless")["spec"] = json!({"selector": {"app": "nobody"}}),
+        &[ErrorCode::Dns, ErrorCode::BootMnesia],
+    ),
+    (
+        "no volume",
+        "healthy-mnesia",
+        |s| {
+            unscheduled(s, 2, "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.", 90);
+            s.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
+        },
+        &[ErrorCode::PvcPending],
+    ),
+    (
+        "no place",
+        "healthy-mnesia",
+        |s| unscheduled(s, 2, "0/3 nodes are available: 3 Insufficient memory.", 90),
+        &[ErrorCode::Unschedulable],
+    ),
+    (
+        "no volumes at all",
+        "healthy-mnesia",
+        |s| {
+            s.object("StatefulSet", "rmq")["spec"]["volumeClaimTemplates"] = Value::Null;
+        },
+        &[ErrorCode::Ephemeral],
+    ),
+    ("no image", "healthy-mnesia", |s| waits(s, 2, "ImagePullBackOff", "not found"), &[ErrorCode::Img]),
+    (
+        "no image for three pods",
+        "healthy-mnesia",
+        |s| (0..3).for_each(|n| waits(s, n, "ImagePullBackOff", "not found")),
+        &[ErrorCode::Img],
+    ),
+    (
+        "a withdrawn image in the cache",
+        "healthy-mnesia",
+        |s| {
+            s.pod(0)["spec"]["containers"][0]["image"] = json!("docker.io/bitnami/rabbitmq:3.13.7");
+        },
+        &[ErrorCode::Img],
+    ),
+    (
+        "a full volume ends the boot",
+        "healthy-mnesia",
+        |s| {
+            boots(s, 2, 300);
+            s.logs[2] = "[error] <0.234.0>     reason: {bad_return_value,{badmatch,{error,enospc}}}".into();
+        },
+        &[ErrorCode::DiskAlarm],
+    ),
+    (
+        "a cookie file that others may read",
+        "healthy-mnesia",
+        |s| s.answers("@@ cookie-mode\n600", "@@ cookie-mode\n660"),
+        &[ErrorCode::Cookie; 3],
+    ),
+    (
+        "a cookie file that ends the node",
+        "healthy-mnesia",
+        |s| {
+            boots(s, 2, 300);
+            s.logs[2] = "Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only".into();
+        },
+        &[ErrorCode::Cookie],
+    ),
+    (
+        "the next start reads another cookie",
+        "healthy-mnesia",
+        |s| {
+            s.answers("\"cookieFile\":\"e7e67c3955e2", "\"cookieFile\":\"000000000000");
+        },
+        &[ErrorCode::Cookie],
+    ),
+    (
+        "all wait for each other",
+        "healthy-mnesia",
+        |s| (0..3).for_each(|n| waits_for_tables(s, n, 130, 5)),
+        &[ErrorCode::BootMnesia],
+    ),
+    (
+        "one waits for a lost volume",
+        "healthy-mnesia",
+        |s| {
+            (0..2).for_each(|n| waits_for_tables(s, n, 200, 3));
+            s.probes[0] = recorded("healthy-mnesia").probes[0].replace("\"running\":true", "\"running\":false");
+            s.gone(2);
+            s.without("PersistentVolumeClaim", "data-rmq-2");
+        },
+        &[ErrorCode::BootMnesia, ErrorCode::NotReady],
+    ),
+    (
+        "Khepri, all wait",
+        "healthy-khepri",
+        |s| {
+            let probes = s.probes.clone();
+            for (n, probe) in probes.iter().enumerate() {
+                boots(s, n, 200);
+                s.probes[n] = probe.replace("\"running\":true", "\"running\":false");
+                s.logs[n] =
+                    "2026-11-22 15:00:00.0+00:00 [info] <0.1.0> starting Ra system: coordination in directory: /x"
+                        .into();
+            }
+        },
+        &[ErrorCode::KhepriLeader],
+    ),
+    (
+        "names that cannot be found",
+        "healthy-mnesia",
+        |s| {
+            boots(s, 2, 300);
+            s.pod(2)["status"]["containerStatuses"][0]["restartCount"] = json!(5);
+            s.logs[2] = "ERROR: epmd error for host rmq-0.rmq-headless.rabbitmq.svc.cluster.local: nxdomain (non-existing domain)".into();
+        },
+        &[ErrorCode::Dns],
+    ),
+    (
+        "force boot left on",
+        "healthy-mnesia",
+        |s| {
+            s.probes[1] = s.probes[1].replace("@@ clean", "1795358244 force_load\n@@ clean");
+        },
+        &[ErrorCode::ForcebootOn],
+    ),
+    (
+        "a probe that kills",
+        "healthy-mnesia",
+        |s| {
+            boots(s, 2, 40);
+            s.pod(2)["spec"]["containers"][0]["livenessProbe"] = json!({"periodSeconds": 30});
+            let status = &mut s.pod(2)["status"]["containerStatuses"][0];
+            status["restartCount"] = json!(4);
+            status["lastState"] = json!({"terminated": {"exitCode": 0, "reason": "Completed",
+            "startedAt": "2026-11-22T15:00:00Z", "finishedAt": "2026-11-22T15:03:00Z"}});
+            s.objects.push(killed("rmq-2", "2026-11-22T15:02:40Z"));
+        },
+        &[ErrorCode::ProbeKill],
+    ),
+    (
+        "two clusters",
+        "healthy-mnesia",
+        |s| {
+            let node = |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
+            let all = [node(0), node(1), node(2)].join(",");
+            s.probes[2] = s.probes[2].replace(&all, &node(2));
+        },
+        &[ErrorCode::Split],
+    ),
+    (
+        "members that do not see each other",
+        "healthy-mnesia",
+        |s| {
+            let node = |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
+            let up =
+                |nodes: &[u32]| format!("\"up\":[{}]", nodes.iter().map(|n| node(*n)).collect::<Vec<_>>().join(","));
+            for (n, seen) in [(0, [0, 1]), (2, [1, 2])] {
+                let answer = s.probes[n].replace(&up(&[0, 1, 2]), &up(&seen));
+                assert_ne!(answer, s.probes[n]);
+                s.probes[n] = answer;
+            }
+        },
+        &[ErrorCode::Split],
+    ),
+    (
+        "killed for want of memory",
+        "healthy-mnesia",
+        |s| {
+            let at = at(s, -300);
+            let status = &mut s.pod(0)["status"]["containerStatuses"][0];
+            status["restartCount"] = json!(1);
+            status["lastState"] = json!({"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": at}});
+        },
+        &[ErrorCode::Mem],
+    ),
+    (
+        "a broker that counts on the machine's memory",
+        "healthy-mnesia",
+        |s| {
+            s.probes[0] = s.probes[0].replace("\"memoryLimit\":429496729", "\"memoryLimit\":8589934592");
+        },
+        &[ErrorCode::Mem],
+    ),
+    (
+        "no member knows a leader",
+        "healthy-mnesia",
+        |s| s.answers("\"unled\":{}", "\"unled\":{\"qq\":3}"),
+        &[ErrorCode::QqLeaderless],
+    ),
+    (
+        "a queue of a node that runs is down",
+        "healthy-mnesia",
+        |s| {
+            s.answers("\"down\":{}", "\"down\":{\"cq2\":\"rabbit@rmq-2.h\"}");
+        },
+        &[ErrorCode::StoppedQ],
+    ),
+];
+
+#[test]
+fn each_rule_finds_only_its_own_problem() {
+    for (what, base, change, codes) in TROUBLE {
+        let scenario = changed(base, change);
+        assert_eq!(scenario.codes(), codes, "{what}\n{}", scenario.page());
+    }
+}
+
+#[test]
+fn recorded_states_cover_the_other_codes() {
+    let recorded: Vec<ErrorCode> = [
+        "empty-broker-beside-the-cluster",
+        "metadata-taken-away-by-a-refused-step",
+        "replaced-node-is-still-a-member",
+        "hung-commands-had-it-killed",
+        "memory-and-disk-alarms",
+        "password-differs-from-the-volumes",
+        "refused-feature-flags",
+    ]
+    .into_iter()
+    .flat_map(|name| recorded(name).codes())
+    .collect();
+    for code in [
+        ErrorCode::EmptyBroker,
+        ErrorCode::MetadataLost,
+        ErrorCode::Inconsistent,
+        ErrorCode::CliHung,
+        ErrorCode::DiskAlarm,
+        ErrorCode::CredPvc,
+        ErrorCode::VersionStep,
+    ] {
+        assert!(recorded.contains(&code), "{code}");
+    }
+}
+
+#[test]
+fn warns_about_an_unavailable_image_of_running_brokers() {
+    let image = |s: &mut Scenario, n: usize| {
+        s.pod(n)["spec"]["containers"][0]["image"] = json!("docker.io/bitnami/rabbitmq:3.13.7");
+    };
+    let mut cached = recorded("healthy-mnesia");
+    image(&mut cached, 0);
+    assert!(cached.page().contains(" --to-chart builtin"), "{}", cached.page());
+    let mut gone = recorded("healthy-mnesia");
+    for n in 0..3 {
+        image(&mut gone, n);
+        waits(&mut gone, n, "ImagePullBackOff", "Back-off pulling image");
+    }
+    assert!(
+        !gone.page().contains("mqctl migrate") && gone.page().contains("a registry that has this image"),
+        "{}",
+        gone.page()
+    );
+}

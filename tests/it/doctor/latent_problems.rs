@@ -1,0 +1,276 @@
+//! Problems of a running release that affect later operations: its Helm record, the next stop, and pending deletions.
+
+use insta::assert_snapshot;
+use mqctl::error::code::ErrorCode;
+use serde_json::{Value, json};
+
+use crate::doctor::findings::{Change, at, boots, changed};
+use crate::doctor::scenarios::Scenario;
+use crate::doctor::{DOCTOR, probed};
+use crate::harness::objects;
+use crate::upgrade::helm_records;
+
+/// Returns a probe that succeeds only after the broker has started.
+fn check(seconds: u32) -> Value {
+    let command = ["rabbitmq-diagnostics", "-q", "check_running"];
+    json!({"exec": {"command": command}, "initialDelaySeconds": seconds, "periodSeconds": 10, "failureThreshold": 3})
+}
+
+fn broker(s: &mut Scenario) -> &mut Value {
+    let readiness = check(10);
+    let broker = &mut s.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["containers"][0];
+    broker["readinessProbe"] = readiness;
+    broker
+}
+
+const IN_ORDER: Change = |s| {
+    broker(s);
+    s.object("StatefulSet", "rmq")["spec"]["podManagementPolicy"] = json!("OrderedReady");
+};
+
+const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
+    ("pods in order", "healthy-mnesia", IN_ORDER, &[ErrorCode::BootMnesia]),
+    ("pods in order, Khepri", "healthy-khepri", IN_ORDER, &[ErrorCode::KhepriLeader]),
+    (
+        "names of ready pods only",
+        "healthy-mnesia",
+        |s| {
+            broker(s);
+            s.object("Service", "rmq-headless")["spec"]["publishNotReadyAddresses"] = json!(false);
+        },
+        &[ErrorCode::Dns],
+    ),
+    (
+        "a probe shorter than the wait for peers",
+        "healthy-mnesia",
+        |s| broker(s)["livenessProbe"] = check(120),
+        &[ErrorCode::ProbeKill],
+    ),
+    (
+        "ten seconds to stop",
+        "healthy-mnesia",
+        |s| s.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(10),
+        &[ErrorCode::Grace],
+    ),
+    (
+        "volumes that go with the StatefulSet",
+        "healthy-mnesia",
+        |s| {
+            let policy = json!({"whenDeleted": "Delete", "whenScaled": "Retain"});
+            s.object("StatefulSet", "rmq")["spec"]["persistentVolumeClaimRetentionPolicy"] = policy;
+        },
+        &[ErrorCode::Retention],
+    ),
+    (
+        "less memory than a broker needs",
+        "healthy-mnesia",
+        |s| broker(s)["resources"] = json!({"limits": {"memory": "256Mi"}}),
+        &[ErrorCode::Mem],
+    ),
+    (
+        "a node is down: what the next stop comes to is no matter",
+        "healthy-mnesia",
+        |s| {
+            IN_ORDER(s);
+            boots(s, 2, 15);
+        },
+        &[],
+    ),
+    (
+        "a pod stays after its time",
+        "healthy-mnesia",
+        |s| {
+            let due = at(s, -300);
+            s.silent(2);
+            s.pod(2)["metadata"]["deletionTimestamp"] = json!(due);
+        },
+        &[ErrorCode::Terminating],
+    ),
+    (
+        "a claim was deleted beneath its pod",
+        "healthy-mnesia",
+        |s| {
+            let due = at(s, -5);
+            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] = json!(due);
+        },
+        &[ErrorCode::Terminating],
+    ),
+    (
+        "all claims go with the namespace",
+        "healthy-mnesia",
+        |s| {
+            let due = at(s, -5);
+            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] = json!(due);
+            let ends = json!({"name": "rabbitmq", "deletionTimestamp": due});
+            s.objects.push(json!({"kind": "Namespace", "metadata": ends}));
+        },
+        &[ErrorCode::Namespace],
+    ),
+    (
+        "another chart's release",
+        "healthy-mnesia",
+        |s| s.release["chart"] = json!("rabbitmq-16.0.16"),
+        &[ErrorCode::ReleaseTaken],
+    ),
+    (
+        "two releases of one StatefulSet",
+        "healthy-mnesia",
+        |s| {
+            s.object("StatefulSet", "rmq")["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "other"});
+        },
+        &[ErrorCode::Ownership],
+    ),
+    ("no release at all", "healthy-mnesia", |s| s.release = Value::Null, &[ErrorCode::Ownership]),
+];
+
+#[test]
+fn finds_each_problem_by_itself() {
+    for (what, base, change, codes) in TROUBLE {
+        let scenario = changed(base, change);
+        assert_eq!(scenario.codes(), codes, "{what}\n{}", scenario.page());
+    }
+}
+
+/// Returns the sections with findings.
+fn told(scenario: &Scenario) -> String {
+    let page = scenario.page();
+    let told = page.lines().skip(2).filter(|line| !line.contains(" √ "));
+    told.collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn suggests_how_to_prevent_each_problem() {
+    assert_snapshot!(told(&changed("healthy-mnesia", IN_ORDER)), @"
+    boot
+      ‼ BOOT-MNESIA  the brokers cannot start after a full shutdown: rmq-0 waits for the others, and Kubernetes creates them only when rmq-0 is ready; `mqctl recover` starts them without losing messages
+          StatefulSet/rmq
+          fix:   mqctl upgrade rmq --recreate-statefulset
+          risk:  none
+          see:   mqctl explain BOOT-MNESIA
+    ");
+    let short = changed("healthy-mnesia", |s| broker(s)["livenessProbe"] = check(120));
+    assert_snapshot!(told(&short), @"
+    boot
+      ‼ PROBE-KILL  the livenessProbe kills a broker 140 s after its start, but a broker may wait 300 s for its peers
+          StatefulSet/rmq
+          fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq
+          risk:  none
+          see:   mqctl explain PROBE-KILL
+    ");
+}
+
+#[test]
+fn warns_about_volumes_that_a_delete_keeps() {
+    let finalized = changed("healthy-mnesia", |s| {
+        let due = at(s, -300);
+        s.silent(2);
+        s.pod(2)["metadata"]["deletionTimestamp"] = json!(due);
+        s.pod(2)["metadata"]["finalizers"] = json!(["example.com/drain"]);
+    });
+    assert_snapshot!(told(&finalized), @"
+    deletion
+      × TERMINATING  Kubernetes cannot delete rmq-2
+          its grace period ended 5m 0s ago
+          finalizers: example.com/drain
+          fix:   kubectl --namespace rabbitmq get pod rmq-2 --output yaml
+          risk:  if you remove a finalizer, its controller cannot finish its cleanup
+          see:   mqctl explain TERMINATING
+    ");
+    let unreachable = changed("healthy-mnesia", |s| {
+        let due = at(s, -300);
+        s.silent(2);
+        s.pod(2)["metadata"]["deletionTimestamp"] = json!(due);
+        s.pod(2)["spec"]["nodeName"] = json!("machine-3");
+    });
+    assert_snapshot!(told(&unreachable), @"
+    deletion
+      × TERMINATING  Kubernetes cannot delete rmq-2
+          its grace period ended 5m 0s ago
+          node: machine-3
+          fix:   kubectl --namespace rabbitmq get node machine-3
+          risk:  force the deletion only if the node is off; otherwise two pods may write to the same volume
+          see:   mqctl explain TERMINATING
+    ");
+    let (_, base, claim, _) = TROUBLE[9];
+    assert_snapshot!(told(&changed(base, claim)), @r#"
+    deletion
+      × TERMINATING  Kubernetes deletes data-rmq-1 and its volume when rmq-1 stops
+          the claim was deleted at 2026-11-22T15:13:30Z, and still waits for its pod
+          fix:   kubectl --namespace rabbitmq patch persistentvolume pvc-28d9f632-e124-4399-973a-722b0756a07d --patch '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
+          risk:  until then, a restart of rmq-1 loses all data on this volume
+          see:   mqctl explain TERMINATING
+    "#);
+}
+
+#[test]
+fn reports_who_manages_the_release() {
+    let told_of = |n: usize| told(&changed(TROUBLE[n].1, TROUBLE[n].2));
+    assert_snapshot!(told_of(11), @"
+    client and helm
+      × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.0.0
+          helm: the chart of the last revision
+          fix:   helm --namespace rabbitmq history rmq
+          risk:  none; but `helm uninstall` may delete the only copy of the Erlang cookie and the password
+          see:   mqctl explain RELEASE-TAKEN
+    ");
+    assert_snapshot!(told_of(12), @"
+    client and helm
+      ‼ OWNERSHIP  StatefulSet/rmq belongs to Helm release `other`
+          fix:   helm --namespace rabbitmq status other
+          risk:  two releases overwrite each other's changes; delete neither before you know which one owns the object
+          see:   mqctl explain OWNERSHIP
+    ");
+    assert_snapshot!(told_of(13), @"
+    client and helm
+      ‼ OWNERSHIP  StatefulSet/rmq, Service/rmq-headless belong to no Helm release
+          fix:   mqctl install rmq --adopt-objects
+          risk:  none: the plan shows all changes first
+          see:   mqctl explain OWNERSHIP
+    ");
+}
+
+#[test]
+fn reports_another_running_operation() {
+    let scenario = changed("healthy-mnesia", |s| {
+        s.lease = objects::lease_elsewhere(3600);
+        s.lease["metadata"]["name"] = json!("rmq-mqctl");
+    });
+    assert_snapshot!(told(&scenario), @"
+    client and helm
+      i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+          fix:   mqctl unlock rmq     if that process hangs
+          risk:  none
+          see:   mqctl explain LOCKED
+    ");
+}
+
+/// Needs one more request to the API server, because the record uses a removed API.
+#[test]
+fn reports_a_helm_record_with_a_removed_api() {
+    let world = probed(helm_records::broken("deployed"));
+    let run = world.run(&DOCTOR).ended(0);
+    run.changed_nothing();
+    let warned: Vec<&str> = run.stdout.lines().skip_while(|line| !line.contains("RECORD-API")).take(5).collect();
+    assert_snapshot!(warned.join("\n"), @"
+    ‼ RECORD-API  Helm's record contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve
+        revision 4: Helm can neither upgrade nor uninstall the release
+        fix:   mqctl upgrade prodmq --repair-record
+        risk:  none; but `helm uninstall` fails and leaves the release `uninstalling`
+        see:   mqctl explain RECORD-API
+    ");
+    assert_eq!(run.calls.len(), 3 + 3 + 1, "{run}");
+    assert!(!run.calls.iter().any(|call| call.program == "helm"), "{run}");
+    let run = probed(helm_records::broken("uninstalling")).run(&DOCTOR).ended(4);
+    assert!(run.stdout.contains("× RECORD-API") && !run.stdout.contains("HELM-PENDING"), "{run}");
+}
+
+#[test]
+fn needs_no_more_requests_for_a_valid_record() {
+    let world = probed(helm_records::whole());
+    let run = world.run(&DOCTOR).ended(0);
+    assert_eq!(run.calls.len(), 3 + 3, "{run}");
+    assert!(!run.stdout.contains("RECORD-API") && !run.stdout.contains("OWNERSHIP"), "{run}");
+    // Where helm keeps its records elsewhere, it is asked itself.
+    let run = world.run_with(("HELM_DRIVER", "configmap"), &DOCTOR).ended(0);
+    assert!(run.calls.len() == 6 && run.calls.iter().any(|call| call.program == "helm"), "{run}");
+}

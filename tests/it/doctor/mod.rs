@@ -1,0 +1,289 @@
+//! `mqctl doctor` and its output for users, programs and pipelines.
+
+pub mod causes;
+pub mod findings;
+mod force_boot_leftovers;
+mod healthy;
+mod latent_problems;
+mod remedies;
+pub mod scenarios;
+
+use insta::assert_snapshot;
+
+use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
+use crate::harness::world::{PROFILE, World};
+
+pub const DOCTOR: [&str; 2] = ["doctor", "prodmq"];
+
+/// Returns the output of the probe for a running or waiting broker of version 4.3.
+pub fn probe(pod: &str, running: bool) -> String {
+    let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
+    let mut answer = objects::answer(pod);
+    answer["running"] = running.into();
+    answer["login"] = true.into();
+    answer["cookie"] = serde_json::Value::Null;
+    format!(
+        "\n@@ id\npod={pod} node={} now=1795345200\n\n@@ flags\n[khepri_db].\n\n@@ times\n1795337000 rabbit_serial\n\n\
+        @@ cookie-mode\n600\n\n@@ vms\n900 1\n\n@@ vm\nasked {answer}\n\
+        mqctl {{\"running\":{running},\"khepri\":true,\"version\":\"4.3.6\"}}\n\n@@ end\n",
+        node(pod),
+    )
+}
+
+fn healthy() -> World {
+    probed(World::installed())
+}
+
+/// Adds probe output for each broker, and a StatefulSet without problems.
+pub fn probed(world: World) -> World {
+    let mut set = objects::stateful_set(3, "d");
+    set["spec"]["podManagementPolicy"] = "Parallel".into();
+    set["spec"]["volumeClaimTemplates"] = serde_json::json!([{"metadata": {"name": "data"}}]);
+    world.object("statefulset.prodmq", &set);
+    for pod in PODS {
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, true));
+        world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+    }
+    world
+}
+
+/// The last pod has no image, so quorum queues with two members have no leader.
+fn without_image() -> World {
+    let world = healthy();
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
+    world.write("cluster/probe.prodmq-2", "");
+    let text =
+        probe("prodmq-0", true).replace("\"login\":true", "\"login\":true,\"trouble\":{\"minority\":[\"orders\"]}");
+    world.write("cluster/probe.prodmq-0", &text);
+    world
+}
+
+#[test]
+fn needs_three_processes_and_one_per_pod() {
+    let run = healthy().run(&DOCTOR).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run, @"
+    $ mqctl doctor prodmq   [exit 0]
+    stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
+    stdout | 
+    stdout | client and helm        √ 5 checks
+    stdout | release                √ 7 checks
+    stdout | admission              √ 1 check
+    stdout | scheduling, volumes    √ 4 checks
+    stdout | image                  √ 2 checks
+    stdout | container start        √ 8 checks
+    stdout | boot                   √ 8 checks
+    stdout | cluster                √ 2 checks
+    stdout | broker                 √ 4 checks
+    stdout | access                 √ 3 checks
+    stdout | deletion               √ 3 checks
+    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    2. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
+      < (the probe)
+    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 50 sh -s
+      < (the probe)
+    4. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
+      < (the probe)
+    5. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    6. reads kubectl --context test --namespace rabbitmq logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
+    ");
+}
+
+#[test]
+fn needs_no_more_processes_after_an_old_restart() {
+    let restarted = |ready: bool| {
+        let world = healthy();
+        let mut status = objects::running(ready);
+        status["containerStatuses"][0]["restartCount"] = 3.into();
+        world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
+        world.run(&DOCTOR)
+    };
+    let run = restarted(true).ended(0);
+    assert_eq!(run.calls.len(), 6, "{run}");
+    let run = restarted(false);
+    assert_eq!(run.calls.len(), 8, "its log before and the events are read: {run}");
+}
+
+#[test]
+fn shows_the_cause_and_its_consequences() {
+    let run = without_image().run(&DOCTOR).ended(4);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @r#"
+    $ mqctl doctor prodmq   [exit 4]
+    test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
+
+    client and helm        √ 5 checks
+    release                √ 7 checks
+    admission              √ 1 check
+    scheduling, volumes    √ 4 checks
+    image
+      × IMG  prodmq-2 cannot pull its image rabbitmq:4.3.6-management
+          image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
+          causes: QQ-LEADERLESS 1 quorum queue has no leader
+          fix:   correct `image` in the profile, then: mqctl install prodmq
+          risk:  none
+          see:   mqctl explain IMG
+    container start        √ 8 checks
+    boot                   √ 8 checks
+    cluster                √ 2 checks
+    broker                 √ 4 checks
+    access                 √ 3 checks
+    deletion               √ 3 checks
+    "#);
+}
+
+/// The peers run, but the broker waits for them because it cannot resolve their names.
+fn without_names() -> World {
+    let world = healthy();
+    let address = |pod: &str, ready: bool| {
+        let mut status = objects::running(ready);
+        status["podIP"] = format!("10.42.0.{}", &pod[7..]).into();
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
+    };
+    PODS.iter().for_each(|pod| address(pod, *pod != "prodmq-2"));
+    let mut service = serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}});
+    service["spec"] = serde_json::json!({"clusterIP": "None", "publishNotReadyAddresses": true});
+    world.object("service.prodmq-headless", &service);
+    let host = |pod: &str| format!("{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
+    let names = format!("@@ names\n{}\n{}\n\n@@ end", host("prodmq-0"), host("prodmq-3"));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", false).replace("@@ end", &names));
+    world
+}
+
+#[test]
+fn reports_a_peer_whose_name_does_not_resolve() {
+    let run = without_names().run(&DOCTOR).ended(4);
+    assert_snapshot!(run.words(), @"
+    $ mqctl doctor prodmq   [exit 4]
+    test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
+
+    client and helm        √ 5 checks
+    release                √ 7 checks
+    admission              √ 1 check
+    scheduling, volumes    √ 4 checks
+    image                  √ 2 checks
+    container start
+      × DNS  prodmq-2 cannot resolve the host names of other brokers
+          prodmq-2 finds no address for prodmq-0, whose pod has 10.42.0.0
+          fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
+          risk:  none: the brokers continue by themselves when DNS works again
+          see:   mqctl explain DNS
+    boot                   √ 8 checks
+    cluster                √ 2 checks
+    broker                 √ 4 checks
+    access                 √ 3 checks
+    deletion               √ 3 checks
+    ");
+}
+
+#[test]
+fn prints_findings_as_json() {
+    let json = without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).ended(4).json();
+    assert_eq!((&json["kind"], &json["healthy"]), (&"Findings".into(), &false.into()));
+    assert_snapshot!(serde_json::to_string_pretty(&json["findings"]).unwrap(), @r#"
+    [
+      {
+        "code": "IMG",
+        "consequences": [
+          {
+            "code": "QQ-LEADERLESS",
+            "fix": "mqctl status prodmq     shows the brokers that must run again",
+            "forecast": false,
+            "message": "1 quorum queue has no leader",
+            "proof": [
+              "orders"
+            ],
+            "risk": "none; but deleting such a queue loses its messages",
+            "severity": "error",
+            "subjects": [
+              "orders"
+            ]
+          }
+        ],
+        "fix": "correct `image` in the profile, then: mqctl install prodmq",
+        "forecast": false,
+        "layer": "image",
+        "message": "prodmq-2 cannot pull its image rabbitmq:4.3.6-management",
+        "proof": [
+          "image: ImagePullBackOff: Back-off pulling image \"rabbitmq:9.9.9\""
+        ],
+        "risk": "none",
+        "severity": "error",
+        "subjects": [
+          "prodmq-2"
+        ]
+      }
+    ]
+    "#);
+}
+
+#[test]
+fn prints_findings_for_a_pipeline() {
+    let run = without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).ended(4);
+    assert_snapshot!(run.stderr, @"::error title=IMG::prodmq-2 cannot pull its image rabbitmq:4.3.6-management; fix: correct `image` in the profile, then: mqctl install prodmq");
+}
+
+#[test]
+fn hides_codes_that_were_not_requested() {
+    let world = without_image();
+    world.run(&[&DOCTOR[..], &["--only", "SPLIT"]].concat()).ended(0);
+    let run = world.run(&[&DOCTOR[..], &["--suppress", "IMG"]].concat()).ended(4);
+    assert!(run.stdout.contains("× QQ-LEADERLESS") && !run.stdout.contains("IMG"), "{run}");
+    let run = world.run(&[&DOCTOR[..], &["--only", "NONSENSE"]].concat()).ended(64);
+    run.changed_nothing();
+}
+
+#[test]
+fn warnings_fail_only_with_strict() {
+    let world = healthy();
+    let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    world.write("cluster/statefulset.prodmq", &text.replace("\"replicas\":3", "\"replicas\":4"));
+    let run = world.run(&DOCTOR).ended(0);
+    assert!(run.stdout.contains("‼ TWO-NODES"), "{run}");
+    world.run(&[&DOCTOR[..], &["--detailed-exitcode"]].concat()).ended(2);
+    world.run(&[&DOCTOR[..], &["--fail-on", "warning"]].concat()).ended(4);
+}
+
+#[test]
+fn stops_waiting_at_the_timeout_or_when_healthy() {
+    healthy().run(&[&DOCTOR[..], &["--wait"]].concat()).ended(0);
+    let run = without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).ended(4);
+    assert!(run.stdout.contains("× IMG"), "{run}");
+}
+
+#[test]
+fn shows_no_secrets() {
+    let world = healthy();
+    world.write("cluster/log.prodmq-0", &format!("[pod/prodmq-0/rabbitmq] cookie {COOKIE}, password {PASSWORD}\n"));
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
+    world.write("cluster/probe.prodmq-0", "");
+    let run = world.run(&[&DOCTOR[..], &["-vv", "--timeout", "5s"]].concat());
+    assert!(run.stdout.contains("cookie (Erlang cookie), password (password)"), "{run}");
+    for text in [&run.stdout, &run.stderr, &run.calls.iter().map(|call| call.args.join(" ")).collect()] {
+        for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
+            assert!(!text.contains(canary), "{text}");
+        }
+    }
+}
+
+#[test]
+fn reports_a_missing_release() {
+    let run = World::with_secrets().run(&DOCTOR).ended(4);
+    run.changed_nothing();
+    assert!(run.stdout.contains("× NOT-INSTALLED  the release is not installed"), "{run}");
+}
+
+#[test]
+fn reports_an_unreachable_cluster() {
+    let world = healthy();
+    world.rule("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
+    let run = world.run(&DOCTOR).ended(69);
+    run.changed_nothing();
+    assert_snapshot!(run.stderr, @r"
+    error: the state of `prodmq` is unknown: `kubectl get`: Unable to connect to the server: i/o timeout
+    hint: kubectl cluster-info   # does the API server answer?
+    see: mqctl explain UNREACHABLE
+    ");
+    world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));
+    world.run(&[&DOCTOR[..], &["--context", "test"]].concat()).ended(78).changed_nothing();
+}

@@ -1,0 +1,333 @@
+//! What the doctor reports for failed starts, and for pods without an image, a node or a volume: cause, evidence and
+//! fix.
+
+use mqctl::error::code::ErrorCode;
+use serde_json::json;
+
+use crate::doctor::causes::crashed;
+use crate::doctor::findings::{at, boots, killed, unscheduled, waits};
+use crate::doctor::scenarios::{Scenario, recorded};
+
+/// Checks the only finding: the end of its title, its first evidence, and its fix.
+fn told(scenario: &Scenario, code: ErrorCode, case: [&str; 3]) {
+    let found = mqctl::doctor::rules::findings(&scenario.picture());
+    let [(_, finding)] = &found[..] else { panic!("{case:?}: {}", scenario.page()) };
+    let [title, proof, fix] = case;
+    assert_eq!(finding.code, code, "{case:?}");
+    assert!(finding.title.ends_with(title), "{title}: {}", finding.title);
+    assert!(finding.evidence.iter().any(|line| line.ends_with(proof)), "{proof}: {:?}", finding.evidence);
+    assert_eq!(finding.fix, fix, "{title}");
+}
+
+/// Logs with the expected findings.
+const STARTS: [(&str, [&str; 3]); 13] = [
+    (
+        "2026-03-02 08:00:01.1+00:00 [error] <0.9.0> Error preparing configuration in phase transform_datatypes:\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.9.0>   - Conf file attempted to set unknown variable: queue_lazy_mode\n\
+         2026-03-02 08:00:01.3+00:00 [error] <0.9.0> BOOT FAILED\n\
+         2026-03-02 08:00:01.3+00:00 [error] <0.9.0> Error during startup: {error,failed_to_prepare_configuration}",
+        [
+            "its version has no setting `queue_lazy_mode`",
+            "- Conf file attempted to set unknown variable: queue_lazy_mode",
+            "remove `queue_lazy_mode` from values.configuration, or enable the plugin that has it, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\n\nConfig file generation failed 10:51:14.510 [error] You've tried to set no.such, but there is no setting with that name.\n\n\
+         BOOT FAILED\n===========\n\nError description:\n    rabbit:start_it/1 line 448\nexit:generate_config_file",
+        [
+            "its version has no setting `no.such`",
+            "You've tried to set no.such, but there is no setting with that name.",
+            "remove `no.such` from values.configuration, or enable the plugin that has it, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "2026-03-02 08:00:01.1+00:00 [error] <0.9.0> ssl_options.certfile invalid, file does not exist or cannot be read by the node\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.9.0> BOOT FAILED\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.9.0> Error during startup: {error,failed_to_prepare_configuration}",
+        [
+            "the file of the setting `ssl_options.certfile` is not in the container",
+            "ssl_options.certfile invalid, file does not exist or cannot be read by the node",
+            "mount the file, or remove `ssl_options.certfile` from values.configuration, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\nError during startup: {error,<<\"{no_such_user,<<\\\"ghost\\\">>}\">>}",
+        [
+            "the definitions file refers to the user `ghost`, which it does not define",
+            "Error during startup: {error,<<\"{no_such_user,<<\\\"ghost\\\">>}\">>}",
+            "add the user `ghost` to the file that `load_definitions` names, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\nError during startup: {error,{missing_dependencies,\n   [rabbitmq_top],[]}}",
+        [
+            "its image has no plugin `rabbitmq_top`",
+            "{error,{missing_dependencies,[rabbitmq_top],[]}}",
+            "remove `rabbitmq_top` from the plugins, or use an image that contains it, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "mkdir: cannot create directory '/var/lib/rabbitmq/mnesia': Permission denied",
+        [
+            "it may not write to its volume",
+            "mkdir: cannot create directory '/var/lib/rabbitmq/mnesia': Permission denied",
+            "values: {podSecurityContext: {fsGroup: 999}}     in the profile, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\nERROR: distribution port 25672 in use on rmq-2 (by non-Erlang process?)",
+        [
+            "another process uses one of its ports",
+            "ERROR: distribution port 25672 in use on rmq-2 (by non-Erlang process?)",
+            "change the port in values.configuration, or remove the container that uses it, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "eheap_alloc: Cannot allocate 1048576 bytes of memory (of type \"heap\").\n\nCrash dump is being written to: /erl_crash.dump...done",
+        [
+            "the Erlang VM does not get enough memory",
+            "eheap_alloc: Cannot allocate 1048576 bytes of memory (of type \"heap\").",
+            "values: {resources: {limits: {memory: 1024Mi}}}     in the profile, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "2021-02-19 17:25:44.833 [error] <0.269.0> Failed to fetch a list of nodes from Kubernetes API: 403\n\
+         BOOT FAILED\n===========\nException during startup:\n\nexit:{error,\"403\"}",
+        [
+            "its service account may not list endpoints",
+            "Failed to fetch a list of nodes from Kubernetes API: 403",
+            "kubectl --namespace rabbitmq create role rmq-peers --verb get,list --resource endpoints && kubectl --namespace rabbitmq \
+             create rolebinding rmq-peers --role rmq-peers --serviceaccount rabbitmq:default",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\nError during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
+        [
+            "its metadata was migrated to Khepri, and the other brokers use Mnesia",
+            "{error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}",
+            "mqctl recover rmq",
+        ],
+    ),
+    (
+        "BOOT FAILED\n===========\nException during startup:\n\nerror:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
+        [
+            "another broker started or stopped while it joined",
+            "error:{case_clause,{error,{node_not_running,'rabbit@rmq-1'}}}",
+            "kubectl --namespace rabbitmq delete pod rmq-2     starts it again without the back-off",
+        ],
+    ),
+    (
+        "exec /usr/local/bin/docker-entrypoint.sh: exec format error",
+        [
+            "its image is for another processor architecture",
+            "exec /usr/local/bin/docker-entrypoint.sh: exec format error",
+            "use an image for the architecture of the nodes, then: mqctl upgrade rmq",
+        ],
+    ),
+    (
+        "error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated\nerror: deprecated environment variables detected",
+        [
+            "its image refuses the environment variable `RABBITMQ_VM_MEMORY_HIGH_WATERMARK`",
+            "error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated",
+            "remove `RABBITMQ_VM_MEMORY_HIGH_WATERMARK` from the environment, and use values.configuration instead, then: mqctl upgrade rmq",
+        ],
+    ),
+];
+
+#[test]
+fn names_the_cause_of_a_failed_start() {
+    for (log, case) in STARTS {
+        told(&crashed(log), ErrorCode::NotReady, case);
+    }
+}
+
+#[test]
+fn suggests_how_to_return_from_a_version_that_is_too_new() {
+    let mut scenario = crashed(
+        "2026-03-02 08:00:01.1+00:00 [error] <0.566.0> Feature flags: `amqp_filter_set_bug`: unsupported; aborting\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.209.0> BOOT FAILED\n\
+         2026-03-02 08:00:01.2+00:00 [error] <0.209.0> Error during startup: {error,unsupported}",
+    );
+    scenario.pod(2)["spec"]["containers"][0]["image"] = json!("rabbitmq:4.3.6-management");
+    let case = [
+        "the other brokers do not support its feature flag `amqp_filter_set_bug`",
+        "Feature flags: `amqp_filter_set_bug`: unsupported; aborting",
+        "image: {tag: 4.0.5-management}     in the profile, then: mqctl upgrade rmq; mqctl upgrade rmq --to 4.3     prints the steps",
+    ];
+    told(&scenario, ErrorCode::VersionStep, case);
+}
+
+#[test]
+fn reports_a_rejected_cookie_from_the_log() {
+    let words = "** Connection attempt from node 'rabbit@rmq-2' rejected. Invalid challenge reply. **";
+    let rejected = |node: &str| {
+        let mut scenario = crashed("2026-11-22 15:00:00.1+00:00 [info] <0.1.0> Starting RabbitMQ 4.0.5 on Erlang 27");
+        let time = at(&scenario, -2).replace('T', " ").replace('Z', ".1+00:00");
+        let words = words.replace("rabbit@rmq-2", node);
+        scenario.logs[0] += &["\n", &time, " [error] <0.7.0> ", &words].concat();
+        scenario
+    };
+    let case =
+        ["rmq-2 cannot connect to the other brokers: different Erlang cookie", words, "mqctl credentials verify rmq"];
+    told(&rejected("rabbit@rmq-2"), ErrorCode::Cookie, case);
+    assert_eq!(rejected("rabbitmqcli-12-rabbit@rmq-2").codes(), [ErrorCode::NotReady], "a CLI is no broker");
+}
+
+fn event(scenario: &mut Scenario, kind: &str, name: &str, message: &str) {
+    let time = at(scenario, -5);
+    scenario.objects.push(json!({"kind": "Event", "type": "Warning", "reason": "Failed", "lastTimestamp": time,
+        "involvedObject": {"kind": kind, "name": name}, "message": message}));
+}
+
+const IMAGES: [(&str, &str); 4] = [
+    (
+        "rpc error: code = NotFound desc = docker.io/library/rabbitmq:9.9.9: not found",
+        "correct `image` in the profile, then: mqctl install rmq",
+    ),
+    (
+        "failed to fetch anonymous token: unexpected status: 401 Unauthorized",
+        "kubectl --namespace rabbitmq create secret docker-registry SECRET --from-file .dockerconfigjson=config.json     \
+         then: values: {image: {pullSecrets: [SECRET]}}     in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "dial tcp: lookup registry-1.docker.io: no such host",
+        "image: {repository: REGISTRY/rabbitmq}     in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "tls: failed to verify certificate: x509: certificate signed by unknown authority",
+        "add the registry's certificate authority to the container runtime of each node",
+    ),
+];
+
+#[test]
+fn quotes_the_registry_error_of_an_image() {
+    for (answer, fix) in IMAGES {
+        let mut scenario = recorded("healthy-khepri");
+        waits(&mut scenario, 2, "ImagePullBackOff", "Back-off pulling image \"rabbitmq:4.0.5-management\"");
+        event(&mut scenario, "Pod", "rmq-2", answer);
+        event(&mut scenario, "Pod", "rmq-2", "Error: ImagePullBackOff");
+        told(&scenario, ErrorCode::Img, ["rabbitmq:4.0.5-management", answer, fix]);
+    }
+}
+
+const PLACES: [(&str, &str); 5] = [
+    (
+        "1 node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }, 2 Insufficient memory.",
+        "add a node with more free memory",
+    ),
+    (
+        "3 node(s) had untolerated taint {dedicated: database}.",
+        "values: {tolerations: [{key: dedicated, operator: Exists}]}     in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "3 node(s) were unschedulable.",
+        "kubectl --namespace rabbitmq uncordon NODE     for a node that `kubectl get nodes` shows as SchedulingDisabled",
+    ),
+    (
+        "3 node(s) didn't match pod anti-affinity rules.",
+        "add a node, or allow two brokers on one: values: {affinity: {}}     in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "1 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.",
+        "kubectl --namespace rabbitmq describe nodes     shows the node with the condition disk-pressure",
+    ),
+];
+
+#[test]
+fn suggests_a_fix_for_each_scheduling_failure() {
+    for (words, fix) in PLACES {
+        let mut scenario = recorded("healthy-khepri");
+        unscheduled(&mut scenario, 2, words, 90);
+        told(&scenario, ErrorCode::Unschedulable, ["rmq-2", words, fix]);
+    }
+    let mut scenario = recorded("healthy-khepri");
+    unscheduled(&mut scenario, 2, "3 Insufficient memory.", 90);
+    scenario.pod(2)["spec"]["containers"][0]["resources"]["requests"]["memory"] = json!("2Gi");
+    let fix = "values: {resources: {requests: {memory: 256Mi}}}     in the profile, then: mqctl upgrade rmq; or add a node with more free memory";
+    told(&scenario, ErrorCode::Unschedulable, ["rmq-2", "3 Insufficient memory.", fix]);
+}
+
+#[test]
+fn quotes_the_provisioner_of_an_unbound_claim() {
+    let mut scenario = recorded("healthy-khepri");
+    unscheduled(&mut scenario, 2, "pod has unbound immediate PersistentVolumeClaims.", 90);
+    scenario.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
+    let words = "storageclass.storage.k8s.io \"fast\" not found";
+    event(&mut scenario, "PersistentVolumeClaim", "data-rmq-2", words);
+    let fix = "kubectl --namespace rabbitmq get storageclasses     then `storage: {class: …}` in the profile";
+    told(&scenario, ErrorCode::PvcPending, ["rmq-2 gets no volume", words, fix]);
+}
+
+const CONTAINERS: [(&str, &str, &str); 3] = [
+    ("secret \"rmq-rabbitmq\" not found", "a Secret that it needs does not exist", "mqctl recover rmq"),
+    (
+        "container has runAsNonRoot and image will run as root",
+        "Kubernetes cannot confirm that its user is not root",
+        "values: {podSecurityContext: {runAsUser: 999}}     in the profile, then: mqctl upgrade rmq",
+    ),
+    (
+        "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node",
+        "its volume is still attached to another node",
+        "kubectl --namespace rabbitmq get volumeattachments     if that node is gone for good: kubectl --namespace rabbitmq \
+         taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+    ),
+];
+
+#[test]
+fn suggests_a_fix_for_a_container_that_cannot_be_created() {
+    for (words, what, fix) in CONTAINERS {
+        let mut scenario = recorded("healthy-khepri");
+        waits(&mut scenario, 2, "CreateContainerConfigError", words);
+        told(&scenario, ErrorCode::NotReady, [what, words, fix]);
+    }
+}
+
+#[test]
+fn names_a_failed_init_container_with_its_log() {
+    let mut scenario = recorded("healthy-khepri");
+    waits(&mut scenario, 2, "PodInitializing", "");
+    let created = at(&scenario, -150);
+    scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
+    scenario.pod(2)["status"]["initContainerStatuses"] = json!([{"name": "chown", "ready": false, "restartCount": 4,
+        "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 1m20s restarting failed container"}},
+        "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}}]);
+    let case = [
+        "rmq-2 does not start: its init container chown fails",
+        "init container chown failed: Error, exit code 1",
+        "kubectl --namespace rabbitmq logs rmq-2 --container chown",
+    ];
+    told(&scenario, ErrorCode::NotReady, case);
+}
+
+#[test]
+fn warnings_do_not_hide_why_a_broker_is_down() {
+    let mut scenario = crashed("exec /usr/local/bin/docker-entrypoint.sh: exec format error");
+    let force = json!([{"name": "RABBITMQ_FORCE_BOOT", "value": "yes"}]);
+    scenario.pod(2)["spec"]["containers"][0]["env"] = force;
+    assert!(scenario.codes().contains(&ErrorCode::NotReady), "{}", scenario.page());
+    assert!(scenario.codes().len() > 1, "{}", scenario.page());
+}
+
+#[test]
+fn suggests_a_value_for_a_probe_that_interrupts_startup() {
+    let mut scenario = crashed("");
+    scenario.pod(2)["spec"]["containers"][0]["livenessProbe"] = json!({"periodSeconds": 30});
+    scenario.pod(2)["status"]["containerStatuses"][0]["lastState"] = json!({"terminated": {"exitCode": 137, "startedAt": "2026-11-22T15:00:00Z", "finishedAt": "2026-11-22T15:03:00Z"}});
+    scenario.objects.push(killed("rmq-2", "2026-11-22T15:02:40Z"));
+    let case = [
+        "the livenessProbe restarts rmq-2 before it has booted",
+        "Container rabbitmq failed liveness probe, will be restarted",
+        "values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq",
+    ];
+    told(&scenario, ErrorCode::ProbeKill, case);
+}
+
+#[test]
+fn finds_a_missing_khepri_leader_from_the_log_alone() {
+    let mut scenario = recorded("healthy-khepri");
+    boots(&mut scenario, 2, 400);
+    let time = at(&scenario, -390).replace('T', " ").replace('Z', ".1+00:00");
+    scenario.logs[2] = format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
+    assert_eq!(scenario.codes(), [ErrorCode::KhepriLeader], "{}", scenario.page());
+}

@@ -1,0 +1,236 @@
+//! Problems of the cluster: a terminating namespace, rejected objects, an unavailable API server, and wrong clocks.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::credentials::adopt::ADOPT;
+use crate::errors::invalid_input::refused;
+use crate::harness::objects::{self, PASSWORD, base64};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+const AWAY: &str = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
+const LOOK: &str = "kubectl * get statefulsets,pods *";
+
+/// The namespace was deleted, but a finalizer of an object blocks the deletion.
+pub fn with_an_ending_namespace(world: &World) -> &World {
+    let message =
+        "Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances";
+    let namespace = json!({
+        "kind": "Namespace",
+        "metadata": {"name": "rabbitmq", "deletionTimestamp": "2026-11-22T09:00:00Z"},
+        "status": {"phase": "Terminating", "conditions": [
+            {"type": "NamespaceContentRemaining", "status": "False", "message": "All content successfully removed"},
+            {"type": "NamespaceFinalizersRemaining", "status": "True", "message": message},
+        ]},
+    });
+    world.object("namespace.rabbitmq", &namespace);
+    world
+}
+
+#[test]
+fn rejects_a_terminating_namespace() {
+    let world = World::installed();
+    with_an_ending_namespace(&world);
+    assert_snapshot!(refused(&world.run(&INSTALL), 75), @"
+    $ mqctl install prodmq --yes   [exit 75]
+    error: namespace `rabbitmq` is being deleted (Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances); nothing was changed
+    hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m   # then the same command again
+    see: mqctl explain NAMESPACE
+    ");
+    let refused_too: [&[&str]; 5] =
+        [&["upgrade", "prodmq", "--yes"], &["plan", "prodmq"], &["expose", "prodmq", "--yes"], &ROTATE, &ADOPT];
+    for verb in refused_too {
+        assert!(refused(&world.run(verb), 75).contains("error: namespace `rabbitmq` is being deleted (Some content"));
+    }
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+}
+
+const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
+
+#[test]
+fn reports_a_namespace_deleted_during_the_install() {
+    let world = World::with_secrets();
+    let words = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: unable to create new \
+        content in namespace rabbitmq because it is being terminated";
+    world.rule("kubectl * create * <*Lease*", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).ended(75).stderr, @r#"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+    error: install: Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
+    hint: run the same command again when the namespace is gone
+    see: mqctl explain NAMESPACE
+    steps not run: helm install, 3 nodes booted, login as user
+    "#);
+}
+
+#[test]
+fn init_warns_about_a_terminating_namespace() {
+    let world = crate::init::world();
+    with_an_ending_namespace(&world);
+    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
+    assert!(run.stdout.contains("warning: namespace `rabbitmq` is being deleted; wait until it is gone"), "{run}");
+}
+
+#[test]
+fn reports_a_quota_that_rejects_chart_objects() {
+    let world = World::with_secrets();
+    let words = "Error: INSTALLATION FAILED: services \"prodmq\" is forbidden: exceeded quota: small, requested: \
+        services=1, used: services=0, limited: services=0";
+    world.rule("helm upgrade *", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).ended(78).stderr, @r#"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+    error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
+    hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"services":"3"}}}'   # then run the same command again
+    see: mqctl explain ADMISSION
+    steps not run: 3 nodes booted, login as user
+    "#);
+}
+
+#[test]
+fn reports_all_violations_of_a_policy() {
+    let world = World::with_secrets();
+    let words = "Error: INSTALLATION FAILED: 1 error occurred:\n\t* admission webhook \"validate.kyverno.svc-fail\" denied \
+        the request: \n\nresource StatefulSet/rabbitmq/prodmq was blocked due to the following policies \n\nteam-label:\n  \
+        check: 'validation error: a label `team` is wanted'";
+    world.rule("helm upgrade *", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).ended(78).stderr, @r#"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+    error: install: helm install: `helm upgrade`: admission webhook "validate.kyverno.svc-fail" denied the request:
+      resource StatefulSet/rabbitmq/prodmq was blocked due to the following policies
+      team-label:
+        check: 'validation error: a label `team` is wanted'
+    hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
+    see: mqctl explain ADMISSION
+    steps not run: 3 nodes booted, login as user
+    "#);
+}
+
+#[test]
+fn masks_secrets_in_policy_messages() {
+    let world = World::with_secrets();
+    let words = format!(
+        "Error from server: admission webhook \"w\" denied the request:\n{{\"password\":\"{}\"}}",
+        base64(PASSWORD)
+    );
+    world.rule("kubectl * create * <*Lease*", 1, "", &words);
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).ended(78);
+    assert!(!run.stderr.contains(&base64(PASSWORD)) && run.stderr.contains("{\"password\":\"(password)=\"}"), "{run}");
+}
+
+/// The StatefulSet cannot create pods for this reason.
+fn without_pods(reason: &str) -> Transcript {
+    let world = World::with_secrets();
+    world.chart("statefulset.prodmq", &objects::stateful_set(0, "DIGEST"));
+    for pod in objects::PODS {
+        world.remove(&format!("chart/pod.{pod}"));
+    }
+    let message = format!("create Pod prodmq-0 in StatefulSet prodmq failed error: {reason}");
+    let event =
+        json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": "2026-11-22T09:00:00Z", "message": message});
+    world.object("event.1", &event);
+    world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(75)
+}
+
+#[test]
+fn reports_a_quota_that_rejects_pods() {
+    let reason =
+        "pods \"prodmq-0\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0";
+    assert_snapshot!(without_pods(reason).stderr, @r#"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+       0.0s helm release installed
+       0.0s prodmq-0 not created yet
+       0.0s prodmq-1 not created yet
+       0.0s prodmq-2 not created yet
+       0.0s prodmq-0 create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
+    error: install: 3 nodes booted: not finished after 1s: 0 of 3 brokers are ready
+      prodmq-0   create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
+      prodmq-1   not created yet
+      prodmq-2   not created yet
+    hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"pods":"3"}}}'   # then run the same command again
+    see: mqctl explain ADMISSION
+    steps not run: login as user
+    "#);
+}
+
+#[test]
+fn prints_the_whole_policy_message_for_rejected_pods() {
+    let reason = "admission webhook \"w\" denied the request: \n\nteam-label:\n  check: a label `team` is wanted\n";
+    let run = without_pods(reason);
+    assert!(run.stderr.contains("denied the request: team-label: check: a label `team` is wanted\n"), "{run}");
+}
+
+#[test]
+fn keeps_waiting_during_an_api_server_outage() {
+    let world = World::with_secrets();
+    world.fails(LOOK, 2, AWAY);
+    // Just started, it has not read its rules yet.
+    world.fails(LOOK, 1, "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot list resource \"pods\"");
+    assert_snapshot!(world.run(&INSTALL).ended(0).stderr, @"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+       0.0s helm release installed
+       0.0s the API server does not answer; mqctl keeps waiting
+       0.0s the API server answers again
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+    ");
+}
+
+#[test]
+fn stops_at_the_timeout_if_the_api_server_stays_down() {
+    let world = World::with_secrets();
+    world.rule(LOOK, 1, "", AWAY);
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).ended(69).stderr, @"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+       0.0s Secret prodmq-mqctl-credentials written
+       0.0s helm release installed
+       0.0s the API server does not answer; mqctl keeps waiting
+    error: install: 3 nodes booted: the API server did not answer at the end of the wait (2s)
+    hint: run the same command again to continue
+    see: mqctl explain UNREACHABLE
+    steps not run: login as user
+    ");
+}
+
+#[test]
+fn handles_an_api_server_outage_while_pods_stop() {
+    let world = World::installed();
+    world.fails("kubectl * get --ignore-not-found --output json pod/*", 1, AWAY);
+    let run = world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    assert!(run.stderr.contains("the API server does not answer; mqctl keeps waiting"), "{run}");
+    assert!(run.stderr.contains("the API server answers again"), "{run}");
+}
+
+/// All timestamps of the cluster are in the next century, because its clock or the local one is wrong.
+fn in_the_future(world: &World) {
+    for (file, bytes) in world.files_below("cluster") {
+        let text = String::from_utf8(bytes).unwrap().replace("2026-11-22", "2126-11-22");
+        world.write(
+            &file,
+            &text.replace("\"metadata\":{", "\"metadata\":{\"creationTimestamp\":\"2126-11-22T09:00:00Z\","),
+        );
+    }
+}
+
+#[test]
+fn ignores_differences_between_clocks() {
+    for args in
+        [&["status", "prodmq"][..], &["install", "prodmq"], &["plan", "prodmq"], &["credentials", "verify", "prodmq"]]
+    {
+        let (right, wrong) = (World::installed(), World::installed());
+        in_the_future(&wrong);
+        let (right, wrong) = (right.run(args).ended(0), wrong.run(args).ended(0));
+        assert_eq!(right.to_string(), wrong.to_string());
+    }
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
+    in_the_future(&world);
+    refused(&world.run(&INSTALL), 78);
+}

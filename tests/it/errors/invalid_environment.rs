@@ -1,0 +1,157 @@
+//! Invalid environments: flags and variables, kubeconfigs, old programs, and leftovers of killed runs.
+
+use insta::assert_snapshot;
+
+use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+
+#[test]
+fn rejects_invalid_timeouts() {
+    for time in ["soon", "10", "0s", "25h", "-1m", "1m30"] {
+        let flag = World::new().run(&["install", "prodmq", "--yes", &format!("--timeout={time}")]);
+        let variable = World::new().run_with(("MQCTL_TIMEOUT", time), &INSTALL);
+        for run in [flag, variable] {
+            let said = refused_at_once(&run, 64);
+            assert!(said.contains(&format!("invalid value '{time}' for '--timeout <TIME>': expected ")), "{said}");
+        }
+    }
+}
+
+#[test]
+fn rejects_invalid_values_in_environment_variables() {
+    for (name, value, words) in [
+        ("MQCTL_OUTPUT", "yaml", "invalid value 'yaml' for '--output <OUTPUT>'"),
+        ("MQCTL_COLOR", "red", "invalid value 'red' for '--color <COLOR>'"),
+        ("MQCTL_VERBOSE", "lots", "invalid value 'lots' for '--verbose...'"),
+        ("MQCTL_NAMESPACE", "Rabbit MQ", "`--namespace`: expected 1 to 63 of a-z, 0-9 and `-`"),
+    ] {
+        let said = refused_at_once(&World::new().run_with((name, value), &INSTALL), 64);
+        assert!(said.contains(words), "{said}");
+    }
+    for (name, value, code, words) in [
+        ("MQCTL_PROFILE", "none.yaml", 65, "no profile `prodmq`; looked for none.yaml"),
+        ("MQCTL_KUBECONFIG", "none", 69, "no kubeconfig; looked for none"),
+        ("MQCTL_CONFIRM", "other", 64, "`--confirm other` is not the name of the release"),
+    ] {
+        let run = World::installed().run_with((name, value), &["delete", "prodmq", "--purge"]);
+        let said = refused(&run, code);
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
+fn ignores_empty_environment_variables() {
+    for name in ["MQCTL_TIMEOUT", "MQCTL_NAMESPACE", "MQCTL_PROFILE", "MQCTL_KUBECONFIG", "MQCTL_CONTEXT", "MQCTL_YES"]
+    {
+        let run = World::with_secrets().run_with((name, ""), &["plan", "prodmq"]).ended(0);
+        assert_eq!(run.stdout, World::with_secrets().run(&["plan", "prodmq"]).stdout, "{name}");
+    }
+}
+
+/// Checks all commands that need a cluster.
+fn each_verb(world: &World, code: i32) -> String {
+    let run = |args: &[&str]| refused_at_once(&world.run(args), code);
+    ["plan", "status", "upgrade"].iter().for_each(|verb| drop(run(&[verb, "prodmq"])));
+    run(&INSTALL)
+}
+
+#[test]
+fn reports_a_missing_kubeconfig() {
+    let world = World::with_secrets();
+    world.remove("home/kubeconfig");
+    assert_snapshot!(each_verb(&world, 69), @"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: no kubeconfig; looked for ~/home/kubeconfig
+    hint: pass --kubeconfig PATH, or set KUBECONFIG
+    ");
+    let in_a_pod = world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).ended(0);
+    assert!(in_a_pod.stdout.starts_with("in-cluster / rabbitmq / prodmq"), "{in_a_pod}");
+    world.run(&["inspect", "prodmq"]).ended(0);
+}
+
+#[test]
+fn reports_an_unreadable_kubeconfig() {
+    let world = World::with_secrets();
+    world.write("home/kubeconfig", "apiVersion: v1\nusers: [{name: a, user: {token: CANARY}\n");
+    let said = each_verb(&world, 69);
+    assert!(!said.contains("CANARY"), "{said}");
+    assert_snapshot!(said, @"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: kubeconfig `~/home/kubeconfig`: not YAML
+    hint: pass --kubeconfig PATH, or set KUBECONFIG
+    ");
+    world.remove("home/kubeconfig");
+    std::fs::create_dir(world.path("home/kubeconfig")).unwrap();
+    assert!(each_verb(&world, 69).contains("kubeconfig `~/home/kubeconfig`: Is a directory"));
+}
+
+#[test]
+fn reports_a_kubeconfig_without_a_context() {
+    let world = World::with_secrets();
+    world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: ''\n");
+    let words = "The connection to the server localhost:8080 was refused - did you specify the right host or port?";
+    world.rule("kubectl *", 1, "", words);
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: `kubectl get`: The connection to the server localhost:8080 was refused - did you specify the right host or port?
+    hint: kubectl config use-context NAME   # without a context, kubectl connects to this computer
+    see: mqctl explain UNREACHABLE
+    ");
+}
+
+#[test]
+fn rejects_old_versions_of_helm_and_kubectl() {
+    let world = World::with_secrets();
+    world.rule("helm list *", 1, "", "Error: unknown flag: --superseded");
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: `helm list`: unknown flag: --superseded
+    hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later: mqctl version
+    ");
+    let world = World::with_secrets();
+    world.rule(
+        "kubectl * create * <*Lease*",
+        1,
+        "",
+        "Error: unknown flag: --validate\nSee 'kubectl create --help' for usage.",
+    );
+    let run = world.run(&INSTALL).ended(69);
+    assert_eq!((run.changing_verbs(), run.wrote.len()), (vec!["create"], 0), "nothing came of it: {run}");
+    assert!(run.stderr.contains("hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later"), "{run}");
+}
+
+#[test]
+fn removes_leftovers_of_a_killed_chart_export() {
+    let world = World::new();
+    std::fs::create_dir_all(world.path("work/.mq.mqctl-new-4194305/templates")).unwrap();
+    let run: Transcript = world.run(&["chart", "export", "mq"]).ended(0);
+    assert!(!world.path("work/.mq.mqctl-new-4194305").exists() && world.path("work/mq/Chart.yaml").exists(), "{run}");
+}
+
+/// As in a read-only checkout of a pipeline.
+#[test]
+fn installs_without_a_writable_secrets_file() {
+    let world = World::new();
+    std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
+    let run = world.run(&INSTALL).ended(0);
+    assert!(run.stderr.contains("; the credentials are only in the Secret in the cluster"), "{run}");
+    assert_eq!(run.stderr.matches("cannot write `profiles/prodmq.secrets.yaml`").count(), 1, "{run}");
+    world.run(&INSTALL).ended(0);
+}
+
+/// A new cookie stops all brokers before it is written. If that failed, they would stay down.
+#[test]
+fn refuses_a_rotation_without_a_writable_secrets_file() {
+    let world = World::installed();
+    world.remove(crate::harness::world::SECRETS_FILE);
+    std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
+    for what in [&["--cookie"][..], &[]] {
+        let run = world.run(&[&["credentials", "rotate", "prodmq", "--yes"], what].concat()).ended(1);
+        run.changed_nothing();
+        assert_eq!(run.stderr.matches("cannot write").count(), 1, "{run}");
+        assert!(run.stderr.contains("nothing was changed"), "{run}");
+    }
+}

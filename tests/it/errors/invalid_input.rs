@@ -1,0 +1,260 @@
+//! Invalid input: profiles in other formats, invalid secrets, and volumes that differ from the profile.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use insta::assert_snapshot;
+
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+
+/// Checks that the command failed with this code and changed nothing. Returns its output.
+#[track_caller]
+pub fn refused(run: &Transcript, code: i32) -> String {
+    assert_eq!(run.code, Some(code), "{run}");
+    run.changed_nothing();
+    run.words()
+}
+
+/// Like `refused`, and checks that no process was started.
+#[track_caller]
+pub fn refused_at_once(run: &Transcript, code: i32) -> String {
+    assert!(run.calls.is_empty(), "{run}");
+    refused(run, code)
+}
+
+#[track_caller]
+fn read_as(bytes: &[u8]) -> Transcript {
+    let world = World::with_secrets();
+    fs::write(world.path("work/profiles/prodmq.yaml"), bytes).unwrap();
+    world.run(&["plan", "prodmq"])
+}
+
+fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+#[test]
+fn rejects_files_that_are_not_utf8_yaml() {
+    let with_mark = [&[0xff, 0xfe], &utf16(PROFILE)[..]].concat();
+    for (bytes, words) in [
+        (&with_mark[..], "  1:1   not UTF-8; save the file as UTF-8"),
+        (&utf16(PROFILE), "  1:2   control character U+0000; if the file is UTF-16, save it as UTF-8"),
+        (format!("\u{feff}{PROFILE}").as_bytes(), "  1:1   byte order mark; save the file as UTF-8 without one"),
+        (b"format: 1\nnamespace: r\xe9seau\n", "  2:13  not UTF-8; save the file as UTF-8"),
+        (b"format: 1\nnamespace: rabbitmq\nstorage:\n\tsize: 8Gi\n", "  4:2   tabs disallowed within this context"),
+        (b"format = 1\nnamespace = \"rabbitmq\"\n", "expected `key: value` lines, found a single value"),
+        (b"<profile/>\n", "expected `key: value` lines, found a single value"),
+        (b"", "the file is empty"),
+        (b"# nothing yet\n", "the file is empty"),
+    ] {
+        let said = refused_at_once(&read_as(bytes), 65);
+        assert!(said.contains(words) && said.contains("prodmq.yaml has 1 mistake\n"), "{said}");
+    }
+}
+
+#[test]
+fn accepts_json_and_crlf() {
+    let crlf = PROFILE.replace('\n', "\r\n");
+    for text in [crlf.as_str(), r#"{"format": 1, "namespace": "rabbitmq"}"#, "---\nformat: 1\nnamespace: rabbitmq"] {
+        assert_eq!(read_as(text.as_bytes()).ended(0).stdout, read_as(PROFILE.as_bytes()).stdout, "{text:?}");
+    }
+}
+
+#[test]
+fn rejects_yaml_anchors_tags_and_other_formats() {
+    let text = "format: 2\nnamespace: &ns rabbitmq\nrelease: *ns\nstorage: {<<: {size: 8Gi}}\nvalues: {a: !x 1}\n\
+        replicas: 3\nreplicas: 0\nimage: {tag: 4.3}\n";
+    assert_snapshot!(refused_at_once(&read_as(text.as_bytes()), 65), @"
+    $ mqctl plan prodmq   [exit 65]
+    error: profiles/prodmq.yaml has 5 mistakes
+      2:12  `namespace`    anchors (`&name`) are not supported
+      3:10  `release`      aliases (`*name`) are not supported; write the value out
+      4:11  `storage.<<`   merge keys are not supported; write the keys out
+      5:13  `values.a`     tags (`!name`) are not supported
+      7:1   `replicas`     duplicate key in lines 6 and 7; keep one
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn names_both_lines_of_a_duplicate_key() {
+    let text =
+        format!("{PROFILE}values: {{podLabels: {{a: b}}}}\nvalues: {{resources: {{limits: {{memory: 2Gi}}}}}}\n");
+    let said = refused_at_once(&read_as(text.as_bytes()), 65);
+    assert!(said.contains("duplicate key in lines 3 and 4; merge both under one `values:`"), "{said}");
+}
+
+#[test]
+fn rejects_names_that_are_too_long_or_invalid() {
+    let long = "a".repeat(64);
+    for (text, words) in [
+        (format!("format: 1\nnamespace: {long}\n"), "`namespace`   expected 1 to 63 of a-z, 0-9 and `-`"),
+        (format!("{PROFILE}release: {}\n", &long[..41]), "`release`   expected 1 to 40 of a-z, 0-9 and `-`"),
+        (format!("{PROFILE}storage: {{size: 8 GB}}\n"), "`storage.size`   expected a size such as 8Gi, found `8 GB`"),
+        (format!("{PROFILE}replicas: 0\n"), "`replicas`   expected 1 to 9 brokers, found `0`"),
+        (format!("{PROFILE}replicas: three\n"), "`replicas`   expected a whole number, found `three`"),
+        ("format: 1\n".to_owned(), "`namespace`   missing; for example `namespace: rabbitmq`"),
+    ] {
+        let said = refused_at_once(&read_as(text.as_bytes()), 65);
+        assert!(said.contains(words), "{said}");
+    }
+    let run = World::new().run(&["plan", "prodmq", "--namespace", "Rabbit_MQ"]);
+    assert!(refused_at_once(&run, 64).contains("error: `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`"));
+}
+
+#[test]
+fn warns_about_an_even_number_of_brokers() {
+    let run = read_as(format!("{PROFILE}replicas: 2\n").as_bytes()).ended(0);
+    assert!(
+        run.stdout.ends_with("warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n")
+    );
+}
+
+/// Writes a secrets file with this text.
+fn secrets(text: &str) -> World {
+    let world = World::new();
+    world.write(SECRETS_FILE, text);
+    fs::set_permissions(world.path(SECRETS_FILE), fs::Permissions::from_mode(0o600)).unwrap();
+    world
+}
+
+#[test]
+fn rejects_cookies_that_erlang_or_a_shell_changes() {
+    for (line, words) in [
+        ("erlangCookie: ''", "1:15 `erlangCookie`: expected a non-empty string in quotes"),
+        ("erlangCookie: 'CANARY '", "1:15 `erlangCookie`: it contains a space or a non-ASCII character"),
+        ("erlangCookie: 'CANARYé'", "1:15 `erlangCookie`: it contains a space or a non-ASCII character"),
+        ("erlangCookie: 'CANARY$HOME'", "1:15 `erlangCookie`: it contains a quote, a backslash, a backtick or a `$`"),
+        (
+            "erlangCookie: \"CANARY\\ttab\"",
+            "1:15 `erlangCookie`: it contains a line break or another control character",
+        ),
+        ("password: \"CANARY\\nline\"", "1:11 `password`: it contains a line break or another control character"),
+    ] {
+        let said = refused_at_once(&secrets(&format!("{line}\n")).run(&INSTALL), 65);
+        assert!(said.contains(&format!("`profiles/prodmq.secrets.yaml`: {words}")), "{said}");
+        assert!(!said.contains("CANARY"), "{said}");
+    }
+}
+
+/// Writes a profile with this source for the cookie.
+fn sourced(source: &str) -> World {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}credentials: {{erlangCookie: {source}}}\n"));
+    world
+}
+
+#[test]
+fn rejects_invalid_cookies_from_a_source() {
+    let world = sourced("{file: cookie.txt}");
+    world.write("work/profiles/cookie.txt", "CANARY CANARY\n");
+    assert_snapshot!(refused_at_once(&world.run(&INSTALL), 65), @"
+    $ mqctl install prodmq --yes   [exit 65]
+    error: `credentials.erlangCookie`: profiles/cookie.txt contains no usable value: it contains a space or a non-ASCII character, which Erlang does not accept
+    ");
+    let run = sourced("{env: COOKIE}").run_with(("COOKIE", "CANARY\nCANARY"), &INSTALL);
+    assert!(refused_at_once(&run, 65).contains("$COOKIE contains no usable value: it contains a line break"));
+}
+
+#[test]
+fn ignores_trailing_line_breaks_in_secrets() {
+    let command = format!("{{command: [/bin/echo, {COOKIE}]}}");
+    for source in ["{env: COOKIE}", "{file: cookie.txt}", &command] {
+        let world = sourced(source);
+        world.write("work/profiles/cookie.txt", &format!("{COOKIE}\r\n"));
+        let install = [&INSTALL[..], &["--allow-commands"]].concat();
+        let run = world.run_with(("COOKIE", &format!("{COOKIE}\n")), &install).ended(0);
+        let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
+        assert!(run.changes()[0].stdin.contains(&applied), "{source}: {run}");
+    }
+    let world = secrets(&format!("erlangCookie: \"{COOKIE}\\n\"\npassword: \"{PASSWORD}\\r\\n\"\n"));
+    let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
+    assert!(world.run(&INSTALL).ended(0).changes()[0].stdin.contains(&applied));
+}
+
+#[test]
+fn reports_source_commands_that_hang_or_are_killed() {
+    let run = sourced("{command: [/bin/sleep, '60']}").run(&[
+        "install",
+        "prodmq",
+        "--yes",
+        "--timeout",
+        "1s",
+        "--allow-commands",
+    ]);
+    assert_snapshot!(refused_at_once(&run, 75), @"
+    $ mqctl install prodmq --yes --timeout 1s --allow-commands   [exit 75]
+    error: `credentials.erlangCookie`: source command `/bin/sleep` did not end in time
+    ");
+    let run = sourced("{command: [/bin/sh, -c, 'kill -9 $$']}").run(&[&INSTALL[..], &["--allow-commands"]].concat());
+    assert!(refused_at_once(&run, 65).contains("source command `/bin/sh` failed (by a signal)"));
+}
+
+/// Only the volumes of an earlier install exist. The profile requests this storage.
+pub fn after_a_delete(size: &str, class: &str) -> World {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
+    world.profile("prodmq", &format!("{PROFILE}storage: {{size: {size}, class: {class}}}\n"));
+    world
+}
+
+#[test]
+fn rejects_volumes_smaller_than_the_profile() {
+    let run = after_a_delete("16Gi", "standard").run(&INSTALL);
+    assert_snapshot!(refused(&run, 78), @r#"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 16Gi; nothing was changed
+    hint: storage: {size: 8Gi}   # in the profile
+    hint: kubectl --context test --namespace rabbitmq patch persistentvolumeclaim data-prodmq-0 data-prodmq-1 data-prodmq-2 --patch '{"spec":{"resources":{"requests":{"storage":"16Gi"}}}}'
+    see: mqctl explain VOLUMES
+    "#);
+}
+
+#[test]
+fn rejects_volumes_larger_than_the_profile() {
+    let run = after_a_delete("4Gi", "standard").run(&INSTALL);
+    assert_snapshot!(refused(&run, 78), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 4Gi, and volumes cannot shrink; nothing was changed
+    hint: storage: {size: 8Gi}   # in the profile
+    see: mqctl explain VOLUMES
+    ");
+}
+
+#[test]
+fn rejects_volumes_of_another_storage_class() {
+    let run = after_a_delete("8Gi", "fast").run(&INSTALL);
+    assert_snapshot!(refused(&run, 78), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: the volumes have class standard, the profile wants fast; nothing was changed
+    hint: storage: {class: standard}   # in the profile
+    see: mqctl explain VOLUMES
+    ");
+}
+
+#[test]
+fn plan_mentions_reused_volumes() {
+    // The same size in other words.
+    let world = after_a_delete("8192Mi", "standard");
+    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(0).words(), @"
+    $ mqctl plan prodmq   [exit 0]
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8192Mi standard
+
+      1  changes   helm install    1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+                   reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
+      2  waits     3 nodes booted  up to 10m
+      3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
+    ");
+    world.run(&INSTALL).ended(0);
+}
+
+#[test]
+fn rejects_storage_changes_of_an_existing_statefulset() {
+    let said = refused(&crate::upgrade::changed(&crate::upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL), 78);
+    assert!(said.contains("hint: mqctl upgrade prodmq --recreate-statefulset"), "{said}");
+}

@@ -1,0 +1,299 @@
+//! Errors of mqctl: message, exit code, and no change.
+
+use insta::assert_snapshot;
+
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+const PURGE: [&str; 3] = ["delete", "prodmq", "--purge"];
+
+/// Checks that the command failed with this code and changed nothing. Returns its output.
+#[track_caller]
+fn refused(run: &Transcript, code: i32) -> String {
+    assert_eq!(run.code, Some(code), "{run}");
+    run.changed_nothing();
+    run.words()
+}
+
+#[test]
+fn reports_missing_helm_and_kubectl() {
+    for verb in [&INSTALL[..], &["plan", "prodmq"], &["status", "prodmq"], &["delete", "prodmq", "--yes"]] {
+        let world = World::installed();
+        world.remove("bin/kubectl");
+        assert!(
+            refused(&world.run(verb), 69).contains("error: `kubectl` is not on PATH\nhint: install kubectl: https://")
+        );
+    }
+    let world = World::new();
+    world.remove("bin/helm");
+    let run = world.run(&INSTALL);
+    assert!(run.calls.is_empty(), "{run}");
+    assert_snapshot!(refused(&run, 69), @r"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: `helm` is not on PATH
+    hint: install helm 3.8 or later: https://helm.sh/docs/intro/install
+    ");
+}
+
+#[test]
+fn rejects_helm_2() {
+    let world = World::new();
+    world.rule("helm list *", 1, "", "Error: unknown flag: --filter");
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @r"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: `helm` is Helm 2; mqctl needs Helm 3.8 or later
+    hint: install Helm 3 or 4, then move the release: helm 2to3 convert RELEASE
+    ");
+}
+
+#[test]
+fn reports_an_unreachable_cluster() {
+    let world = World::new();
+    let words = "dial tcp 10.0.0.1:6443: connect: connection refused";
+    world.rule(
+        "helm *",
+        1,
+        "",
+        &format!("Error: Kubernetes cluster unreachable: Get \"https://10.0.0.1:6443/version\": {words}"),
+    );
+    world.rule(
+        "kubectl *",
+        1,
+        "",
+        "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
+    );
+    assert_snapshot!(refused(&world.run(&INSTALL), 69), @r"
+    $ mqctl install prodmq --yes   [exit 69]
+    error: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
+    hint: kubectl cluster-info   # does the API server answer?
+    see: mqctl explain UNREACHABLE
+    ");
+    assert_snapshot!(refused(&world.run(&["status", "prodmq"]), 69), @r"
+    $ mqctl status prodmq   [exit 69]
+    error: the state of `prodmq` is unknown: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
+    hint: kubectl cluster-info   # does the API server answer?
+    see: mqctl explain UNREACHABLE
+    ");
+    refused(&world.run(&["delete", "prodmq", "--yes"]), 69);
+}
+
+#[test]
+fn rejects_an_unknown_context() {
+    let world = World::new();
+    world.rule("helm *", 1, "", "Error: Kubernetes cluster unreachable: context \"other\" does not exist");
+    world.rule("kubectl *", 1, "", "error: context \"other\" does not exist");
+    let run = world.run(&["install", "prodmq", "--yes", "--context", "other"]);
+    assert_snapshot!(refused(&run, 78), @r#"
+    $ mqctl install prodmq --yes --context other   [exit 78]
+    error: `kubectl get`: context "other" does not exist
+    hint: kubectl config get-contexts
+    see: mqctl explain CONTEXT
+    "#);
+}
+
+#[test]
+fn rejects_a_context_that_the_profile_excludes() {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));
+    let run = world.run(&["install", "prodmq", "--yes", "--context", "test"]);
+    assert!(run.calls.is_empty(), "{run}");
+    assert_snapshot!(refused(&run, 78), @r"
+    $ mqctl install prodmq --yes --context test   [exit 78]
+    error: profile `prodmq` is for kube context `prod-eu1`, not `test`; nothing was changed
+    hint: leave --context (or MQCTL_CONTEXT) out
+    see: mqctl explain CONTEXT
+    ");
+    let run = world.run_with(("MQCTL_CONTEXT", "test"), &INSTALL);
+    assert!(refused(&run, 78).contains("is for kube context `prod-eu1`, not `test`"));
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(run.calls.iter().all(|call| call.args.contains(&"prod-eu1".to_owned())), "{run}");
+}
+
+#[test]
+fn names_missing_permissions_with_verb_and_resource() {
+    let world = World::new();
+    let denied = |verb: &str, resource: &str, subresource: &str| {
+        let attributes = format!(r#"{{"verb":"{verb}","resource":"{resource}","subresource":"{subresource}"}}"#);
+        format!(r#"{{"spec":{{"resourceAttributes":{attributes}}},"status":{{"allowed":false}}}}"#)
+    };
+    let answers = [denied("create", "statefulsets", ""), denied("create", "pods", "exec")].join("\n");
+    world.rule("kubectl * create *", 0, &answers, "");
+    assert_snapshot!(refused(&world.run(&INSTALL), 77), @r"
+    $ mqctl install prodmq --yes   [exit 77]
+    error: not permitted in namespace `rabbitmq`: create statefulsets, create pods/exec; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq auth can-i --list
+    see: mqctl explain RIGHTS
+    ");
+    refused(&world.run(&["delete", "prodmq", "--yes"]), 77);
+}
+
+#[test]
+fn reports_secrets_without_read_permission() {
+    let world = World::new();
+    let words = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: User \"ci\" cannot get \
+        resource \"secrets\" in API group \"\" in the namespace \"rabbitmq\"";
+    world.rule("kubectl * get *", 1, "", words);
+    assert_snapshot!(refused(&world.run(&INSTALL), 77), @r#"
+    $ mqctl install prodmq --yes   [exit 77]
+    error: `kubectl get`: secrets "prodmq-mqctl-credentials" is forbidden: User "ci" cannot get resource "secrets" in API group "" in the namespace "rabbitmq"
+    hint: ask an administrator for the permission `get secrets`, or use another --context
+    see: mqctl explain RIGHTS
+    "#);
+}
+
+#[test]
+fn installs_without_permission_to_read_the_namespace() {
+    let world = World::with_secrets();
+    let words = "Error from server (Forbidden): namespaces \"rabbitmq\" is forbidden: User \"ci\" cannot get resource";
+    world.rule("kubectl * get --ignore-not-found * statefulset/*", 1, "", words);
+    let run = world.run(&INSTALL).ended(0);
+    assert!(!run.work()[0].stdin.contains("Namespace"), "{run}");
+}
+
+#[test]
+fn rejects_an_unknown_storage_class() {
+    let world = World::new();
+    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
+    world.profile("prodmq", &format!("{PROFILE}storage: {{class: rook-ceph-block}}\n"));
+    assert_snapshot!(refused(&world.run(&INSTALL), 78), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: `storage.class`: the cluster has no StorageClass `rook-ceph-block`; nothing was changed
+    hint: available: fast, standard
+    see: mqctl explain STORAGE-CLASS
+    ");
+    ["storageclass.fast", "storageclass.standard"].iter().for_each(|f| world.remove(&format!("cluster/{f}")));
+    assert!(refused(&world.run(&INSTALL), 78).contains("hint: available: none"));
+}
+
+#[test]
+fn rejects_a_release_name_used_by_another_chart() {
+    let world = World::with_secrets();
+    let mut release = objects::release("deployed", "7");
+    release["chart"] = "rabbitmq-16.0.16".into();
+    world.object("release", &release);
+    assert_snapshot!(refused(&world.run(&INSTALL), 78), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: the release `prodmq` already exists with chart `rabbitmq-16.0.16`; nothing was changed
+    hint: set another `release` in the profile
+    hint: or import it: mqctl init NAME --from-release prodmq --namespace rabbitmq --chart PATH
+    see: mqctl explain RELEASE-TAKEN
+    ");
+}
+
+#[test]
+fn rejects_changes_that_existing_volumes_prevent() {
+    for (change, words) in [
+        ("replicas: 1", "the StatefulSet has 3 nodes, the profile wants 1, and mqctl cannot remove brokers"),
+        ("image: {tag: 4.0.5-management}", "`image.tag`: the volumes of `prodmq` were written by 4.3.6-management"),
+        ("credentials: {username: other}", "the release was installed with the user `user`, the profile wants `other`"),
+    ] {
+        let world = World::installed();
+        world.profile("prodmq", &format!("{PROFILE}{change}\n"));
+        let said = refused(&world.run(&INSTALL), 78);
+        assert!(said.contains(words) && said.contains("; nothing was changed\nhint: "), "{said}");
+    }
+}
+
+#[test]
+fn requires_yes_without_a_terminal() {
+    let install = World::new().run(&["install", "prodmq"]);
+    assert_snapshot!(refused(&install, 64), @"
+    $ mqctl install prodmq   [exit 64]
+    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
+    error: install needs confirmation, but mqctl runs non-interactively; nothing was changed
+    hint: check the plan with --dry-run, then confirm with --yes
+    see: mqctl explain CONSENT
+    ");
+    let delete = World::installed().run(&["delete", "prodmq"]);
+    assert_snapshot!(refused(&delete, 64), @"
+    $ mqctl delete prodmq   [exit 64]
+    test/rabbitmq/prodmq: delete: 5 to change, 0 to destroy
+    error: delete needs confirmation, but mqctl runs non-interactively; nothing was changed
+    hint: check the plan with --dry-run, then confirm with --yes
+    see: mqctl explain CONSENT
+    ");
+}
+
+#[test]
+fn purge_requires_the_release_name() {
+    let purge = World::installed().run(&PURGE);
+    assert_snapshot!(refused(&purge, 64), @"
+    $ mqctl delete prodmq --purge   [exit 64]
+    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+    error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
+    hint: check the plan with --dry-run, then confirm with --confirm prodmq
+    see: mqctl explain CONSENT
+    ");
+    let yes = World::installed().run(&[&PURGE[..], &["--yes"]].concat());
+    assert!(refused(&yes, 64).contains("this deletes data"));
+    let wrong = World::installed().run(&[&PURGE[..], &["--yes", "--confirm", "prodmp"]].concat());
+    assert_snapshot!(refused(&wrong, 64), @"
+    $ mqctl delete prodmq --purge --yes --confirm prodmp   [exit 64]
+    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+    error: `--confirm prodmp` is not the name of the release; nothing was changed
+    hint: mqctl delete … --confirm prodmq
+    see: mqctl explain CONSENT
+    ");
+}
+
+#[test]
+fn protected_profile_requires_a_terminal() {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}protected: true\n"));
+    let run = world.run(&[&PURGE[..], &["--yes", "--confirm", "prodmq"]].concat());
+    assert_snapshot!(refused(&run, 64), @"
+    $ mqctl delete prodmq --purge --yes --confirm prodmq   [exit 64]
+    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+    error: `prodmq` is protected: to delete its data, type its name at a terminal; nothing was changed
+    hint: or remove `protected: true` from the profile
+    see: mqctl explain CONSENT
+    ");
+}
+
+#[test]
+fn treats_a_closed_stdin_as_non_interactive() {
+    let world = World::new();
+    let args = ["install", "prodmq"];
+    let run = world.transcribe(&args, &mut world.shell("exec \"$0\" \"$@\" <&-", &args));
+    assert!(refused(&run, 64).contains("mqctl runs non-interactively"));
+}
+
+#[test]
+fn ignores_a_closed_output_pipe() {
+    for args in [&["status", "prodmq"][..], &["status", "prodmq", "-o", "json"], &["install", "--help"], &["version"]] {
+        let world = World::installed();
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let run = world.transcribe(args, world.command(args).stdout(writer));
+        assert_eq!((run.stderr.as_str(), run.code), ("", Some(0)), "{run}");
+    }
+}
+
+#[test]
+fn rejects_contradicting_arguments() {
+    let world = World::new();
+    for (args, words) in [
+        (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
+        (&["statu", "prodmq"], "'status'"),
+        (&["install", "prodmq", "--timeout", "soon"], "expected a time such as 10m, 90s or 1h30m"),
+        (&["install", "prodmq", "-o", "yaml"], "[possible values: text, json]"),
+        (&["credentials", "show", "prodmq", "--force"], "--reveal"),
+        (&[], "Usage: mqctl"),
+        (&["install"], "no profile name given"),
+    ] {
+        let run = world.run(args);
+        assert!(refused(&run, 64).contains(words) && run.calls.is_empty(), "{run}");
+        assert!(run.stdout.is_empty(), "{run}");
+    }
+}
+
+#[test]
+fn reads_flags_from_environment_variables() {
+    let run = World::new().run_with(("MQCTL_OUTPUT", "yaml"), &["plan", "prodmq"]);
+    assert!(refused(&run, 64).contains("invalid value 'yaml'"));
+    World::new().run_with(("MQCTL_YES", "true"), &["install", "prodmq"]).ended(0);
+    let run = World::new().run_with(("MQCTL_DRY_RUN", "true"), &INSTALL).ended(0);
+    run.changed_nothing();
+}

@@ -1,0 +1,61 @@
+//! Only mqctl is killed. None of its child processes may continue.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, Instant};
+
+use crate::harness::world::World;
+
+/// Repeats the check until it returns a value.
+#[track_caller]
+fn until<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
+    let end = Instant::now() + Duration::from_secs(60);
+    while Instant::now() < end {
+        if let Some(seen) = look() {
+            return seen;
+        }
+        std::thread::yield_now();
+    }
+    panic!("{what}: not within a minute");
+}
+
+/// Makes this program hang and save its process ID.
+fn hangs(world: &World, program: &str) {
+    let path = format!("bin/{program}");
+    world.remove(&path);
+    world.write(&path, "#!/bin/sh\necho $$ >\"$0.pid\"\nexec /bin/sleep 300\n");
+    fs::set_permissions(world.path(&path), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+/// Returns whether the process has ended. It remains a zombie until its new parent has read its status.
+fn has_ended(pid: &str) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
+}
+
+#[test]
+fn helm_and_kubectl_end_with_mqctl() {
+    for program in ["helm", "kubectl"] {
+        let world = World::installed();
+        hangs(&world, program);
+        let mut mqctl = world.command(&["upgrade", "prodmq", "--yes"]).spawn().unwrap();
+        let noted = || fs::read_to_string(world.path(&format!("bin/{program}.pid"))).ok();
+        let pid = until("the start of the child", || noted().filter(|pid| pid.ends_with('\n')));
+        assert!(!has_ended(pid.trim()));
+        // SIGKILL, to this one process.
+        mqctl.kill().unwrap();
+        mqctl.wait().unwrap();
+        until("the end of the child", || has_ended(pid.trim()).then_some(()));
+    }
+}
+
+#[test]
+fn asks_to_retry_during_another_helm_operation() {
+    let world = World::installed();
+    world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nvalues: {podLabels: {a: b}}\n");
+    let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
+    world.rule("helm upgrade * --dry-run *", 1, "", words);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(75);
+    run.changed_nothing();
+    assert!(run.stderr.contains("hint: run the same command again in a minute"), "{run}");
+}

@@ -1,0 +1,347 @@
+//! The Lease that permits only one mqctl process per release, and `mqctl unlock`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use insta::assert_snapshot;
+
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+const LEASE: &str = "cluster/lease.prodmq-mqctl";
+/// A Helm timestamp in the future of every test.
+const JUST_NOW: &str = "2999-01-01 12:03:00.1 +0000 UTC";
+
+#[track_caller]
+fn is_given_back(world: &World) {
+    assert!(!world.path(LEASE).exists(), "{}", fs::read_to_string(world.path(LEASE)).unwrap());
+}
+
+/// Changes the cluster while mqctl runs, as soon as this file exists.
+fn once(there: &Path, happens: impl FnOnce() + Send, run: impl FnOnce() -> Transcript) -> Transcript {
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let begun = Instant::now();
+            while !there.exists() {
+                assert!(begun.elapsed() < Duration::from_secs(60), "{} never was", there.display());
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            happens();
+        });
+        run()
+    })
+}
+
+/// The fourth command, which follows the three of the first read.
+const SECOND_LOOK: &str = "calls/4";
+
+/// mqctl was killed together with Helm, as user `ci` on this computer.
+fn killed() -> World {
+    let world = World::with_secrets();
+    world.write("kill/after", "helm upgrade *\n");
+    let mut shell = world.shell("\"$0\" \"$@\" 9>&1 >/dev/null", &INSTALL);
+    world.transcribe(&INSTALL, shell.env("USER", "ci")).ended(128 + 9);
+    world
+}
+
+#[test]
+fn replaces_the_lease_of_a_dead_process_at_once() {
+    let world = killed();
+    let left: serde_json::Value = serde_json::from_str(&fs::read_to_string(world.path(LEASE)).unwrap()).unwrap();
+    let holder = left["spec"]["holderIdentity"].as_str().unwrap();
+    let pid = left["metadata"]["annotations"]["mqctl/pid"].as_str().unwrap();
+    assert!(holder.starts_with("ci@") && holder.ends_with(&format!(" pid {pid} install")), "{left}");
+    let words = world.run(&["status", "prodmq"]).stdout;
+    assert!(words.contains(", install), since ") && words.contains("this process has ended"), "{words}");
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["lockedBy"]["dead"], true);
+    // Helm was cut short as well, a moment ago: that one is known to be dead.
+    let mut release = objects::release("pending-install", "1");
+    release["updated"] = JUST_NOW.into();
+    world.object("release", &release);
+    let run = world.run(&INSTALL).ended(0);
+    assert_eq!(run.changing_verbs(), ["uninstall", "upgrade", "annotate"], "{run}");
+    assert!(run.stderr.contains("took over the lock of ci@") && !run.stderr.contains("is locked by"), "{run}");
+    is_given_back(&world);
+}
+
+/// The killed process had completed all steps, so the next run acquires no Lease.
+#[test]
+fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
+    let world = World::installed();
+    let dead = fs::read_to_string(killed().path(LEASE)).unwrap();
+    for args in [&INSTALL[..], &["upgrade", "prodmq", "--yes"]] {
+        world.write(LEASE, &dead);
+        for looks in [&["plan", "prodmq"][..], &["install", "prodmq", "--dry-run"]] {
+            world.run(looks).ended(0).changed_nothing();
+        }
+        let run = world.run(args).ended(0);
+        assert!(run.stdout.contains("nothing to change") && run.stderr.contains("removed the lock of ci@"), "{run}");
+        is_given_back(&world);
+    }
+}
+
+#[test]
+fn names_a_running_holder_without_waiting() {
+    let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["expose", "prodmq", "--yes"]].map(|args| {
+        let world = World::installed();
+        world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+        let renew = || {
+            let renewed = objects::lease_elsewhere(45).to_string().replace("\"7\"", "\"8\"");
+            fs::write(world.path("new"), renewed).unwrap();
+            fs::rename(world.path("new"), world.path(LEASE)).unwrap();
+        };
+        let run = once(&world.path(SECOND_LOOK), renew, || world.run(args)).ended(75);
+        run.changed_nothing();
+        assert!(world.path(LEASE).exists());
+        run.stderr
+    });
+    assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
+    assert_snapshot!(said[0], @r"
+    `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 45 s
+    error: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; nothing was changed
+    hint: run the same command again when it has ended
+    hint: mqctl unlock prodmq   # if that process has died or must be stopped
+    see: mqctl explain LOCKED
+    ");
+}
+
+#[test]
+fn reads_the_release_again_after_waiting_for_the_lease() {
+    let world = World::installed();
+    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    let leaves = || fs::remove_file(world.path(LEASE)).unwrap();
+    let run = once(&world.path(SECOND_LOOK), leaves, || world.run(&INSTALL)).ended(0);
+    run.changed_nothing();
+    assert!(run.stdout.contains("nothing to change") && run.stderr.contains("is locked by ci@runner-1"), "{run}");
+}
+
+#[test]
+fn replaces_an_expired_lease() {
+    let world = World::with_secrets();
+    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(1));
+    let run = world.run(&INSTALL).ended(0);
+    assert_snapshot!(run.stderr, @"
+    `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 1 s
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+    took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+       0.0s Secret prodmq-mqctl-credentials written
+       0.0s helm release installed
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+    ");
+    is_given_back(&world);
+}
+
+#[test]
+fn read_only_commands_do_not_wait_for_the_lease() {
+    let world = World::installed();
+    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    let dry = world.run(&["delete", "prodmq", "--dry-run"]).ended(0);
+    dry.changed_nothing();
+    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    plan.changed_nothing();
+    let words =
+        "another mqctl process is changing this release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC";
+    assert!(plan.stdout.contains(words), "{plan}");
+    let status = world.run(&["status", "prodmq"]).ended(0).stdout;
+    assert!(
+        status.contains("locked        by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC\n"),
+        "{status}"
+    );
+}
+
+/// mqctl reads an empty cluster and then tries to create objects that exist by now.
+fn nothing_is_seen(world: &World) {
+    world.rule("kubectl * get --ignore-not-found * statefulset/prodmq *", 0, r#"{"items":[]}"#, "");
+}
+
+#[test]
+fn second_install_names_the_first_and_keeps_nothing() {
+    let world = World::new();
+    nothing_is_seen(&world);
+    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
+    let run = world.run(&INSTALL).ended(75);
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
+    error: install: Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+    hint: run the same command again when it has ended
+    hint: mqctl unlock prodmq   # if that process has died or must be stopped
+    see: mqctl explain LOCKED
+    steps not run: prodmq.secrets.yaml, helm install, 3 nodes booted, login as user
+    ");
+    assert_eq!(run.changing_verbs(), ["create"], "{run}");
+    assert!(!world.path(SECRETS_FILE).exists(), "what it generated is nobody's");
+    assert!(world.path(LEASE).exists());
+}
+
+/// One process created the Lease first, and the other the Secret.
+#[test]
+fn uses_a_secret_that_another_install_created() {
+    let world = World::new();
+    nothing_is_seen(&world);
+    let secret = objects::secret(COOKIE, PASSWORD).to_string();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
+    let run = world.run(&INSTALL).ended(0);
+    assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
+    let kept = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
+    assert!(kept.contains(COOKIE) && kept.contains(PASSWORD), "{kept}");
+    is_given_back(&world);
+
+    // What somebody chose does not give way: both stay what they are.
+    let world = World::new();
+    nothing_is_seen(&world);
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
+    world.secrets_file(COOKIE, "another-password");
+    let run = world.run(&INSTALL).ended(78);
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+    error: install: Secret prodmq-mqctl-credentials: another mqctl process has just created the Secret `prodmq-mqctl-credentials` with another password
+    hint: run the same command again to compare them
+    see: mqctl explain CRED-MISMATCH
+    steps not run: helm install, 3 nodes booted, login as user
+    ");
+    assert_eq!(fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(), secret);
+    is_given_back(&world);
+}
+
+/// Two real processes start at the same time in separate folders.
+#[test]
+fn parallel_first_installs_use_the_same_secrets() {
+    let world = World::new();
+    fs::create_dir_all(world.path("home/elsewhere/profiles")).unwrap();
+    fs::copy(world.path("work/profiles/prodmq.yaml"), world.path("home/elsewhere/profiles/prodmq.yaml")).unwrap();
+    let elsewhere = |args: &[&str]| {
+        let mut command = world.command(args);
+        command.current_dir(world.path("home/elsewhere"));
+        command
+    };
+    let mut commands = [world.command(&INSTALL), elsewhere(&INSTALL)];
+    let running =
+        commands.each_mut().map(|command| command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap());
+    let ended = running.map(|child| child.wait_with_output().unwrap());
+    let said = ended.each_ref().map(|output| String::from_utf8_lossy(&output.stderr));
+    let codes = ended.each_ref().map(|output| output.status.code().unwrap());
+    assert!(codes.contains(&0) && codes.iter().all(|code| [0, 75].contains(code)), "{codes:?} {said:?}");
+    world.run(&INSTALL).ended(0);
+    world.transcribe(&INSTALL, &mut elsewhere(&INSTALL)).ended(0);
+    let [one, other] =
+        [SECRETS_FILE, "home/elsewhere/profiles/prodmq.secrets.yaml"].map(|file| fs::read(world.path(file)).unwrap());
+    assert!(one == other, "{said:?}");
+    is_given_back(&world);
+}
+
+#[test]
+fn releases_the_lease_after_a_failed_step() {
+    let world = World::with_secrets();
+    world.rule("helm upgrade *", 1, "", "Error: something else");
+    world.run(&INSTALL).ended(1);
+    is_given_back(&world);
+}
+
+#[test]
+fn stops_after_losing_the_lease() {
+    let world = World::with_secrets();
+    world.chart("statefulset.prodmq", &objects::stateful_set(2, "DIGEST"));
+    world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
+    let taken_away = || {
+        fs::remove_file(world.path(LEASE)).unwrap();
+        // Until it is renewed nobody notices.
+        std::thread::sleep(Duration::from_secs(16));
+        world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
+        world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
+    };
+    let run = once(&world.path("cluster/statefulset.prodmq"), taken_away, || world.run(&INSTALL)).ended(75);
+    assert_eq!(run.changing_verbs(), ["create", "upgrade"], "{run}");
+    let lines: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
+    assert_snapshot!(lines.join("\n"), @"
+    error: install: 3 nodes booted: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
+    hint: mqctl status prodmq
+    hint: run the same command again to continue
+    see: mqctl explain LOCKED
+    steps not run: login as user
+    ");
+}
+
+#[test]
+fn names_missing_permissions_for_leases() {
+    let world = World::with_secrets();
+    let denied = r#"{"spec":{"resourceAttributes":{"verb":"create","resource":"leases"}},"status":{"allowed":false}}"#;
+    world.rule("kubectl * create *", 0, denied, "");
+    for args in [&INSTALL[..], &["delete", "prodmq", "--yes"], &["unlock", "prodmq", "--yes"]] {
+        let run = world.run(args).ended(77);
+        run.changed_nothing();
+        assert!(run.stderr.contains("not permitted in namespace `rabbitmq`: create leases"), "{run}");
+    }
+}
+
+#[test]
+fn waits_for_a_recent_operation_of_another_helm() {
+    let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["plan", "prodmq"]].map(|args| {
+        let world = World::installed();
+        world.object("release", &pending());
+        let run = world.run(args).ended(75);
+        run.changed_nothing();
+        run.stderr
+    });
+    assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
+    assert_snapshot!(said[0], @"
+    error: `prodmq` is pending-upgrade since 2999-01-01 12:03 (revision 4): another Helm process may still be running; nothing was changed
+    hint: run the same command again when Helm has finished
+    hint: mqctl unlock prodmq   # if Helm is no longer running
+    see: mqctl explain HELM-PENDING
+    ");
+}
+
+fn pending() -> serde_json::Value {
+    let mut release = objects::release("pending-upgrade", "4");
+    release["updated"] = JUST_NOW.into();
+    release
+}
+
+#[test]
+fn unlock_removes_the_lease_and_the_pending_release() {
+    let world = World::installed();
+    let run = world.run(&["unlock", "prodmq"]).ended(0);
+    run.changed_nothing();
+    assert_eq!(run.stdout, "test / rabbitmq / prodmq     nothing to unlock: no process holds a lock\n");
+
+    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    world.object("release", &pending());
+    let run = world.run(&["unlock", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     unlock
+
+      1  changes   Lease prodmq-mqctl     held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+      2  changes   roll back the release  Helm was interrupted at revision 4 (`pending-upgrade`); to the previous revision; restarts pods that differ from it, keeps volumes
+
+    warning: the process that holds the lock may still run; it stops after its current step
+    warning: make sure that no Helm process is running: the release is `pending-upgrade`
+    ");
+    world.run(&["unlock", "prodmq"]).ended(64).changed_nothing();
+    // Its holder lives, and has renewed it since mqctl looked.
+    let renewed = objects::lease_elsewhere(45).to_string().replace("\"7\"", "\"8\"");
+    world.rule("kubectl * get * lease/prodmq-mqctl", 0, &renewed, "");
+    world.write(LEASE, &renewed);
+    let run = world.run(&["unlock", "prodmq", "--yes"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq: unlock: 2 to change, 0 to destroy
+    warning: the process that holds the lock may still run; it stops after its current step
+    warning: make sure that no Helm process is running: the release is `pending-upgrade`
+    took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+       0.0s Lease prodmq-mqctl removed
+       0.0s release rolled back
+    ");
+    is_given_back(&world);
+    world.run(&["unlock", "prodmq"]).ended(0).changed_nothing();
+    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+}

@@ -1,0 +1,384 @@
+//! `mqctl expose` and the key `expose`: the Service, its address, and a test connection.
+
+mod other_commands;
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects;
+use crate::harness::world::{PROFILE, World};
+
+/// A loopback address that no program uses.
+pub const BALANCER: &str = "127.83.0.1";
+
+/// An installed release whose pods run on this computer.
+fn on_this_machine() -> World {
+    let world = World::installed();
+    for pod in objects::PODS {
+        let mut status = objects::running(true);
+        status["hostIP"] = json!("127.0.0.1");
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
+        world.chart(&format!("pod.{pod}"), &objects::pod(pod, &status));
+    }
+    world
+}
+
+/// Starts a server that answers like a broker, on the node port of the future Service.
+pub fn broker(world: &World) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for client in listener.incoming() {
+            let mut client = client.unwrap();
+            let mut header = [0; 8];
+            client.read_exact(&mut header).unwrap();
+            assert_eq!(&header, b"AMQP\0\0\x09\x01");
+            client.write_all(b"\x01\0\0\0\0\x02\x0f\0\x0a\0\x0a\0\x09").unwrap();
+        }
+    });
+    world.write("nodeport", &port.to_string());
+    port
+}
+
+/// Replaces a port that differs between runs.
+fn without(port: u16, text: &str) -> String {
+    text.replace(&port.to_string(), "NODEPORT")
+}
+
+pub fn with_profile(world: World, expose: &str) -> World {
+    world.profile("prodmq", &format!("{PROFILE}expose: {expose}\n"));
+    world
+}
+
+#[test]
+fn opens_and_tests_a_node_port() {
+    let world = on_this_machine();
+    let port = broker(&world);
+    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes"]).ended(0);
+    assert_snapshot!(without(port, &run.to_string()), @r#"
+    $ mqctl expose prodmq --type NodePort --yes   [exit 0]
+    stdout | external address: amqp://user@127.0.0.1:NODEPORT
+    stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
+    stderr | warning: `ports`: passwords and messages are sent unencrypted through amqp
+    stderr |    0.0s Service prodmq-external written
+    stderr |    0.0s external address is ready
+    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < (8 access reviews)
+    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < Guesses = [<<"guest">>, <<"admin">>, <<"administrator">>, <<"password">>, <<"rabbitmq">>, <<"rabbit">>, <<"changeme">>, <<"CHANGEME">>, <<"secret">>, <<"test">>, <<"user">>, <<"123456">>], Local = case application:get_env(rabbit, loopback_users) of {ok, L} -> L; _ -> [] end, Fits = fun(N, P) -> case rabbit_auth_backend_internal:user_login_authentication(N, [{password, P}]) of {ok, _} -> true; _ -> false end end, All = [proplists:get_value(user, U) || U <- rabbit_auth_backend_internal:list_users()], Open = [N || N <- All, not lists:member(N, Local), lists:any(fun(P) -> Fits(N, P) end, [N | Guesses])], io:format("mqctl ~s~n", [rabbit_json:encode(#{openUsers => [base64:encode(N) || N <- Open]})]).
+    4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
+    5. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < {
+      <   "apiVersion": "v1",
+      <   "items": [
+      <     {
+      <       "apiVersion": "coordination.k8s.io/v1",
+      <       "kind": "Lease",
+      <       "metadata": {
+      <         "annotations": {
+      <           "mqctl/machine": "MACHINE",
+      <           "mqctl/pid": "PID",
+      <           "mqctl/started": "TICKS"
+      <         },
+      <         "labels": {
+      <           "app.kubernetes.io/instance": "prodmq",
+      <           "app.kubernetes.io/managed-by": "mqctl"
+      <         },
+      <         "name": "prodmq-mqctl",
+      <         "namespace": "rabbitmq"
+      <       },
+      <       "spec": {
+      <         "acquireTime": "NOW",
+      <         "holderIdentity": "HOLDER",
+      <         "leaseDurationSeconds": 45,
+      <         "renewTime": "NOW"
+      <       }
+      <     }
+      <   ],
+      <   "kind": "List"
+      < }
+    6. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "Service",
+      <   "metadata": {
+      <     "annotations": {
+      <       "mqctl/exposed": "143d13a7a2dcbbb2"
+      <     },
+      <     "labels": {
+      <       "app.kubernetes.io/instance": "prodmq",
+      <       "app.kubernetes.io/managed-by": "mqctl"
+      <     },
+      <     "name": "prodmq-external",
+      <     "namespace": "rabbitmq"
+      <   },
+      <   "spec": {
+      <     "ports": [
+      <       {
+      <         "name": "amqp",
+      <         "port": 5672,
+      <         "protocol": "TCP",
+      <         "targetPort": 5672
+      <       }
+      <     ],
+      <     "publishNotReadyAddresses": false,
+      <     "selector": {
+      <       "app.kubernetes.io/instance": "prodmq",
+      <       "app.kubernetes.io/name": "rabbitmq"
+      <     },
+      <     "type": "NodePort"
+      <   }
+      < }
+    7. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    8. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "DeleteOptions",
+      <   "preconditions": {
+      <     "resourceVersion": "1",
+      <     "uid": "u1"
+      <   }
+      < }
+    "#);
+    let again = world.run(&["expose", "prodmq", "--type", "NodePort"]).ended(0);
+    again.changed_nothing();
+    assert_snapshot!(without(port, &again.words()), @"
+    $ mqctl expose prodmq --type NodePort   [exit 0]
+    test / rabbitmq / prodmq     nothing to change   amqp://user@127.0.0.1:NODEPORT
+    warning: `ports`: passwords and messages are sent unencrypted through amqp
+    ");
+}
+
+#[test]
+fn warns_if_the_load_balancer_does_not_answer() {
+    let world = World::installed();
+    world.write("balancer", BALANCER);
+    let flags =
+        ["--ip", BALANCER, "--port", "amqp,management", "--source-range", "10.0.0.0/8", "--annotation", "a/b=c"];
+    let run = world.run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat()).ended(0);
+    assert_snapshot!(run, @r#"
+    $ mqctl expose prodmq --yes --timeout 1s --ip 127.83.0.1 --port amqp,management --source-range 10.0.0.0/8 --annotation 'a/b=c'   [exit 0]
+    stdout | external address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
+    stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
+    stderr | warning: `ports`: passwords and messages are sent unencrypted through amqp and management
+    stderr |    0.0s Service prodmq-external written
+    stderr | warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
+    stderr |    0.0s external address is ready
+    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < (8 access reviews)
+    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < Guesses = [<<"guest">>, <<"admin">>, <<"administrator">>, <<"password">>, <<"rabbitmq">>, <<"rabbit">>, <<"changeme">>, <<"CHANGEME">>, <<"secret">>, <<"test">>, <<"user">>, <<"123456">>], Local = case application:get_env(rabbit, loopback_users) of {ok, L} -> L; _ -> [] end, Fits = fun(N, P) -> case rabbit_auth_backend_internal:user_login_authentication(N, [{password, P}]) of {ok, _} -> true; _ -> false end end, All = [proplists:get_value(user, U) || U <- rabbit_auth_backend_internal:list_users()], Open = [N || N <- All, not lists:member(N, Local), lists:any(fun(P) -> Fits(N, P) end, [N | Guesses])], io:format("mqctl ~s~n", [rabbit_json:encode(#{openUsers => [base64:encode(N) || N <- Open]})]).
+    4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
+    5. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < {
+      <   "apiVersion": "v1",
+      <   "items": [
+      <     {
+      <       "apiVersion": "coordination.k8s.io/v1",
+      <       "kind": "Lease",
+      <       "metadata": {
+      <         "annotations": {
+      <           "mqctl/machine": "MACHINE",
+      <           "mqctl/pid": "PID",
+      <           "mqctl/started": "TICKS"
+      <         },
+      <         "labels": {
+      <           "app.kubernetes.io/instance": "prodmq",
+      <           "app.kubernetes.io/managed-by": "mqctl"
+      <         },
+      <         "name": "prodmq-mqctl",
+      <         "namespace": "rabbitmq"
+      <       },
+      <       "spec": {
+      <         "acquireTime": "NOW",
+      <         "holderIdentity": "HOLDER",
+      <         "leaseDurationSeconds": 45,
+      <         "renewTime": "NOW"
+      <       }
+      <     }
+      <   ],
+      <   "kind": "List"
+      < }
+    6. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "Service",
+      <   "metadata": {
+      <     "annotations": {
+      <       "a/b": "c",
+      <       "mqctl/exposed": "a12a6f3d58dcef36"
+      <     },
+      <     "labels": {
+      <       "app.kubernetes.io/instance": "prodmq",
+      <       "app.kubernetes.io/managed-by": "mqctl"
+      <     },
+      <     "name": "prodmq-external",
+      <     "namespace": "rabbitmq"
+      <   },
+      <   "spec": {
+      <     "loadBalancerIP": "127.83.0.1",
+      <     "loadBalancerSourceRanges": [
+      <       "10.0.0.0/8"
+      <     ],
+      <     "ports": [
+      <       {
+      <         "name": "amqp",
+      <         "port": 5672,
+      <         "protocol": "TCP",
+      <         "targetPort": 5672
+      <       },
+      <       {
+      <         "name": "management",
+      <         "port": 15672,
+      <         "protocol": "TCP",
+      <         "targetPort": 15672
+      <       }
+      <     ],
+      <     "publishNotReadyAddresses": false,
+      <     "selector": {
+      <       "app.kubernetes.io/instance": "prodmq",
+      <       "app.kubernetes.io/name": "rabbitmq"
+      <     },
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    7. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    8. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "DeleteOptions",
+      <   "preconditions": {
+      <     "resourceVersion": "1",
+      <     "uid": "u1"
+      <   }
+      < }
+    "#);
+}
+
+#[test]
+fn explains_a_missing_external_address() {
+    let world = World::installed();
+    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
+    assert_snapshot!(run.words(), @"
+    $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
+    test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
+    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted through amqp
+       0.0s Service prodmq-external written
+    error: expose: external address: `prodmq-external` has no address after 1s: the cluster has no load balancer; kind, k3d and bare metal need one to be installed
+    hint: mqctl expose prodmq --type NodePort   # needs no load balancer
+    hint: run the same command again to wait longer
+    ");
+    world.rule(
+        "kubectl * get events *",
+        0,
+        &events("SyncLoadBalancerFailed", "Error syncing load balancer: quota exceeded"),
+        "",
+    );
+    let mut service = live(&world);
+    service["metadata"]["uid"] = json!("u-1");
+    world.object("service.prodmq-external", &service);
+    // The Service is there: nothing to change, so nobody is asked, and the wait goes on.
+    let run = world.run(&["expose", "prodmq", "--timeout", "1s"]).ended(75);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl expose prodmq --timeout 1s   [exit 75]
+    test/rabbitmq/prodmq: expose: 0 to change, 0 to destroy
+    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted through amqp
+    error: expose: external address: `prodmq-external` has no address after 1s: error syncing load balancer: quota exceeded
+    hint: mqctl expose prodmq --type NodePort   # needs no load balancer
+    hint: run the same command again to wait longer
+    ");
+}
+
+fn events(reason: &str, message: &str) -> String {
+    json!({"items": [{
+        "involvedObject": {"uid": "u-1"}, "reason": reason, "message": message, "lastTimestamp": "2026-01-01T00:00:00Z",
+    }]})
+    .to_string()
+}
+
+/// Returns the Service from the cluster.
+pub fn live(world: &World) -> Value {
+    let text = std::fs::read_to_string(world.path("cluster/service.prodmq-external")).unwrap();
+    serde_json::from_str(&text).unwrap()
+}
+
+#[test]
+fn plan_lists_manual_changes_of_the_service() {
+    let world = World::installed();
+    world.write("balancer", BALANCER);
+    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    let mut service = live(&world);
+    let foreign = json!({"name": "management", "port": 15672, "targetPort": 15672});
+    service["spec"]["ports"].as_array_mut().unwrap().push(foreign);
+    service["spec"]["loadBalancerSourceRanges"] = json!(["10.0.0.0/8"]);
+    world.object("service.prodmq-external", &service);
+    let run = world.run(&["expose", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     expose as LoadBalancer, amqp
+
+      1  changes   Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
+      2  waits     external address         up to 2m, then tests a connection
+
+    warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
+    warning: `ports`: passwords and messages are sent unencrypted through amqp
+    ");
+    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["apply", "patch"], "{run}");
+}
+
+#[test]
+fn prints_the_report_as_json() {
+    let world = on_this_machine();
+    let port = broker(&world);
+    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"]).ended(0);
+    let report = run.json();
+    assert_snapshot!(without(port, &serde_json::to_string_pretty(&report["exposed"]).unwrap()), @r#"
+    {
+      "addresses": [
+        "127.0.0.1"
+      ],
+      "answers": true,
+      "connections": [
+        "amqp://user@127.0.0.1:NODEPORT"
+      ],
+      "ports": [
+        {
+          "name": "amqp",
+          "port": NODEPORT
+        }
+      ],
+      "type": "NodePort"
+    }
+    "#);
+    let plan = world.run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"]).ended(0).json();
+    assert_snapshot!(serde_json::to_string_pretty(&plan["steps"]).unwrap(), @r#"
+    [
+      {
+        "calls": [
+          "kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name",
+          "kubectl --context test --namespace rabbitmq patch service prodmq-external --field-manager mqctl --type merge --patch '{\"spec\":{\"ports\":[{\"name\":\"mqtt\",\"port\":1883,\"protocol\":\"TCP\",\"targetPort\":1883}]}}'"
+        ],
+        "danger": "changes",
+        "detail": "type LoadBalancer instead of NodePort; ports mqtt instead of amqp",
+        "step": 1,
+        "title": "Service prodmq-external"
+      },
+      {
+        "calls": [],
+        "danger": "waits",
+        "detail": "up to 2m, then tests a connection",
+        "step": 2,
+        "title": "external address"
+      }
+    ]
+    "#);
+}

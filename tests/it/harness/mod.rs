@@ -1,0 +1,6 @@
+//! Runs mqctl against fake versions of helm and kubectl, and records what it does.
+
+pub mod objects;
+pub mod plain_helm;
+pub mod transcript;
+pub mod world;

@@ -1,0 +1,151 @@
+//! What `mqctl init` reports as missing, and what it rejects: cluster, programs, permissions, flags and names.
+
+use insta::assert_snapshot;
+
+use crate::harness::transcript::Transcript;
+use crate::init::world;
+
+#[test]
+fn reports_an_unreachable_cluster() {
+    let world = world();
+    let words = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
+    world.rule("kubectl *", 1, "", words);
+    let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
+    assert_snapshot!(run, @r"
+    $ mqctl init prodmq --yes   [exit 0]
+    stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
+    stderr | test/rabbitmq/prodmq: init: 3 to change, 0 to destroy
+    stderr | warning: cannot read the cluster: `kubectl get`: The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?
+    stderr |    0.0s profiles/prodmq.yaml written
+    stderr |    0.0s profiles/.gitignore written
+    stderr |    0.0s prodmq.secrets.yaml written
+    1. reads helm version --short
+    2. reads kubectl --context test --namespace rabbitmq get namespaces,storageclasses --output json
+    3. reads kubectl --context test --namespace rabbitmq version --output json
+    wrote work/profiles/.gitignore (644)
+    wrote work/profiles/prodmq.secrets.yaml (600)
+    wrote work/profiles/prodmq.yaml (644)
+    ");
+}
+
+#[test]
+fn reports_missing_programs() {
+    let world = world();
+    ["bin/kubectl", "bin/helm"].iter().for_each(|file| world.remove(file));
+    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
+      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
+      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+
+    warning: cannot read the cluster: `kubectl` is not on PATH
+    warning: `helm` is not on PATH
+    ");
+}
+
+#[test]
+fn reports_a_profile_of_the_same_name_elsewhere() {
+    let world = world();
+    std::fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
+    world.write("home/.config/mqctl/profiles/prodmq.yaml", crate::harness::world::PROFILE);
+    let warning = |args: &[&str]| {
+        let run = world.run(&[&["init", "prodmq", "--dry-run"], args].concat()).ended(0);
+        run.stdout
+            .lines()
+            .filter(|line| line.starts_with("warning: "))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    assert_snapshot!(warning(&[]), @"warning: `prodmq` refers to profiles/prodmq.yaml in this folder, and to ~/home/.config/mqctl/profiles/prodmq.yaml in others");
+    assert_snapshot!(warning(&["--profile", "other/prodmq.yaml"]), @"warning: `prodmq` refers to ~/home/.config/mqctl/profiles/prodmq.yaml; to use the new profile, pass --profile other/prodmq.yaml");
+    assert_eq!(warning(&["--profile", "other/testmq.yaml"]), "");
+}
+
+/// Returns the output of `init` if the cluster answers like this.
+fn told(pattern: &str, code: i32, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
+    let world = world();
+    world.rule(pattern, code, stdout, stderr);
+    world.run(&[&["init", "prodmq", "--dry-run"], flags].concat()).ended(0)
+}
+
+#[test]
+fn reports_what_an_install_would_need() {
+    let old = told("helm version *", 0, "v2.17.0+ga690bad", "", &[]);
+    assert!(old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"), "{old}");
+    let none = told("kubectl * namespaces,storageclasses *", 0, r#"{"items":[]}"#, "", &[]);
+    assert!(none.stdout.contains("the cluster has no default StorageClass; available: none"), "{none}");
+    let class = world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).ended(0);
+    let said = "warning: `storage.class`: the cluster has no StorageClass `quick`; available: fast, standard";
+    assert!(class.stdout.contains(said), "{class}");
+    let even = world().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).ended(0);
+    assert!(even.stdout.contains("warning: `replicas`: 2 brokers tolerate no more"), "{even}");
+}
+
+#[test]
+fn reports_missing_permissions() {
+    let denied = |verb: &str, resource: &str| {
+        format!(
+            r#"{{"spec":{{"resourceAttributes":{{"verb":"{verb}","resource":"{resource}","subresource":""}}}},"status":{{"allowed":false}}}}"#
+        )
+    };
+    let answers = [denied("create", "statefulsets"), denied("create", "namespaces")].join("\n");
+    let run = told("kubectl * create *", 0, &answers, "", &[]);
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
+      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
+      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+
+    warning: namespace `rabbitmq` does not exist and you may not create it; ask an administrator: kubectl create namespace rabbitmq
+    warning: you lack permissions for an install in namespace `rabbitmq`: create statefulsets
+    ");
+}
+
+#[test]
+fn reports_all_invalid_flags() {
+    let run = world().run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"]).ended(64);
+    run.changed_nothing();
+    assert!(run.calls.is_empty(), "{run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --yes --replicas 12 --size 8GB -n A_b   [exit 64]
+    error: these options are invalid; nothing was changed
+      `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends, found `A_b`
+      `--replicas`: expected 1 to 9 brokers, found `12`
+      `--size`: expected a size such as 8Gi, found `8GB`
+    hint: mqctl init --help   # describes each option
+    ");
+}
+
+#[test]
+fn rejects_invalid_names() {
+    for name in ["Prod", "../prodmq", "prodmq.yaml", "", "a/b"] {
+        let run = world().run(&["init", name, "--yes"]).ended(64);
+        run.changed_nothing();
+        assert!(run.stderr.contains("cannot be the name of a profile: expected 1 to 40 of a-z"), "{run}");
+    }
+    let run = world().run(&["init", "--yes"]).ended(64);
+    assert_snapshot!(run.words(), @r"
+    $ mqctl init --yes   [exit 64]
+    error: no profile name given, and mqctl runs non-interactively
+    hint: mqctl init prodmq --yes
+    ");
+}
+
+#[test]
+fn requires_yes_without_a_terminal() {
+    let run = world().run(&["init", "prodmq"]).ended(64);
+    run.changed_nothing();
+    assert!(run.stderr.contains("init needs confirmation, but mqctl runs non-interactively"), "{run}");
+}
+
+#[test]
+fn rejects_a_context_that_contradicts_the_flag() {
+    let run = world().run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"]).ended(78);
+    run.changed_nothing();
+}

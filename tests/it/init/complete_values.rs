@@ -1,0 +1,42 @@
+//! `mqctl init --from-release` for a release that contains the complete values.yaml of its chart.
+
+use serde_json::Value;
+
+use crate::harness::plain_helm::{Family, STABLE, bitnami, plain, stable};
+use crate::init::from_release::fields;
+
+/// Returns the complete values.yaml of the chart with these changes.
+fn whole_file(chart: &str, changes: &Value) -> Value {
+    fn merge(into: &mut Value, changes: &Value) {
+        match (into, changes) {
+            (Value::Object(into), Value::Object(changes)) => {
+                changes.iter().for_each(|(key, value)| merge(into.entry(key.clone()).or_insert(Value::Null), value));
+            }
+            (into, changes) => *into = changes.clone(),
+        }
+    }
+    let text =
+        std::fs::read_to_string(format!("{}/{chart}-like/values.yaml", crate::charts::external::CHARTS)).unwrap();
+    let mut values = serde_yaml::from_str(&text).unwrap();
+    merge(&mut values, changes);
+    values
+}
+
+#[test]
+fn keeps_only_the_changed_lines_of_a_whole_values_file() {
+    let values = |family: &Family, init: &[&str]| {
+        let world = plain(family);
+        let run = world.run(init).ended(0);
+        assert!(!run.stderr.contains("is left out"), "{run}");
+        fields(&world).split_once("values:").unwrap().1.to_owned()
+    };
+    let mut family = stable();
+    let changed = values(&family, &STABLE);
+    family.given = whole_file("stable", &family.given);
+    assert_eq!(values(&family, &STABLE), changed);
+    let mut family = bitnami();
+    let init = STABLE.map(|word| if word == "./charts/stable-like" { "./charts/bitnami-like" } else { word });
+    let changed = values(&family, &init);
+    family.given = whole_file("bitnami", &family.given);
+    assert_eq!(values(&family, &init), changed);
+}

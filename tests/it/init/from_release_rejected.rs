@@ -1,0 +1,294 @@
+//! Errors of `mqctl init --from-release`, which change nothing.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::release;
+use crate::credentials::leaks::nowhere;
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::plain_helm::{FILE, STABLE, answers, bare, bitnami, history, plain, stable, text};
+use crate::harness::world::{SECRETS_FILE, World};
+
+#[track_caller]
+fn refused(world: &World, args: &[&str], code: i32) -> String {
+    let run = world.run(args).ended(code);
+    run.changed_nothing();
+    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    run.stderr
+}
+
+#[test]
+fn rejects_a_missing_release() {
+    let world = plain(&stable());
+    let init = ["init", "prodmq", "--from-release", "rabbit", "--chart", "./charts/stable-like", "--yes"];
+    world.rule("helm history rabbit *", 1, "", "Error: release: not found");
+    assert_snapshot!(refused(&world, &init, 78), @"
+    error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: prodmq; nothing was changed
+    hint: helm list --all-namespaces   # then add --namespace NAME
+    ");
+    world.remove("cluster/release");
+    assert_snapshot!(refused(&world, &init, 78), @"
+    error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: none; nothing was changed
+    hint: helm list --all-namespaces   # then add --namespace NAME
+    ");
+}
+
+#[test]
+fn rejects_a_release_without_rabbitmq() {
+    let world = bare(&stable());
+    let set = json!({"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {"template": {"spec": {"containers": [{"name": "db", "image": "postgres:17"}]}}}});
+    answers(&world, &stable(), &history(&[("deployed", "postgresql-16.0.0")]));
+    world.write("cluster/manifest", &format!("---\n{set}\n"));
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: `prodmq` uses chart `postgresql-16.0.0`, which does not run RabbitMQ; nothing was changed
+    hint: helm --kube-context test --namespace rabbitmq list
+    see: mqctl explain RELEASE-TAKEN
+    ");
+}
+
+#[test]
+fn rejects_a_cluster_of_the_operator() {
+    let world = World::new();
+    world.rule("helm history *", 1, "", "Error: release: not found");
+    let owner = json!([{"kind": "RabbitmqCluster", "name": "prodmq"}]);
+    world.object(
+        "statefulset.prodmq-server",
+        &json!({"kind": "StatefulSet", "metadata": {"name": "prodmq-server", "ownerReferences": owner}}),
+    );
+    world.remove(FILE);
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: `prodmq` is a RabbitmqCluster of RabbitMQ's cluster operator, which mqctl cannot manage; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq get rabbitmqcluster prodmq --output yaml   # change it there
+    ");
+    // The same by a chart of somebody's.
+    let world = bare(&stable());
+    answers(&world, &stable(), &history(&[("deployed", "my-queue-1.0.0")]));
+    world.write("cluster/manifest", "---\nkind: RabbitmqCluster\nmetadata: {name: prodmq}\n");
+    assert!(refused(&world, &STABLE, 78).contains("is a RabbitmqCluster of RabbitMQ's cluster operator"));
+}
+
+#[test]
+fn rejects_a_pending_release() {
+    let world = plain(&stable());
+    let mut pending = release("6.18.2");
+    pending["status"] = "pending-upgrade".into();
+    world.object("release", &pending);
+    assert_snapshot!(refused(&world, &STABLE, 75), @"
+    error: `prodmq` is pending-upgrade since 2026-11-22 08:57 (revision 1): Helm may still be running; nothing was changed
+    hint: run the same command again when Helm has ended
+    hint: helm --kube-context test --namespace rabbitmq rollback prodmq   # if Helm is not running any more
+    see: mqctl explain HELM-PENDING
+    ");
+    pending["status"] = "pending-install".into();
+    world.object("release", &pending);
+    let said = refused(&world, &STABLE, 75);
+    assert!(said.contains("`prodmq` is pending-install since") && !said.contains("rollback"), "{said}");
+}
+
+#[test]
+fn rejects_a_release_without_a_deployed_revision() {
+    let world = bare(&stable());
+    let mut uninstalled = release("6.18.2");
+    uninstalled["status"] = "uninstalled".into();
+    world.object("release", &uninstalled);
+    answers(&world, &stable(), &history(&[("uninstalled", "rabbitmq-6.18.2")]));
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: `prodmq` is uninstalled: none of its revisions is deployed; nothing was changed
+    hint: helm --kube-context test --namespace rabbitmq history prodmq
+    ");
+    let world = plain(&stable());
+    world.remove("cluster/statefulset.prodmq");
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: StatefulSet `prodmq` of release `prodmq` does not exist any more; nothing was changed
+    hint: restore it first: helm --kube-context test --namespace rabbitmq rollback prodmq
+    ");
+}
+
+#[test]
+fn rejects_a_missing_or_different_chart() {
+    let world = plain(&stable());
+    assert_snapshot!(refused(&world, &["init", "prodmq", "--from-release", "prodmq", "--yes"], 64), @"
+    error: --chart is required: `prodmq` was installed with rabbitmq-6.18.2; nothing was changed
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    ");
+    let with =
+        |chart: &str| refused(&world, &["init", "prodmq", "--from-release", "prodmq", "--chart", chart, "--yes"], 78);
+    assert_snapshot!(with("./charts/bitnami-like"), @"
+    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
+      chart.version         the chart is version 16.0.16, not `6.18.2`
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    ");
+    assert_snapshot!(with("./charts/nowhere"), @"
+    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
+      chart.ref             `profiles/../charts/nowhere`: no chart found: cannot read `./charts/nowhere/Chart.yaml`: No such file or directory (os error 2)
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    ");
+    world.write("work/profiles/nginx-6.18.2.tgz", "");
+    world.write("shown.chart", "apiVersion: v2\nname: nginx\nversion: 6.18.2\n");
+    world.write("shown.values", "");
+    assert_snapshot!(with("./profiles/nginx-6.18.2.tgz"), @"
+    error: `prodmq` uses chart `rabbitmq-6.18.2`, but --chart is stable nginx-6.18.2; nothing was changed
+    hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
+    see: mqctl explain RELEASE-TAKEN
+    ");
+}
+
+#[test]
+fn quotes_helm_if_the_chart_is_unknown() {
+    let world = bare(&stable());
+    world.rule("helm show *", 1, "", "Error: repo stable not found");
+    answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
+    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
+    assert_snapshot!(refused(&world, &init, 69), @"
+    error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
+    hint: helm repo add stable URL   # the URL is in the chart's documentation
+    ");
+}
+
+#[test]
+fn rejects_flags_that_the_release_determines() {
+    let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).ended(64);
+    assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");
+    let run = plain(&stable()).run(&["init", "prodmq", "--chart", "./charts/stable-like"]).ended(64);
+    assert!(run.calls.is_empty() && run.stderr.contains("--from-release"), "{run}");
+    assert!(
+        refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64).contains("--from-release")
+    );
+    let odd = ["init", "prodmq", "--from-release", "No_Name", "--yes"];
+    assert!(refused(&plain(&stable()), &odd, 64).contains("`--from-release`: expected"));
+}
+
+#[test]
+fn rejects_another_user() {
+    assert_snapshot!(refused(&plain(&stable()), &[&STABLE[..], &["--username", "shop"]].concat(), 78), @"
+    error: `prodmq` was installed with the user `user`, not `shop`; nothing was changed
+    hint: omit --username
+    see: mqctl explain USERNAME
+    ");
+    let world = plain(&stable());
+    let mut secret = objects::secret(COOKIE, PASSWORD);
+    secret["data"]["username"] = objects::base64("shop").into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: the user of `prodmq` is `user`, but mqctl's Secret is for `shop`; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml   # shows its release
+    see: mqctl explain USERNAME
+    ");
+}
+
+/// RabbitMQ accepts `guest` from its own host only.
+#[test]
+fn rejects_the_user_guest() {
+    let mut family = bitnami();
+    family.given["auth"]["username"] = "guest".into();
+    let world = plain(&family);
+    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
+    assert_snapshot!(refused(&world, &init, 78), @"
+    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
+      credentials.username  RabbitMQ lets this user log in only from the broker's own host; choose another name
+    ");
+}
+
+#[test]
+fn keeps_an_existing_profile_with_other_content() {
+    let world = plain(&stable());
+    world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nreplicas: 5\n");
+    let before = text(&world, FILE);
+    let said = refused(&world, &STABLE, 64);
+    assert!(
+        said.starts_with("error: `profiles/prodmq.yaml` already exists and differs; nothing was changed\n"),
+        "{said}"
+    );
+    assert!(said.contains("add --force to replace it"), "{said}");
+    assert_eq!(text(&world, FILE), before);
+    world.run(&[&STABLE[..], &["--force"]].concat()).ended(0);
+    assert!(text(&world, FILE).contains("stable-like"));
+}
+
+#[test]
+fn rejects_a_statefulset_with_an_unexpected_name() {
+    let mut family = stable();
+    family.given["fullnameOverride"] = "other".into();
+    assert_snapshot!(refused(&plain(&family), &STABLE, 78), @"error: `prodmq` has StatefulSet `prodmq` with the claim `data-prodmq-0`, but mqctl expects `other` with the claim `data-other-0` for this chart; nothing was changed");
+}
+
+/// The Secret of the chart was changed, but not the password in the brokers.
+#[test]
+fn rejects_unconfirmed_passwords() {
+    let world = plain(&stable());
+    world.object("runs-with", &objects::runs_with(Some(COOKIE), "changed-by-hand", PASSWORD));
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
+    hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
+    see: mqctl explain CRED-UNKNOWN
+    ");
+}
+
+#[test]
+fn rejects_a_running_broker_that_does_not_answer() {
+    let world = plain(&stable());
+    objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
+    let said = refused(&world, &STABLE, 69);
+    assert!(said.contains("`prodmq-0` runs but did not answer"), "{said}");
+}
+
+/// A crashed broker has a cookie that mqctl cannot read.
+#[test]
+fn rejects_unknown_credentials_without_running_brokers() {
+    let mut family = stable();
+    family.given["rabbitmq"] = json!({});
+    let world = plain(&family);
+    world.remove("cluster/secret.prodmq");
+    objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    assert_snapshot!(refused(&world, &STABLE, 78), @"
+    error: the password of `user` for `prodmq` was not found; nothing was changed
+    hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
+    see: mqctl explain CRED-UNKNOWN
+    ");
+}
+
+#[test]
+fn replaces_and_backs_up_an_old_secrets_file() {
+    let world = plain(&stable());
+    world.secrets_file("ANOTHERCOOKIE", "another-password");
+    let run = world.run(&STABLE).ended(0);
+    assert!(text(&world, SECRETS_FILE).contains(PASSWORD), "{run}");
+    assert!(run.wrote.iter().any(|file| file.starts_with("work/profiles/old-")), "{run}");
+}
+
+#[test]
+fn names_missing_permissions() {
+    let world = plain(&stable());
+    world.rule(
+        "kubectl * get statefulsets *",
+        1,
+        "",
+        "Error from server (Forbidden): statefulsets.apps is forbidden: User \"ci\" cannot list resource",
+    );
+    assert!(refused(&world, &STABLE, 77).contains("statefulsets.apps is forbidden"));
+}
+
+/// Even if the output is not valid JSON.
+#[test]
+fn never_quotes_values_from_helm_output() {
+    let world = bare(&stable());
+    world.rule("helm get values *", 0, &Value::from(PASSWORD).to_string(), "");
+    answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
+    let said = refused(&world, &STABLE, 1);
+    assert!(said.contains("`helm get values` printed no valid JSON"), "{said}");
+}
+
+/// mqctl derives it from the release, and the user adds it to the profile.
+#[test]
+fn prints_a_description_for_an_unknown_chart() {
+    let mut family = bitnami();
+    family.given = json!({"nodes": 3, "login": {"name": "user", "password": PASSWORD, "cookie": COOKIE}});
+    let world = bare(&family);
+    answers(&world, &family, &history(&[("deployed", "mq-1.2.0")]));
+    let init = ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
+    assert_snapshot!(refused(&world, &init, 78), @"
+    error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
+    hint: write profiles/shop.yaml with `chart.dialect: custom`: see `A chart of your own` in mqctl's README
+    hint: mqctl credentials adopt shop   # then mqctl plan shop
+    ");
+}

@@ -1,0 +1,344 @@
+//! `mqctl init`: the written files, existing files, and killed runs.
+
+mod checks;
+mod complete_values;
+pub mod from_release;
+mod from_release_rejected;
+pub mod questions;
+
+use std::fs;
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::harness::objects;
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+pub const FILE: &str = "work/profiles/prodmq.yaml";
+
+/// No profile exists, and the cluster has a default StorageClass.
+pub fn world() -> World {
+    let world = World::new();
+    world.remove(FILE);
+    let marked = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+    let class = json!({"kind": "StorageClass", "metadata": {"name": "standard", "annotations": marked}});
+    world.object("storageclass.standard", &class);
+    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
+    world
+}
+
+pub fn read(world: &World, file: &str) -> String {
+    fs::read_to_string(world.path(file)).unwrap()
+}
+
+#[test]
+fn creates_a_profile_from_flags() {
+    let world = world();
+    let run = world.run(&["init", "prodmq", "--yes", "--replicas", "5", "--size", "20Gi", "--storage-class", "fast"]);
+    assert_snapshot!(run, @r#"
+    $ mqctl init prodmq --yes --replicas 5 --size 20Gi --storage-class fast   [exit 0]
+    stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
+    stderr | test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
+    stderr |    0.0s profiles/prodmq.yaml written
+    stderr |    0.0s profiles/.gitignore written
+    stderr |    0.0s prodmq.secrets.yaml written
+    stderr |    0.0s namespace rabbitmq created
+    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    2. reads helm version --short
+    3. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < (22 access reviews)
+    4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 pod/prodmq-3 pod/prodmq-4 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 persistentvolumeclaim/data-prodmq-3 persistentvolumeclaim/data-prodmq-4
+    5. reads kubectl --context test --namespace rabbitmq get namespaces,storageclasses --output json
+    6. reads kubectl --context test --namespace rabbitmq version --output json
+    7. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "Namespace",
+      <   "metadata": {
+      <     "name": "rabbitmq"
+      <   }
+      < }
+    wrote work/profiles/.gitignore (644)
+    wrote work/profiles/prodmq.secrets.yaml (600)
+    wrote work/profiles/prodmq.yaml (644)
+    "#);
+    assert_snapshot!(read(&world, FILE), @"
+    # The RabbitMQ cluster `prodmq`. This file contains no secrets, so you can commit it.
+    # Lines that are commented out show defaults and examples.
+
+    format: 1                            # version of the file format
+    # release: prodmq                    # Helm release; StatefulSet, Services and pods are named after it
+    namespace: rabbitmq                  # mqctl creates it if it does not exist
+    # context: prod-eu1                  # the only kube context that mqctl may use; default: any
+    # protected: false                   # true: before mqctl deletes data, you type the release name at a terminal
+    # chart:                             # the chart that mqctl installs
+    #   ref: builtin                     # builtin is the chart inside mqctl: mqctl inspect --chart
+    # image:                             # container image of the brokers
+    #   repository: rabbitmq             # without the tag; the built-in chart needs the layout of the official image
+    #   tag: 4.3.6-management            # the built-in chart supports RabbitMQ 3.10 to 4.3
+    replicas: 5                          # number of brokers, 1 to 9; use an odd number
+    storage:                             # volume of each broker
+      class: fast                        # StorageClass; default: the default class of the cluster
+      size: 20Gi                         # at least 64Mi
+    # credentials:                       # sources of the secrets, never the secrets themselves
+    #   username: user                   # first user of the brokers
+    #   password: {env: PASSWORD}        # or file, command, secret; default: prodmq.secrets.yaml
+    #   erlangCookie: {env: COOKIE}      # the same for the Erlang cookie
+    # expose:                            # separate Service for clients outside the cluster; default: none
+    #   type: LoadBalancer               # or NodePort; more: mqctl expose --help
+    #   sourceRanges: [10.0.0.0/8]       # networks that may connect
+    # definitions: definitions.json      # users, queues and policies to import
+    # values: {}                         # other values of the chart
+    # timeouts:                          # how long mqctl waits
+    #   install: 10m                     # for Helm
+    #   boot: 10m                        # until the started brokers form one cluster
+    ");
+    assert_eq!(read(&world, "work/profiles/.gitignore"), "*.secrets.yaml\n");
+}
+
+#[test]
+fn install_accepts_the_new_profile() {
+    let world = world();
+    world.run(&["init", "prodmq", "--yes"]).ended(0);
+    let secrets = read(&world, SECRETS_FILE);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
+    assert_eq!(read(&world, SECRETS_FILE), secrets);
+    world.run(&["status", "prodmq"]).ended(0);
+}
+
+#[test]
+fn second_run_changes_nothing() {
+    let world = world();
+    let flags = ["init", "prodmq", "--yes", "--size", "20Gi"];
+    world.run(&flags).ended(0);
+    let run = world.run(&flags).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --yes --size 20Gi   [exit 0]
+    test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml is up to date
+    ");
+}
+
+#[test]
+fn dry_run_prints_the_plan() {
+    let run = world().run(&["init", "prodmq", "--dry-run", "-n", "shop"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --dry-run -n shop   [exit 0]
+    test / shop / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
+      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
+      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+      4  changes   namespace shop        new
+    ");
+    let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).ended(0).json();
+    assert_eq!((&json["kind"], &json["verb"], &json["changes"]), (&json!("Plan"), &json!("init"), &json!(true)));
+}
+
+#[test]
+fn prints_the_report_as_json() {
+    let report = world().run(&["init", "prodmq", "--yes", "-o", "json"]).ended(0).json();
+    let done: Vec<&str> =
+        report["done"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap()).collect();
+    let files = ["profiles/prodmq.yaml written", "profiles/.gitignore written", "prodmq.secrets.yaml written"];
+    assert_eq!(done, [&files[..], &["namespace rabbitmq created"]].concat());
+    assert_eq!((&report["kind"], &report["exitCode"]), (&json!("Report"), &json!(0)));
+}
+
+/// Another profile of the same name exists.
+fn with_other() -> World {
+    let world = world();
+    world.profile("prodmq", &format!("{PROFILE}# mine\nreplicas: 5\nvalues: {{erlangArguments: \"+S 1:1\"}}\n"));
+    world
+}
+
+#[test]
+fn keeps_an_existing_profile_with_other_content() {
+    let world = with_other();
+    let run = world.run(&["init", "prodmq", "--yes"]).ended(64);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --yes   [exit 64]
+    error: `profiles/prodmq.yaml` already exists and differs; nothing was changed
+    --- profiles/prodmq.yaml
+    +++ these answers
+    @@ -2,4 +2 @@
+     namespace: rabbitmq
+    -replicas: 5
+    -values:
+    -  erlangArguments: +S 1:1
+    hint: add --force to replace it
+    hint: mqctl inspect prodmq   # shows its settings
+    ");
+    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   profiles/prodmq.yaml  replaced with all comments; see the diff below
+      2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
+      3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
+      4  changes   namespace rabbitmq    new
+
+    --- profiles/prodmq.yaml
+    +++ these answers
+    @@ -2,4 +2 @@
+     namespace: rabbitmq
+    -replicas: 5
+    -values:
+    -  erlangArguments: +S 1:1
+    ");
+}
+
+#[test]
+fn force_replaces_the_profile_after_consent() {
+    let world = with_other();
+    let run = world.run(&["init", "prodmq", "--force"]).ended(64);
+    run.changed_nothing();
+    assert!(run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"), "{run}");
+    let run = world.run(&["init", "prodmq", "--force", "--yes"]).ended(0);
+    assert_snapshot!(run.words(), @r"
+    $ mqctl init prodmq --force --yes   [exit 0]
+    profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
+    test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
+    --- profiles/prodmq.yaml
+    +++ these answers
+    @@ -2,4 +2 @@
+     namespace: rabbitmq
+    -replicas: 5
+    -values:
+    -  erlangArguments: +S 1:1
+       0.0s profiles/prodmq.yaml written
+       0.0s profiles/.gitignore written
+       0.0s prodmq.secrets.yaml written
+       0.0s namespace rabbitmq created
+    ");
+    assert!(read(&world, FILE).contains("# replicas: 3"), "{run}");
+}
+
+#[test]
+fn keeps_an_equivalent_profile_unchanged() {
+    let world = world();
+    let own = "# by hand\nnamespace: rabbitmq\nformat: 1\nreplicas: 3\n";
+    world.profile("prodmq", own);
+    let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
+    assert_eq!(run.wrote, ["work/profiles/.gitignore (644)", "work/profiles/prodmq.secrets.yaml (600)"]);
+    assert_eq!(read(&world, FILE), own);
+}
+
+#[test]
+fn does_not_print_an_invalid_profile() {
+    let world = world();
+    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {}}}\n", objects::PASSWORD));
+    let run = world.run(&["init", "prodmq", "--yes"]).ended(64);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl init prodmq --yes   [exit 64]
+    error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
+    hint: add --force to replace it
+    hint: mqctl inspect prodmq   # shows its errors
+    ");
+    let run = world.run(&["init", "prodmq", "--yes", "--force", "-vv"]).ended(0);
+    assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
+}
+
+#[test]
+fn never_replaces_existing_secrets() {
+    let world = world();
+    world.secrets_file(objects::COOKIE, objects::PASSWORD);
+    let before = read(&world, SECRETS_FILE);
+    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).ended(0);
+    assert_eq!(read(&world, SECRETS_FILE), before);
+    assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
+}
+
+/// The profile of an existing release was lost.
+#[test]
+fn takes_secrets_from_the_cluster() {
+    let world = World::installed();
+    [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
+    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).ended(0);
+    assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
+    assert!(!run.stdout.contains(objects::PASSWORD) && !run.stderr.contains(objects::PASSWORD), "{run}");
+    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+}
+
+#[test]
+fn reports_volumes_with_unknown_credentials() {
+    let world = World::installed();
+    [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"].iter().for_each(|file| world.remove(file));
+    let run = world.run(&["init", "prodmq", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert!(run.stderr.contains("the Erlang cookie and the password for the existing volumes"), "{run}");
+}
+
+#[test]
+fn adds_the_rule_to_an_existing_gitignore() {
+    let world = world();
+    world.write("work/profiles/.gitignore", "*.bak");
+    world.run(&["init", "prodmq", "--yes"]).ended(0);
+    assert_eq!(read(&world, "work/profiles/.gitignore"), "*.bak\n*.secrets.yaml\n");
+}
+
+#[test]
+fn creates_the_namespace_only_if_missing_and_requested() {
+    let there = world();
+    there.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
+    let left = there.run(&["init", "prodmq", "--yes"]).ended(0);
+    let unwanted = world().run(&["init", "prodmq", "--yes", "--files-only"]).ended(0);
+    for run in [left, unwanted] {
+        assert!(run.changes().is_empty() && run.wrote.len() == 3, "{run}");
+    }
+}
+
+#[test]
+fn writes_the_profile_to_a_custom_path() {
+    let world = world();
+    let run = world.run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"]).ended(0);
+    assert_snapshot!(run.words(), @r"
+    $ mqctl init --profile mq/shop.yaml --yes --kube-context test   [exit 0]
+    mq/shop.yaml is written.   mqctl plan --profile mq/shop.yaml     mqctl install --profile mq/shop.yaml
+    test/rabbitmq/shop: init: 4 to change, 0 to destroy
+       0.0s mq/shop.yaml written
+       0.0s mq/.gitignore written
+       0.0s shop.secrets.yaml written
+       0.0s namespace rabbitmq created
+    ");
+    assert!(read(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
+    world.run(&["plan", "--profile", "mq/shop.yaml"]).ended(0);
+}
+
+#[test]
+fn writes_generated_secrets_only_to_the_secrets_file() {
+    for output in ["text", "json"] {
+        let world = world();
+        let run = world.run(&["init", "prodmq", "--yes", "-vv", "-o", output]).ended(0);
+        let kept = read(&world, SECRETS_FILE);
+        let secrets: Vec<&str> = kept.lines().filter_map(|line| line.split('"').nth(1)).collect();
+        assert_eq!(secrets.iter().map(|secret| secret.len()).collect::<Vec<_>>(), [32, 32], "{run}");
+        for secret in secrets {
+            let encoded = objects::base64(secret);
+            assert!(!run.to_string().contains(secret) && !run.to_string().contains(&encoded), "{run}");
+            assert!(!read(&world, FILE).contains(secret), "{run}");
+        }
+    }
+}
+
+#[test]
+fn resumes_after_a_kill_at_any_call() {
+    for pattern in ["kubectl * apply *", "helm list*", "kubectl * version *"] {
+        for moment in ["kill/before", "kill/after"] {
+            let world = world();
+            world.write(moment, &format!("{pattern}\n"));
+            let init = ["init", "prodmq", "--yes"];
+            assert_eq!(world.run_to_the_last_child(&init).code, Some(128 + 9));
+            let secrets = fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
+            world.run(&init).ended(0);
+            assert!(read(&world, SECRETS_FILE).starts_with(&secrets));
+            world.run(&init).ended(0).changed_nothing();
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Errors of the API server that mqctl finds before it creates anything: invalid values, policies, quotas.
+
+use crate::charts::external::speak;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+use crate::plan::lint::rendered;
+
+/// Sets the answer of the API server to a dry run of the first install.
+fn refused(world: &World, words: &str) -> Transcript {
+    world.rule("kubectl * apply --server-side --dry-run=server *", 1, "", words);
+    let run = world.run(&["plan", "prodmq"]).ended(65);
+    run.changed_nothing();
+    run
+}
+
+#[test]
+fn suggests_a_value_for_a_policy_that_rejects_pods() {
+    let policy = "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'probes' with binding 'probes' denied \
+                  request: every container needs a liveness probe and a readiness probe\n";
+    let world = World::with_secrets();
+    world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
+    world.object("next", &rendered("builtin"));
+    let run = refused(&world, policy);
+    assert!(
+        run.stderr.contains("every container needs a liveness probe and a readiness probe; nothing was changed"),
+        "{run}"
+    );
+    assert!(run.stderr.contains("hint: values: {livenessProbe: {enabled: true}}   # in the profile"), "{run}");
+    let quota =
+        "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n";
+    let world = World::with_secrets();
+    world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
+    world.object("next", &rendered("builtin"));
+    let run = refused(&world, quota);
+    assert!(run.stderr.contains("hint: values: {resources: {limits: {cpu: \"1\"}}}"), "{run}");
+}
+
+#[test]
+fn rejects_invalid_objects_before_any_change() {
+    let world = World::with_secrets();
+    speak(&world, "bitnami", "");
+    world.object("next", &rendered("bitnami"));
+    let invalid = "The Service \"prodmq\" is invalid: spec.ports[1].name: Duplicate value: \"amqp\"\n";
+    let run = refused(&world, invalid);
+    assert!(run.stderr.contains("spec.ports[1].name: Duplicate value: \"amqp\"; nothing was changed"), "{run}");
+    world.run(&["install", "prodmq", "--yes"]).ended(65).changed_nothing();
+}
+
+/// The API server checks the range of node ports only when it creates the Service.
+#[test]
+fn rejects_node_ports_outside_the_allowed_range() {
+    let world = World::with_secrets();
+    speak(&world, "bitnami", ", service: {type: NodePort, nodePorts: {amqp: '35600'}}");
+    for command in [&["profile", "check", "prodmq"][..], &["plan", "prodmq"]] {
+        let run = world.run(command).ended(0);
+        assert!(run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"), "{run}");
+    }
+}
+
+/// If the namespace does not exist, mqctl validates objects in another one. Its policies do not apply.
+#[test]
+fn ignores_policies_of_another_namespace() {
+    let world = World::with_secrets();
+    world.object("next", &rendered("builtin"));
+    let policy =
+        "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: no\n";
+    world.rule("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", policy);
+    world.run(&["plan", "prodmq"]).ended(0);
+}
+
+#[test]
+fn checks_the_values_schema_without_helm() {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 3.13.7-management-alpine}}\nvalues: {{users: [{{secret: orders, passwordKey: AMQP_PASSWORD}}]}}\n"));
+    let run = world.run(&["profile", "check", "prodmq"]).ended(65);
+    assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
+    assert!(
+        run.stderr.contains("`values.users`   unknown key; ") && run.stderr.contains("rabbitmqctl add_user USER"),
+        "{run}"
+    );
+}
+
+/// Returns profile and listeners of a release that only accepts TLS.
+fn with_tls() -> World {
+    let settings = "listeners.tcp = none\\nweb_mqtt.ssl.port = 15676";
+    with_values(&format!("auth: {{tls: {{enabled: true, existingSecret: c}}}}, extraConfiguration: \"{settings}\""))
+}
+
+fn with_values(values: &str) -> World {
+    let world = World::installed();
+    speak(&world, "bitnami", &format!(", {values}"));
+    world
+}
+
+#[test]
+fn rejects_a_listener_without_a_service_port() {
+    let run = with_tls().run(&["profile", "check", "prodmq"]).ended(0);
+    assert!(run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"), "{run}");
+    assert!(run.stderr.contains("extraPorts: [{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"), "{run}");
+}
+
+#[test]
+fn prints_the_address_of_the_enabled_listener() {
+    for (world, address) in [
+        (with_tls(), "amqps://user@prodmq.rabbitmq.svc:5671"),
+        (with_values("service: {ports: {amqp: 5673}}"), "amqp://user@prodmq.rabbitmq.svc:5673"),
+    ] {
+        for object in ["release", "statefulset.prodmq", "service.prodmq", "service.prodmq-headless"] {
+            world.remove(&format!("cluster/{object}"));
+        }
+        let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+        assert!(run.stdout.contains(address), "{run}");
+    }
+}
+
+#[test]
+fn rejects_moving_tls_listeners_to_the_built_in_chart() {
+    let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert!(
+        run.stderr.contains("has listeners with TLS, which the built-in chart does not support; nothing was changed"),
+        "{run}"
+    );
+}

@@ -1,0 +1,234 @@
+//! `mqctl delete`: the stop order, what stays, and what `--purge` deletes.
+
+use insta::assert_snapshot;
+
+use crate::harness::objects;
+use crate::harness::world::{SECRETS_FILE, World};
+
+#[test]
+fn stops_brokers_in_order_and_keeps_the_data() {
+    let world = World::installed();
+    let run = world.run(&["delete", "prodmq", "--yes"]);
+    assert_snapshot!(run, @r#"
+    $ mqctl delete prodmq --yes   [exit 0]
+    stdout | kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
+    stdout | restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
+    stderr | test/rabbitmq/prodmq: delete: 5 to change, 0 to destroy
+    stderr |    0.0s shutdown announced
+    stderr |    0.0s prodmq-2 stopped
+    stderr |    0.0s prodmq-1 stopped
+    stderr |    0.0s prodmq-0 stopped
+    stderr |    0.0s release uninstalled
+    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < (13 access reviews)
+    3. reads kubectl --context test --namespace rabbitmq get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
+    4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+      < {
+      <   "apiVersion": "v1",
+      <   "items": [
+      <     {
+      <       "apiVersion": "coordination.k8s.io/v1",
+      <       "kind": "Lease",
+      <       "metadata": {
+      <         "annotations": {
+      <           "mqctl/machine": "MACHINE",
+      <           "mqctl/pid": "PID",
+      <           "mqctl/started": "TICKS"
+      <         },
+      <         "labels": {
+      <           "app.kubernetes.io/instance": "prodmq",
+      <           "app.kubernetes.io/managed-by": "mqctl"
+      <         },
+      <         "name": "prodmq-mqctl",
+      <         "namespace": "rabbitmq"
+      <       },
+      <       "spec": {
+      <         "acquireTime": "NOW",
+      <         "holderIdentity": "HOLDER",
+      <         "leaseDurationSeconds": 45,
+      <         "renewTime": "NOW"
+      <       }
+      <     }
+      <   ],
+      <   "kind": "List"
+      < }
+    5. CHANGES kubectl --context test --namespace rabbitmq annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    6. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 2
+    7. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-2
+    8. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 1
+    9. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-1
+    10. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 0
+    11. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-0
+    12. CHANGES helm uninstall prodmq --timeout 3m --namespace rabbitmq --kube-context test
+    13. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    14. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < {
+      <   "apiVersion": "v1",
+      <   "kind": "DeleteOptions",
+      <   "preconditions": {
+      <     "resourceVersion": "1",
+      <     "uid": "u1"
+      <   }
+      < }
+    "#);
+    let left = world.files_below("cluster");
+    for kept in [
+        "secret.prodmq-mqctl-credentials",
+        "persistentvolumeclaim.data-prodmq-0",
+        "persistentvolumeclaim.data-prodmq-2",
+    ] {
+        assert!(left.contains_key(&format!("cluster/{kept}")), "{kept} is gone");
+    }
+    assert!(world.path(SECRETS_FILE).is_file());
+}
+
+#[test]
+fn purge_deletes_volumes_and_secret() {
+    let world = World::installed();
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]);
+    assert_snapshot!(run.words(), @"
+    $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
+    purged. Profile and secrets file are kept: mqctl install prodmq creates an empty cluster with the same credentials.
+    test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+       0.0s shutdown announced
+       0.0s prodmq-2 stopped
+       0.0s prodmq-1 stopped
+       0.0s prodmq-0 stopped
+       0.0s release uninstalled
+       0.0s 3 volumes (24Gi) deleted
+       0.0s Secret prodmq-mqctl-credentials deleted
+    ");
+    assert!(world.path(SECRETS_FILE).is_file() && run.wrote.is_empty(), "{run}");
+}
+
+#[test]
+fn dry_run_lists_what_a_purge_deletes() {
+    let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl delete prodmq --purge --dry-run   [exit 0]
+    test / rabbitmq / prodmq     delete release, volumes, Secret
+
+      1  changes   announce the shutdown            so that no broker waits for a quorum
+      2  changes   stop prodmq-2
+      3  changes   stop prodmq-1
+      4  changes   stop prodmq-0                    last, so that it has the newest metadata
+      5  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
+      6  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
+      7  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
+    ");
+}
+
+#[test]
+fn reports_that_there_is_nothing_to_delete() {
+    let world = World::with_secrets();
+    let run = world.run(&["delete", "prodmq"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @r"
+    $ mqctl delete prodmq   [exit 0]
+    test / rabbitmq / prodmq     nothing to delete
+    ");
+    world.object("persistentvolumeclaim.data-prodmq-0", &objects::claim("data-prodmq-0"));
+    let run = world.run(&["delete", "prodmq"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl delete prodmq   [exit 0]
+    test / rabbitmq / prodmq     nothing to delete without --purge (1 volume kept)
+    ");
+}
+
+#[test]
+fn install_restores_a_deleted_release_without_the_secrets_file() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    let secret = world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials");
+    world.remove(SECRETS_FILE);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["upgrade"]);
+    assert_eq!(world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"), secret);
+}
+
+#[test]
+fn a_failed_step_stops_the_delete() {
+    let world = World::installed();
+    world.rule("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).ended(75);
+    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale"]);
+    let mut report = run.json();
+    report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
+    assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
+    {
+      "apiVersion": "mqctl/v1",
+      "done": [
+        {
+          "seconds": 0,
+          "title": "shutdown announced"
+        },
+        {
+          "seconds": 0,
+          "title": "prodmq-2 stopped"
+        }
+      ],
+      "exitCode": 75,
+      "failed": {
+        "code": null,
+        "message": "`kubectl scale`: etcdserver: request timed out",
+        "title": "stop prodmq-1"
+      },
+      "kind": "Report",
+      "notReached": [
+        "stop prodmq-0",
+        "helm uninstall"
+      ],
+      "outcome": "timed out, safe to run again",
+      "target": {
+        "context": "test",
+        "namespace": "rabbitmq",
+        "release": "prodmq"
+      },
+      "verb": "delete"
+    }
+    "#);
+}
+
+#[test]
+fn continues_if_the_stop_annotation_fails() {
+    let world = World::installed();
+    world.rule("kubectl * annotate *", 1, "", "error: pods is forbidden");
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+}
+
+#[test]
+fn refuses_to_delete_volumes_that_should_be_kept() {
+    for event in ["whenScaled", "whenDeleted"] {
+        let world = World::installed();
+        let mut set = objects::stateful_set(3, &world.digest());
+        set["spec"]["persistentVolumeClaimRetentionPolicy"] = serde_json::json!({ event: "Delete" });
+        world.object("statefulset.prodmq", &set);
+        let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
+        run.changed_nothing();
+        assert!(
+            run.stderr.contains(&format!("`{event}: Delete`")) && run.stderr.contains("patch statefulset"),
+            "{run}"
+        );
+    }
+}
+
+/// The hooks of external charts wait for a lost quorum, each for its whole grace period.
+#[test]
+fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
+    for (hook, ends) in [("/scripts/shutdown.sh", 3), ("/mqctl/scripts/pre-stop.sh", 0)] {
+        let world = World::installed();
+        let mut set = objects::stateful_set(3, &world.digest());
+        let hook = serde_json::json!({"preStop": {"exec": {"command": ["sh", hook]}}});
+        set["spec"]["template"]["spec"]["containers"] = serde_json::json!([{"name": "rabbitmq", "lifecycle": hook}]);
+        world.object("statefulset.prodmq", &set);
+        world.rule("kubectl * delete * --wait=false pod/*", 0, "", "");
+        world.rule("kubectl * exec * rabbitmqctl stop", 137, "", "command terminated with exit code 137");
+        let run = world.run(&["delete", "prodmq", "--yes"]).ended(0);
+        let stops = run.calls.iter().filter(|call| call.to_string().ends_with(" rabbitmqctl stop")).count();
+        assert_eq!(stops, ends, "{run}");
+    }
+}

@@ -1,0 +1,4 @@
+//! `mqctl stop`, `start` and `delete`.
+
+mod delete;
+mod stop_start;

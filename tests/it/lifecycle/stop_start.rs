@@ -1,0 +1,353 @@
+//! `mqctl stop` and `mqctl start` stop and start the brokers and keep the rest of the release.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::execute::killed::killed_at;
+use crate::harness::objects;
+use crate::harness::world::{PROFILE, World};
+
+const STOP: [&str; 3] = ["stop", "prodmq", "--yes"];
+const START: [&str; 3] = ["start", "prodmq", "--yes"];
+
+fn set(world: &World) -> Value {
+    serde_json::from_str(&std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap()).unwrap()
+}
+
+fn note(world: &World) -> Option<String> {
+    set(world)["metadata"]["annotations"]["mqctl/stopped"].as_str().map(str::to_owned)
+}
+
+/// A user on another computer stopped the cluster.
+fn stopped() -> World {
+    let world = World::installed();
+    world.run(&STOP).ended(0);
+    let mut set = set(&world);
+    set["metadata"]["annotations"]["mqctl/stopped"] = "3 4 2026-03-02T20:00:00Z alice@laptop".into();
+    world.object("statefulset.prodmq", &set);
+    world
+}
+
+#[test]
+fn stops_brokers_in_order_and_keeps_the_release() {
+    let world = World::installed();
+    let before = world.files_below("cluster");
+    let run = world.run(&STOP).ended(0);
+    assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale", "scale"]);
+    assert_snapshot!(run.words(), @"
+    $ mqctl stop prodmq --yes   [exit 0]
+    prodmq is stopped and keeps its data.   mqctl start prodmq
+    test/rabbitmq/prodmq: stop: 5 to change, 0 to destroy
+       0.0s stop recorded on the StatefulSet
+       0.0s shutdown announced
+       0.0s prodmq-2 stopped
+       0.0s prodmq-1 stopped
+       0.0s prodmq-0 stopped
+    ");
+    let note = note(&world).unwrap();
+    assert!(note.starts_with("3 4 20") && note.contains("Z unknown@"), "{note}");
+    assert_eq!(set(&world)["spec"]["replicas"], 0);
+    let after = world.files_below("cluster");
+    let gone: Vec<&String> = before.keys().filter(|file| !after.contains_key(*file)).collect();
+    assert_eq!(gone, ["cluster/pod.prodmq-0", "cluster/pod.prodmq-1", "cluster/pod.prodmq-2"]);
+    let again = world.run(&["stop", "prodmq"]).ended(0);
+    again.changed_nothing();
+    assert!(again.stdout.contains("nothing to change"), "{again}");
+}
+
+#[test]
+fn starts_the_previous_number_of_brokers() {
+    let world = stopped();
+    // For an upgrade, when the cluster runs again.
+    world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
+    let run = world.run(&START).ended(0);
+    assert_eq!(run.changing_verbs(), ["scale", "annotate"]);
+    assert_snapshot!(run.words(), @"
+    $ mqctl start prodmq --yes   [exit 0]
+    prodmq is ready.   mqctl status prodmq
+    test/rabbitmq/prodmq: start: 1 to change, 0 to destroy
+       0.0s StatefulSet scaled to 3 nodes
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+    ");
+    assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));
+    let again = world.run(&["start", "prodmq"]).ended(0);
+    again.changed_nothing();
+    assert!(again.stdout.contains("nothing to change (3 nodes ready)"), "{again}");
+}
+
+#[test]
+fn shows_the_plan_and_asks_for_confirmation() {
+    let world = World::installed();
+    let run = world.run(&["stop", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl stop prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     stop all brokers; keeps release, volumes, Secrets and Services
+
+      1  changes   record the stop        user, time and number of brokers, on the StatefulSet
+      2  changes   announce the shutdown  so that no broker waits for a quorum
+      3  changes   stop prodmq-2
+      4  changes   stop prodmq-1
+      5  changes   stop prodmq-0          last, so that it has the newest metadata
+    ");
+    world.run(&["stop", "prodmq"]).ended(64).changed_nothing();
+    let world = stopped();
+    let run = world.run(&["start", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl start prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     start; stopped by alice@laptop since 2026-03-02T20:00:00Z
+
+      1  changes   start 3 nodes   one after the other
+      2  waits     3 nodes booted  up to 10m
+      3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
+    ");
+    world.run(&["start", "prodmq"]).ended(64).changed_nothing();
+}
+
+#[test]
+fn all_commands_handle_a_stopped_cluster() {
+    const WHO: &str = "stopped by alice@laptop since 2026-03-02T20:00:00Z";
+    let world = stopped();
+    for (verb, code) in [("status", 1), ("doctor", 4)] {
+        let run = world.run(&[verb, "prodmq"]).ended(code);
+        assert!(run.stdout.contains(WHO) && run.stdout.contains("mqctl start prodmq"), "{run}");
+        assert!(!run.stdout.contains("drift") && !run.stdout.contains("kubectl"), "{run}");
+    }
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["scaledToZero"]["user"], "alice@laptop");
+    let others = [
+        &["plan", "prodmq"][..],
+        &["upgrade", "prodmq", "--yes"],
+        &["install", "prodmq", "--yes"],
+        &["recover", "prodmq", "--strategy", "auto", "--yes", "--no-helper-pods"],
+        &["force-boot", "prodmq", "--confirm", "prodmq", "--no-helper-pods"],
+        &["credentials", "rotate", "prodmq", "--yes"],
+        &["credentials", "rotate", "prodmq", "--cookie", "--yes"],
+        &["expose", "prodmq", "--yes"],
+        &["migrate", "prodmq", "--to-chart", "groundhog2k", "--yes"],
+    ];
+    for args in others {
+        let run = world.run(args).ended(78);
+        run.changed_nothing();
+        assert!(run.stderr.contains(WHO) && run.stderr.contains("hint: mqctl start prodmq"), "{run}");
+    }
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+}
+
+/// The cluster was stopped without mqctl, so no note exists.
+fn scaled_to_zero() -> World {
+    let world = World::installed();
+    let mut set = set(&world);
+    set["spec"]["replicas"] = 0.into();
+    world.object("statefulset.prodmq", &set);
+    objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    world
+}
+
+#[test]
+fn rejects_commands_that_need_a_running_broker() {
+    let world = scaled_to_zero();
+    let commands = [
+        &["expose", "prodmq", "--yes"][..],
+        &["migrate", "prodmq", "--to-chart", "groundhog2k", "--yes"],
+        &["credentials", "rotate", "prodmq", "--yes"],
+    ];
+    for args in commands {
+        let run = world.run(args).ended(78);
+        run.changed_nothing();
+        assert!(run.stderr.contains("`prodmq` has zero replicas, so no broker runs"), "{run}");
+        assert!(run.stderr.contains("hint: mqctl start prodmq"), "{run}");
+    }
+}
+
+#[test]
+fn starts_a_cluster_that_kubectl_stopped() {
+    let world = scaled_to_zero();
+    world.run(&["stop", "prodmq"]).ended(0).changed_nothing();
+    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(plan.stdout.contains("this plan starts its brokers"), "{plan}");
+    assert_eq!(world.run(&START).ended(0).changing_verbs(), ["scale"]);
+    world.run(&["status", "prodmq"]).ended(0);
+}
+
+#[test]
+fn stop_and_start_resume_after_a_kill() {
+    let stop = [
+        "kubectl * annotate statefulset*",
+        "kubectl * annotate pods*",
+        "kubectl * --replicas 1",
+        "kubectl * --replicas 0",
+    ];
+    for pattern in stop {
+        killed_at(pattern, World::installed, &STOP, |world| {
+            // Taken back, stopped, and back again.
+            for args in [START, STOP, START] {
+                world.run(&args).ended(0);
+                let (all, left) = if args == STOP { (0, 0) } else { (3, 3) };
+                let pods = world.files_below("cluster").keys().filter(|file| file.starts_with("cluster/pod.")).count();
+                assert_eq!((&set(world)["spec"]["replicas"], pods), (&json!(all), left), "{pattern}");
+            }
+            let text = set(world).to_string() + &std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
+            assert!(!text.contains("mqctl/stopping"), "{text}");
+        });
+        killed_at(pattern, World::installed, &STOP, |world| {
+            world.run(&STOP).ended(0);
+            assert!(note(world).unwrap().starts_with("3 "), "{pattern}");
+        });
+    }
+    for pattern in ["kubectl * --replicas 3", "kubectl * annotate *", "kubectl * exec *"] {
+        killed_at(pattern, stopped, &START, |world| {
+            world.run(&START).ended(0);
+            world.run(&["status", "prodmq"]).ended(0);
+            world.run(&["plan", "prodmq"]).ended(0);
+        });
+    }
+}
+
+#[test]
+fn starts_all_brokers_after_an_interrupted_delete() {
+    for then in [&[START][..], &[STOP, START]] {
+        killed_at("kubectl * --replicas 1", World::installed, &["delete", "prodmq", "--yes"], |world| {
+            then.iter().for_each(|args| drop(world.run(args).ended(0)));
+            assert_eq!(set(world)["spec"]["replicas"], 3);
+            world.run(&["status", "prodmq"]).ended(0);
+        });
+    }
+}
+
+#[test]
+fn reports_an_interrupted_stop() {
+    let world = World::installed();
+    world.rule("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    world.run(&STOP).ended(75);
+    for (verb, code) in [("status", 1), ("doctor", 4)] {
+        let run = world.run(&[verb, "prodmq"]).ended(code);
+        assert!(run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl start prodmq"), "{run}");
+    }
+}
+
+#[test]
+fn rejects_a_stop_that_loses_data() {
+    let volume = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
+    let pod = json!({"spec": {"containers": [{"name": "rabbitmq", "volumeMounts": [volume]}]}});
+    let claims = json!([{"metadata": {"name": "data"}}]);
+    let cases = [
+        (json!({"template": pod}), "EPHEMERAL"),
+        (
+            json!({"template": pod, "volumeClaimTemplates": claims,
+                "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
+            "RETENTION",
+        ),
+    ];
+    for (spec, code) in cases {
+        let world = World::installed();
+        let mut set = set(&world);
+        for (key, value) in spec.as_object().unwrap() {
+            set["spec"][key] = value.clone();
+        }
+        world.object("statefulset.prodmq", &set);
+        let run = world.run(&STOP).ended(78);
+        run.changed_nothing();
+        assert!(run.stderr.contains(&format!("see: mqctl explain {code}")), "{run}");
+    }
+}
+
+/// Khepri needs a majority to start, but ordered pods start only one after another.
+#[test]
+fn warns_before_a_stop_that_needs_a_recovery() {
+    for (image, warns) in [("rabbitmq:4.3.6-management", true), ("rabbitmq:4.0.5-management", false)] {
+        let world = World::installed();
+        let mut set = set(&world);
+        let probe = json!({"exec": {"command": ["rabbitmq-diagnostics", "-q", "check_running"]}});
+        let broker = json!({"name": "rabbitmq", "image": image, "readinessProbe": probe,
+            "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}]});
+        set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+        world.object("statefulset.prodmq", &set);
+        let run = world.run(&["stop", "prodmq", "--dry-run"]).ended(0);
+        let warning = run.stdout.contains("KHEPRI-LEADER") && run.stdout.contains("--recreate-statefulset");
+        assert_eq!(warning, warns, "{run}");
+    }
+}
+
+#[test]
+fn refers_to_the_command_that_must_run_first() {
+    let recovery = World::installed();
+    let mut set = set(&recovery);
+    set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();
+    recovery.object("statefulset.prodmq", &set);
+    for (world, hint) in [(recovery, "mqctl recover prodmq"), (World::with_secrets(), "mqctl install prodmq")] {
+        for args in [STOP, START] {
+            let run = world.run(&args).ended(78);
+            run.changed_nothing();
+            assert!(run.stderr.contains(hint), "{run}");
+        }
+    }
+}
+
+/// A start would need the old password for some brokers and the new one for others.
+#[test]
+fn rejects_a_stop_during_a_rotation() {
+    let world = World::installed();
+    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+    let unfinished = secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");
+    world.write("cluster/secret.prodmq-mqctl-credentials", &unfinished);
+    let run = world.run(&STOP).ended(78);
+    run.changed_nothing();
+    assert!(run.stderr.contains("mqctl credentials rotate prodmq"), "{run}");
+}
+
+#[test]
+fn suggests_a_fix_if_the_brokers_do_not_start() {
+    let world = stopped();
+    let mut set = set(&world);
+    set["status"]["readyReplicas"] = 2.into();
+    world.object("statefulset.prodmq", &set);
+    world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
+    world.write("cluster/log.prodmq-2", "");
+    let run = world.run(&["start", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
+    assert!(run.stderr.contains("mqctl recover prodmq"), "{run}");
+}
+
+#[test]
+fn reports_a_stopped_cluster_as_stopped() {
+    let world = stopped();
+    let status = world.run(&["status", "prodmq"]).ended(1);
+    assert!(status.stdout.contains("prodmq-0   stopped"), "{status}");
+    world.rule("kubectl * logs *", 1, "", "Error from server (NotFound): pods \"prodmq-0\" not found");
+    let logs = world.run(&["logs", "prodmq"]).ended(1);
+    assert!(logs.stderr.contains("`prodmq` is stopped") && logs.stderr.contains("mqctl start prodmq"), "{logs}");
+}
+
+#[test]
+fn names_a_broker_without_its_volume() {
+    let world = stopped();
+    assert!(!world.run(&["start", "prodmq", "--dry-run"]).ended(0).stdout.contains("without data"));
+    world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
+    let run = world.run(&["start", "prodmq", "--dry-run"]).ended(0);
+    assert!(run.stdout.contains("warning: prodmq-2 starts without data: it is new, or its volume is lost"), "{run}");
+}
+
+#[test]
+fn rejects_a_start_without_volumes_or_secret() {
+    for (lost, words) in [
+        ("persistentvolumeclaim.data-prodmq", "the brokers would start empty"),
+        ("secret.prodmq-mqctl", "does not exist"),
+    ] {
+        let world = stopped();
+        let mut set = set(&world);
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+        set["spec"]["template"]["spec"]["volumes"] =
+            json!([{"name": "credentials", "secret": {"secretName": "prodmq-mqctl-credentials"}}]);
+        world.object("statefulset.prodmq", &set);
+        let files = world.files_below("cluster");
+        files.keys().filter(|file| file.contains(lost)).for_each(|file| world.remove(file));
+        let run = world.run(&["start", "prodmq", "--yes"]).ended(78);
+        run.changed_nothing();
+        assert!(run.stderr.contains(words) && run.stderr.contains("mqctl install prodmq"), "{run}");
+    }
+}

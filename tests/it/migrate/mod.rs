@@ -1,0 +1,401 @@
+//! `mqctl migrate`: the plan, the transfer of messages, obstacles, and the end of the old release.
+
+mod rejected;
+mod resume;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+pub const MOVE: [&str; 5] = ["migrate", "prodmq", "--to-chart", "builtin", "--yes"];
+pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
+const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
+pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
+
+/// Returns the inventory of a cluster. `counts` are the ready messages of each queue.
+pub fn census(queues: &[(&str, &str)], counts: &[u64]) -> Value {
+    let queue = |((name, kind), count): (&(&str, &str), &u64)| json!({"vhost": base64("/"), "name": base64(name), "type": kind, "ready": count, "unacked": 0});
+    let queues: Vec<Value> = queues.iter().zip(counts).map(queue).collect();
+    json!({
+        "version": "4.3.6", "queues": queues, "passing": 0, "clients": [], "plugins": ["rabbitmq_management"],
+        "mover": false, "shovels": [], "links": 0,
+    })
+}
+
+fn with_shovels(mut census: Value) -> Value {
+    census["shovels"] = QUEUES.iter().map(|(name, _)| json!(base64(&format!("mqctl-migrate-{name}")))).collect();
+    census
+}
+
+/// Returns the inventory of an empty cluster that still has the user of the shovels.
+pub fn emptied() -> Value {
+    let mut census = census(&QUEUES, &[0, 0]);
+    census["mover"] = true.into();
+    census
+}
+
+pub fn with_clients(mut census: Value, count: usize) -> Value {
+    let client = |n| json!({"host": base64(&format!("10.1.2.{n}")), "port": 4711, "user": base64("shop")});
+    census["clients"] = (1..=count).map(client).collect();
+    census
+}
+
+/// Sets the objects that Helm creates for the new release.
+fn next(world: &World) {
+    std::fs::create_dir(world.path("chart-next")).unwrap();
+    let put = |file: &str, object: &Value| world.write(&format!("chart-next/{file}"), &object.to_string());
+    let mut release = objects::release("deployed", "REVISION");
+    release["name"] = "prodmq-next".into();
+    put("release-next", &release);
+    let mut set = objects::stateful_set(3, "DIGEST");
+    set["metadata"]["name"] = "prodmq-next".into();
+    put("statefulset.prodmq-next", &set);
+    for service in ["prodmq-next", "prodmq-next-headless"] {
+        put(&format!("service.{service}"), &objects::named("Service", service));
+    }
+    for pod in NEW_PODS {
+        put(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
+        put(&format!("answer.{pod}"), &objects::answer(pod));
+        put(&format!("persistentvolumeclaim.data-{pod}"), &objects::claim(&format!("data-{pod}")));
+    }
+}
+
+/// An external chart with 10,000 messages in two queues. All commands take effect at once.
+pub fn leaving() -> World {
+    let world = World::installed();
+    speak(&world, "bitnami", "");
+    world.object("release", &release("16.0.16"));
+    to_be_left(&world);
+    world
+}
+
+/// Prepares an existing release in the same way.
+pub fn to_be_left(world: &World) {
+    next(world);
+    let definition = |(name, kind): &(&str, &str)| json!({"name": name, "vhost": "/", "type": kind});
+    let queues: Vec<Value> = QUEUES.iter().map(definition).collect();
+    world.object("definitions.json", &json!({"users": [{"name": "user"}, {"name": "shop"}], "queues": queues}));
+    world.object("census.prodmq", &census(&QUEUES, &[6000, 4000]));
+    world.object("census.prodmq-next", &census(&[], &[]));
+    world.object("prodmq-next.imported", &census(&QUEUES, &[0, 0]));
+    world.object("prodmq.moved", &census(&QUEUES, &[0, 0]));
+    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES, &[6000, 4000])));
+    world.object("prodmq-next.free", &census(&QUEUES, &[6000, 4000]));
+}
+
+/// All messages are moved, but clients are still connected to the old cluster.
+pub fn with_a_client() -> World {
+    let world = leaving();
+    world.object("census.prodmq", &with_clients(census(&QUEUES, &[6000, 4000]), 7));
+    world.object("prodmq.moved", &with_clients(census(&QUEUES, &[0, 0]), 7));
+    world
+}
+
+/// The migration is complete.
+pub fn moved() -> World {
+    let world = leaving();
+    world.run(&MOVE).ended(0);
+    world
+}
+
+/// Checks that arguments and output contain neither the secrets nor the URL with the password.
+#[track_caller]
+pub fn without_secrets(run: &Transcript) {
+    let hex = PASSWORD.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
+    for call in &run.calls {
+        let args = call.args.join(" ");
+        for secret in [PASSWORD, COOKIE, &base64(PASSWORD), &base64(COOKIE), &hex] {
+            assert!(!args.contains(secret), "{call}");
+        }
+    }
+    for secret in [PASSWORD, COOKIE, &base64(PASSWORD), &hex] {
+        assert!(!run.words().contains(secret), "{run}");
+    }
+}
+
+fn said(run: &Transcript) -> String {
+    run.words().replace("~/home/.local/state", "~/.local/state")
+}
+
+#[test]
+fn plan_explains_the_reason_and_the_message_transfer() {
+    let world = leaving();
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(said(&run), @"
+    $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
+    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
+      2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
+      3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
+      4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      6  changes   helm install                          1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      7  waits     3 nodes booted                        up to 10m
+      8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
+      9  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
+     10  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
+     11  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
+                   they log in to prodmq as mqctl-migrate, who may only read queues
+     12  waits     move the messages                     up to 10m, then counts both clusters
+     13  changes   delete the shovels                    and their user, once no client is connected to prodmq
+
+    side by side  the new chart cannot use the volumes of prodmq: data on the volume (the volume itself) would become mnesia, user id 1001 would become 999
+    costs         3 nodes more, each with a volume of 8Gi, until prodmq is retired
+    clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
+    rollback      prodmq runs until --retire and keeps its volumes (mqctl install prodmq); moved messages are only in prodmq-next
+    ");
+}
+
+#[test]
+fn moves_and_counts_all_messages() {
+    let world = leaving();
+    let run = world.run(&MOVE).ended(0);
+    without_secrets(&run);
+    assert_snapshot!(said(&run), @"
+    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
+    prodmq-next has all messages of prodmq.   amqp://user@prodmq-next.rabbitmq.svc:5672
+    to stop prodmq and keep its volumes: mqctl migrate prodmq --retire
+    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 0 messages of 10000 left
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
+       0.0s prodmq has no messages left
+       0.0s shovels deleted
+    ");
+    let (kept, wrote): (Vec<&String>, Vec<&String>) =
+        run.wrote.iter().partition(|file| file.contains("/state/mqctl/prodmq/"));
+    assert!(kept.len() == 1 && kept[0].ends_with("(600)"), "the old definitions, for nobody else: {kept:?}");
+    assert_snapshot!(wrote.into_iter().map(String::as_str).collect::<Vec<_>>().join("
+"), @"
+    home/.cache/mqctl/charts (the built-in chart)
+    work/profiles/.gitignore (644)
+    work/profiles/prodmq-next.secrets.yaml (600)
+    work/profiles/prodmq-next.yaml (644)
+    ");
+    let done: Vec<String> = run.work().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
+    assert_snapshot!(done.join("\n"), @"
+    kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
+    kubectl --context test --namespace rabbitmq annotate secret prodmq-next-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
+    kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite 'mqctl/migration=prodmq-next'
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 600 rabbitmqctl eval
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 120 rabbitmqctl eval
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    ");
+    let shovels = run.calls.iter().find(|call| call.stdin.contains("src-uri")).unwrap();
+    assert!(shovels.args.contains(&"prodmq-next-0".to_owned()), "they run on the new side: {shovels}");
+    for words in ["@prodmq.rabbitmq.svc:5672/", &base64(PASSWORD), &format!("{{\"Lw==\",\"{}\"}}", base64("orders"))] {
+        assert!(shovels.stdin.contains(words), "{words}");
+    }
+    let secrets = std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
+    assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD), "the same secrets as before");
+    let again = world.run(&MOVE).ended(0);
+    again.changed_nothing();
+    assert_snapshot!(said(&again), @"
+    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
+    test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages and no clients.   mqctl migrate prodmq --retire
+    ");
+}
+
+#[test]
+fn new_profile_keeps_the_settings_of_the_old_one() {
+    let world = moved();
+    let text = std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml")).unwrap();
+    let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
+    assert_snapshot!(lines.join("\n"), @"
+    format: 1                            # version of the file format
+    namespace: rabbitmq                  # mqctl creates it if it does not exist
+    chart:                               # the chart that mqctl installs
+      ref: builtin                       # builtin is the chart inside mqctl: mqctl inspect --chart
+    image:                               # container image of the brokers
+      repository: rabbitmq               # without the tag; the built-in chart needs the layout of the official image
+      tag: 4.3.6-management              # the built-in chart supports RabbitMQ 3.10 to 4.3
+    replicas: 3                          # number of brokers, 1 to 9; use an odd number
+    storage:                             # volume of each broker
+      size: 8Gi                          # at least 64Mi
+    credentials:                         # sources of the secrets, never the secrets themselves
+      username: user                     # first user of the brokers
+    values:                              # other values of the chart
+      plugins:
+      - rabbitmq_management
+      - rabbitmq_prometheus
+      - rabbitmq_shovel
+    ");
+    world.run(&["status", "prodmq-next"]).ended(0);
+    world.run(&["plan", "prodmq-next", "--detailed-exitcode"]).ended(0);
+}
+
+#[test]
+fn report_covers_both_clusters() {
+    let report = leaving().run(&[&MOVE[..], &["-o", "json"]].concat()).ended(0).json();
+    let side = |queues: u64, messages: u64| json!({"queues": queues, "messages": messages});
+    assert_eq!(report["moved"]["before"], json!({"old": side(2, 10_000), "new": side(0, 0)}));
+    assert_eq!(report["moved"]["after"], json!({"old": side(2, 0), "new": side(2, 10_000)}));
+}
+
+#[test]
+fn enables_the_shovel_plugin_in_each_supported_chart() {
+    for chart in ["cloudpirates", "groundhog2k"] {
+        let world = leaving();
+        let to = format!("./charts/{chart}-like");
+        let run = world.run(&["migrate", "prodmq", "--to-chart", &to, "--dry-run"]).ended(0);
+        assert!(
+            run.stdout.contains("2 shovels") && run.stdout.contains(&format!("migrate from prodmq: {chart} ")),
+            "{run}"
+        );
+        world.run(&["migrate", "prodmq", "--to-chart", &to, "--yes", "--timeout", "2s"]);
+        let text = std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml")).unwrap();
+        assert!(text.contains("- rabbitmq_shovel") && text.contains(&format!("ref: ../charts/{chart}-like")), "{text}");
+    }
+}
+
+#[test]
+fn reports_queues_missing_in_the_new_cluster() {
+    let world = leaving();
+    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES[..1], &[6000])));
+    let run = world.run(&MOVE).ended(3);
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 0 messages of 10000 left
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6000 messages
+       0.0s prodmq has no messages left
+       0.0s shovels deleted
+    warning: 1 queue missing in the new cluster: / bills
+    warning: 10000 messages before, 6000 now
+    ");
+    let world = leaving();
+    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES, &[6000, 3999])));
+    let run = world.run(&MOVE).ended(3);
+    assert!(run.stderr.contains("warning: 10000 messages before, 9999 now"), "{run}");
+    let served = leaving();
+    served.object("prodmq-next.moved", &with_clients(with_shovels(census(&QUEUES, &[6000, 3999])), 1));
+    served.run(&MOVE).ended(0);
+}
+
+#[test]
+fn warns_about_streams_and_transient_messages() {
+    let world = leaving();
+    let mut old = census(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
+    (old["passing"], old["links"]) = (json!(12), json!(1));
+    world.object("census.prodmq", &old);
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).ended(0);
+    let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
+    assert_snapshot!(warnings.join("\n"), @"
+    warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
+    warning: 12 messages in transient or exclusive queues are not moved
+    warning: shovels and federation upstreams of prodmq (1) are imported too, and then run in both clusters
+    ");
+    assert!(run.stdout.contains("1 shovel "), "{run}");
+}
+
+#[test]
+fn keeps_the_shovels_while_clients_are_connected() {
+    let world = with_a_client();
+    let run = world.run(&MOVE).ended(75);
+    assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 0 messages of 10000 left
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
+       0.0s prodmq has no messages left
+    error: migrate: delete the shovels: all messages of `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels continue to move new messages
+    hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
+    see: mqctl explain MIGRATION
+    ");
+    let refused = world.run(&RETIRE).ended(78);
+    refused.changed_nothing();
+    assert_snapshot!(refused.words(), @"
+    $ mqctl migrate prodmq --retire --yes   [exit 78]
+    error: cannot retire `prodmq`: 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; nothing was changed
+    hint: mqctl migrate prodmq   # moves what is left
+    hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
+    see: mqctl explain MIGRATION
+    ");
+    // They have gone over.
+    world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
+    let run = world.run(&MOVE).ended(0);
+    assert_eq!(run.stdout.matches("has all messages of prodmq").count(), 1, "{run}");
+    assert!(!run.calls.iter().any(|call| call.stdin.contains("src-uri")), "those that are there stay: {run}");
+}
+
+#[test]
+fn stops_waiting_for_messages_at_the_timeout() {
+    let world = leaving();
+    world.object("prodmq.moved", &census(&QUEUES, &[0, 17]));
+    let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).ended(75);
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 17 messages of 10000 left
+    error: migrate: move the messages: 17 messages left in `prodmq` after 1s: / bills; the shovels continue
+    hint: run the same command again to continue
+    hint: kubectl --context test --namespace rabbitmq exec prodmq-next-0 -- rabbitmqctl shovel_status   # shows the state of each shovel
+    steps not run: delete the shovels
+    ");
+    assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
+}

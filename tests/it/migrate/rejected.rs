@@ -1,0 +1,224 @@
+//! Migrations that mqctl rejects or that are not necessary.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::harness::objects;
+use crate::harness::world::World;
+use crate::migrate::{MOVE, QUEUES, RETIRE, census, emptied, leaving, moved, with_a_client};
+
+#[test]
+fn rejects_retiring_without_a_completed_migration() {
+    let refused = |world: &World| {
+        let run = world.run(&RETIRE).ended(78);
+        run.changed_nothing();
+        run.words()
+    };
+    assert_snapshot!(refused(&leaving()), @"
+    $ mqctl migrate prodmq --retire --yes   [exit 78]
+    error: `prodmq` was not migrated, so it cannot be retired; nothing was changed
+    hint: mqctl migrate prodmq --to-chart builtin   # migrate it first
+    ");
+    let world = moved();
+    world.object("census.prodmq", &census(&QUEUES, &[0, 3]));
+    assert_snapshot!(refused(&world), @"
+    $ mqctl migrate prodmq --retire --yes   [exit 78]
+    error: cannot retire `prodmq`: 3 messages in `prodmq`: / bills; nothing was changed
+    hint: mqctl migrate prodmq   # moves what is left
+    hint: point its clients to amqp://user@prodmq-next.rabbitmq.svc:5672
+    see: mqctl explain MIGRATION
+    ");
+    world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
+    world.object("census.prodmq-next", &census(&QUEUES[..1], &[6000]));
+    assert!(refused(&world).contains("`prodmq-next` does not have 1 queue of `prodmq`: / bills"));
+}
+
+#[test]
+fn refuses_to_delete_a_cluster_with_remaining_messages() {
+    let world = with_a_client();
+    world.run(&MOVE).ended(75);
+    world.object("census.prodmq", &census(&QUEUES, &[0, 3]));
+    let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl delete prodmq --yes   [exit 78]
+    error: `prodmq` is being migrated to `prodmq-next`, and still has 3 messages; nothing was changed
+    hint: mqctl migrate prodmq            # move the remaining messages and delete the shovels
+    hint: mqctl migrate prodmq --retire   # then uninstall prodmq
+    see: mqctl explain MIGRATION
+    ");
+    world.object("census.prodmq", &emptied());
+    let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
+    assert!(run.stderr.contains("and its shovels still exist; nothing was changed"), "{run}");
+    world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+}
+
+/// The migration began with no messages left, so a remaining broker does not know about the others.
+#[test]
+fn needs_consent_to_delete_uncounted_messages() {
+    let stopped = || {
+        let world = with_a_client();
+        world.run(&MOVE).ended(75);
+        objects::PODS
+            .iter()
+            .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
+        world
+    };
+    let world = stopped();
+    let refused = |args: &[&str]| {
+        let run = world.run(args).ended(78);
+        run.changed_nothing();
+        run.stderr
+    };
+    let plain = refused(&["delete", "prodmq", "--yes"]);
+    assert_snapshot!(plain, @"
+    error: `prodmq` is being migrated to `prodmq-next`, and its remaining messages cannot be counted: no broker of `prodmq` is ready, so its messages cannot be moved; nothing was changed
+    hint: mqctl doctor prodmq
+    hint: mqctl delete prodmq --confirm prodmq   # delete anyway; its messages stay on the volumes
+    see: mqctl explain MIGRATION
+    ");
+    assert_eq!(refused(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]), plain, "its volumes stay in any case");
+    world.run(&["delete", "prodmq", "--confirm", "prodmq"]).ended(0);
+    assert!(world.files_below("cluster").contains_key("cluster/persistentvolumeclaim.data-prodmq-0"));
+    let world = moved();
+    world.write("kill/after", "kubectl * --replicas 1\n");
+    world.run_to_the_last_child(&["delete", "prodmq", "--yes"]);
+    world.object("census.prodmq", &Value::Null);
+    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+}
+
+#[test]
+fn keeps_volumes_if_the_new_chart_can_use_them() {
+    let world = leaving();
+    std::fs::remove_file(world.path("work/charts")).unwrap();
+    speak(&world, "cloudpirates", "");
+    world.object("release", &release("0.21.18"));
+    let run = world.run(&MOVE).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.stdout, @r#"
+    builtin 1.0.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
+      √ node                 rabbit@prodmq-0.prodmq-headless
+      √ volume claim         data-prodmq-0
+      √ data on the volume   mnesia
+      √ user id              999
+    to change the chart in place, without moving messages:
+      1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
+      2  in profiles/prodmq.yaml, replace `chart` and the `values` of the old chart with:
+         chart: {"ref":"builtin"}
+         values: {}
+      3  mqctl install prodmq     # uses the same volumes; clients can connect again, at the same address
+    the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps
+    to migrate without downtime, run the same command with --as prodmq-next
+    "#);
+    let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).ended(0).json();
+    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)));
+    assert_eq!(fit["profile"], json!({"chart": {"ref": "builtin"}, "values": {}}));
+    let beside =
+        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"]).ended(0);
+    assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");
+}
+
+/// By default, a chart derives names from its own, and would create new volumes.
+#[test]
+fn sets_the_old_object_names_in_the_new_chart() {
+    let world = World::installed();
+    let mut old = census(&QUEUES, &[6000, 4000]);
+    old["plugins"] = json!(["rabbitmq_management", "rabbitmq_mqtt"]);
+    world.object("census.prodmq", &old);
+    std::os::unix::fs::symlink(crate::charts::external::CHARTS, world.path("work/charts")).unwrap();
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "./charts/cloudpirates-like", "--yes"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.stdout, @r#"
+    cloudpirates rabbitmq-0.21.18 can use the volumes of prodmq (builtin 1.0.0); nothing was changed
+      √ node                 rabbit@prodmq-0.prodmq-headless
+      √ volume claim         data-prodmq-0
+      √ data on the volume   mnesia
+      √ user id              999
+    to change the chart in place, without moving messages:
+      1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
+      2  in profiles/prodmq.yaml, replace `chart` and the `values` of the old chart with:
+         chart: {"ref":"../charts/cloudpirates-like"}
+         values: {"additionalPlugins":["rabbitmq_mqtt"],"fullnameOverride":"prodmq"}
+      3  mqctl install prodmq     # uses the same volumes; clients can connect again, at the same address
+    the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps
+    to migrate without downtime, run the same command with --as prodmq-next
+    "#);
+}
+
+#[test]
+fn rejects_impossible_migrations() {
+    let world = leaving();
+    let refused = |code: i32, args: &[&str]| {
+        let run = world.run(&[&["migrate", "prodmq"], args, &["--yes"]].concat()).ended(code);
+        run.changed_nothing();
+        run.stderr
+    };
+    assert_snapshot!(refused(64, &["--to-chart", "./charts/bitnami-like"]), @"
+    error: `prodmq` already uses a chart of this family: bitnami rabbitmq-16.0.16; nothing was changed
+    hint: to change its version, edit `chart` in the profile, then: mqctl upgrade prodmq
+    ");
+    assert_snapshot!(refused(64, &["--to-chart", "./charts/stable-like"]), @"
+    error: `--to-chart ./charts/stable-like`: expected builtin, cloudpirates, groundhog2k, or the location of such a chart; nothing was changed
+    hint: mqctl migrate prodmq --to-chart builtin
+    ");
+    assert_snapshot!(refused(64, &["--to-chart", "operator"]), @"
+    error: cannot create a profile for chart `operator`; nothing was changed
+      `chart.ref`: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `operator`
+    hint: mqctl migrate --help   # lists the possible charts
+    ");
+    assert_snapshot!(refused(64, &["--to-chart", "cloudpirates"]), @"
+    error: cannot create a profile for chart `cloudpirates`; nothing was changed
+      `chart.version`: missing: a chart that is not on this computer needs a version
+    hint: mqctl migrate --help   # lists the possible charts
+    ");
+    assert_snapshot!(refused(64, &["--to-chart", "builtin", "--as", "prodmq"]), @"
+    error: `--as`: `prodmq` cannot be the name of the new profile: the old release has this name; nothing was changed
+    hint: mqctl migrate prodmq --to-chart builtin --as NEW
+    ");
+    assert_snapshot!(refused(64, &[]), @"
+    error: --to-chart is required to start a migration of `prodmq`; nothing was changed
+    hint: mqctl migrate prodmq --to-chart builtin
+    ");
+    world.profile("other", "format: 1\nnamespace: rabbitmq\n");
+    assert_snapshot!(refused(65, &["--to-chart", "builtin", "--as", "other"]), @r#"
+    error: `profiles/other.yaml`: `values.plugins` lacks the plugin rabbitmq_shovel, which moves the messages; nothing was changed
+    hint: in the profile: values: {"plugins":["rabbitmq_management","rabbitmq_prometheus","rabbitmq_shovel"]}
+    "#);
+    world.profile("far", "format: 1\nnamespace: elsewhere\n");
+    assert!(refused(64, &["--to-chart", "builtin", "--as", "far"]).contains("is in namespace `elsewhere`"));
+    world.write("work/profiles/prodmq-next.secrets.yaml", "erlangCookie: \"OTHER\"\npassword: \"other\"\n");
+    let file = world.path("work/profiles/prodmq-next.secrets.yaml");
+    std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    assert_snapshot!(refused(78, &["--to-chart", "builtin"]), @"
+    error: the Erlang cookie of `prodmq-next` differs from that of the old release; nothing was changed
+    hint: move profiles/prodmq-next.secrets.yaml away: mqctl writes it with the old credentials
+    ");
+}
+
+#[test]
+fn rejects_a_migration_if_messages_cannot_be_counted() {
+    let refused = |code: i32, old: &Value| {
+        let world = leaving();
+        world.object("census.prodmq", old);
+        let run = world.run(&MOVE).ended(code);
+        run.changed_nothing();
+        run.stderr
+    };
+    let mut silent = census(&QUEUES, &[1, 2]);
+    silent["queues"][0]["ready"] = Value::Null;
+    assert_snapshot!(refused(75, &silent), @"
+    error: no broker reported the messages in 1 queue of `prodmq`: / orders; nothing was changed
+    hint: mqctl doctor prodmq
+    ");
+    let mut unknown = census(&QUEUES, &[1, 2]);
+    unknown["clients"] = Value::Null;
+    assert!(refused(75, &unknown).contains("did not report its clients; nothing was changed"));
+    let world = leaving();
+    objects::PODS
+        .iter()
+        .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
+    let run = world.run(&MOVE).ended(78);
+    assert!(run.stderr.contains("no broker of `prodmq` is ready"), "{run}");
+}

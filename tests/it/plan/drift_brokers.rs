@@ -1,0 +1,148 @@
+//! Differences in the brokers: versions, users, feature flags, and definitions of the profile.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::PROFILE;
+use crate::plan::drift::{answers, installed, told, with_answers};
+
+#[test]
+fn reports_brokers_of_different_versions() {
+    let world = with_answers(&json!({"flagsOff": ["of_the_newer"]}));
+    let mut answer = objects::answer("prodmq-2");
+    answer["version"] = json!("4.3.7");
+    world.object("answer.prodmq-2", &answer);
+    assert_snapshot!(told(&world), @"
+    status [exit 0]
+      drift         the brokers run different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7): mqctl upgrade prodmq
+    json: broker versions: 4.3.6-management / 4.3.6, 4.3.7
+    plan [exit 0]
+    drift: differences from the profile, and how to fix them
+      broker   the brokers run different versions (prodmq-0 4.3.6, prodmq-1 4.3.6, prodmq-2 4.3.7)
+               fix: mqctl upgrade prodmq
+    json: broker versions: 4.3.6-management / 4.3.6, 4.3.7
+    ");
+}
+
+#[test]
+fn reports_a_missing_user() {
+    assert_snapshot!(told(&with_answers(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @"
+    status [exit 0]
+      drift         user `user` is not an administrator: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator
+    json: broker user: administrator / monitoring
+    plan [exit 0]
+    drift: differences from the profile, and how to fix them
+      broker   user `user` is not an administrator
+               fix: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator
+    json: broker user: administrator / monitoring
+    ");
+    assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
+    status [exit 0]
+      drift         the brokers have no user `user`: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl add_user user   # asks for its password
+    json: broker user: administrator / no such user
+    plan [exit 0]
+    drift: differences from the profile, and how to fix them
+      broker   the brokers have no user `user`
+               fix: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl add_user user   # asks for its password
+    json: broker user: administrator / no such user
+    ");
+}
+
+#[test]
+fn reports_guest_unless_the_definitions_contain_it() {
+    let users = json!([{"name": "user", "tags": ["administrator"]}, {"name": "guest", "tags": ["administrator"]}]);
+    let world = with_answers(&json!({"users": users}));
+    assert_snapshot!(told(&world), @"
+    status [exit 0]
+      drift         the brokers have the user `guest` with its well-known password: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+    json: broker guest: no such user / guest
+    plan [exit 0]
+    drift: differences from the profile, and how to fix them
+      broker   the brokers have the user `guest` with its well-known password
+               fix: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+    json: broker guest: no such user / guest
+    ");
+    world.write("work/profiles/d.json", &json!({"users": [{"name": "guest"}]}).to_string());
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    assert!(!told(&world).contains("guest"));
+}
+
+#[test]
+fn reports_disabled_feature_flags() {
+    let world = with_answers(&json!({"flagsOff": ["khepri_db", "rabbitmq_4.2.0"]}));
+    assert_snapshot!(told(&world), @"
+    status [exit 0]
+      drift         stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), and the next version requires them: mqctl upgrade prodmq --enable-feature-flags
+    json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
+    plan [exit 0]
+    drift: differences from the profile, and how to fix them
+      broker   stable feature flags are disabled (khepri_db, rabbitmq_4.2.0), and the next version requires them
+               fix: mqctl upgrade prodmq --enable-feature-flags
+    json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
+    ");
+    let plan = world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"]).ended(0).json();
+    assert_eq!(plan["drift"], json!([]), "the plan's own step ends it");
+}
+
+/// Importing only the policy would fail, because its virtual host is missing, too.
+#[test]
+fn reports_definitions_that_the_brokers_lack() {
+    let policy = |vhost: &str, name: &str, limit: u32| {
+        json!({"vhost": vhost, "name": name, "pattern": "^it's", "apply-to": "queues", "priority": 1,
+            "definition": {"max-length": limit}})
+    };
+    let world = installed();
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    let wished = json!({
+        "vhosts": [{"name": "/"}, {"name": "shop"}], "users": [{"name": "clerk", "tags": ["monitoring"]}],
+        "policies": [policy("/", "same", 1), policy("/", "other", 2), policy("shop", "gone", 3)],
+    });
+    world.write("work/profiles/d.json", &wished.to_string());
+    let there = [policy("/", "same", 1), policy("/", "other", 9), policy("/", "theirs", 4)];
+    answers(&world, &json!({"defined": {"vhosts": [{"name": "/"}], "users": [{"name": "user"}], "policies": there}}));
+    assert_snapshot!(told(&world), @"
+    status [exit 0]
+      drift         the brokers lack virtual host `shop`, user `clerk`, policy `shop gone` of `definitions`: mqctl upgrade prodmq
+                    the brokers have policy `/ other` with other values than `definitions`: mqctl upgrade prodmq
+    json: broker definitions: - / -; broker definitions: - / -
+    plan [exit 0]
+    json:
+    ");
+    let asked = |run: &Transcript| run.calls.iter().filter(|call| call.stdin.contains("rabbit_policy:list")).count();
+    let run = world.run(&["status", "prodmq"]);
+    assert_eq!((asked(&run), run.calls.len()), (PODS.len(), 2 + PODS.len()), "in the same question: {run}");
+    assert_eq!(asked(&installed().run(&["status", "prodmq"])), 0, "only where there are some to compare with");
+}
+
+#[test]
+fn prints_all_differences_as_json() {
+    let world = with_answers(&json!({"users": [{"name": "user", "tags": []}, {"name": "guest", "tags": []}]}));
+    let page = world.run(&["status", "prodmq", "-o", "json"]).ended(0).json();
+    assert_snapshot!(serde_json::to_string_pretty(&page["drift"]).unwrap(), @r#"
+    [
+      {
+        "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator",
+        "found": "",
+        "kind": "user",
+        "message": "user `user` is not an administrator",
+        "subject": "user/user",
+        "wished": "administrator",
+        "with": "broker"
+      },
+      {
+        "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest",
+        "found": "guest",
+        "kind": "guest",
+        "message": "the brokers have the user `guest` with its well-known password",
+        "subject": "user/guest",
+        "wished": "no such user",
+        "with": "broker"
+      }
+    ]
+    "#);
+    let plan = world.run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
+    assert_eq!(plan["drift"], page["drift"]);
+    assert!(page["nodes"][0]["broker"]["users"].is_null(), "{page:#}");
+}

@@ -1,0 +1,330 @@
+//! The risks that `plan` and `inspect` find in rendered charts. Each test changes one thing in the manifests.
+
+use insta::assert_snapshot;
+use mqctl::error::code::ErrorCode;
+use mqctl::plan::lint::{LintWarning, Manifests, forecast};
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+/// Returns the next revision in the format of Helm.
+pub fn rendered(family: &str) -> Value {
+    let text = match family {
+        "builtin" => include_str!("../rendered/builtin.json"),
+        "stable" => include_str!("../rendered/stable.json"),
+        _ => include_str!("../rendered/bitnami.json"),
+    };
+    serde_json::from_str(text).unwrap()
+}
+
+pub fn manifest(family: &str) -> String {
+    rendered(family)["manifest"].as_str().unwrap().to_owned()
+}
+
+/// Returns the rendered objects.
+pub fn objects(family: &str) -> Vec<Value> {
+    use serde::Deserialize as _;
+    let text = manifest(family);
+    serde_yaml::Deserializer::from_str(&text).map(|one| Value::deserialize(one).unwrap()).collect()
+}
+
+pub const ASKED: Manifests<'_> = Manifests {
+    objects: &[],
+    name: "prodmq",
+    container: "rabbitmq",
+    base: "/var/lib/rabbitmq/mnesia",
+    family: "builtin",
+    namespace: "rabbitmq",
+    secret: Some("prodmq-mqctl-credentials"),
+    secret_keys: &[],
+};
+
+pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<LintWarning> {
+    forecast(&Manifests { objects, base, family, ..ASKED })
+}
+
+/// Returns the risks of the built-in chart after a change of one object.
+fn changed(kind: &str, change: impl Fn(&mut Value)) -> Vec<(ErrorCode, String)> {
+    let mut objects = objects("builtin");
+    objects.iter_mut().filter(|object| object["kind"] == kind).for_each(change);
+    let told = told("builtin", "/var/lib/rabbitmq/mnesia", &objects);
+    told.into_iter().map(|one| (one.code, one.fix)).collect()
+}
+
+fn codes(kind: &str, change: impl Fn(&mut Value)) -> Vec<ErrorCode> {
+    changed(kind, change).into_iter().map(|(code, _)| code).collect()
+}
+
+pub fn broker(set: &mut Value) -> &mut Value {
+    &mut set["spec"]["template"]["spec"]["containers"][0]
+}
+
+#[test]
+fn built_in_chart_has_no_risks() {
+    assert_eq!(told("builtin", "/var/lib/rabbitmq/mnesia", &objects("builtin")), []);
+    let world = World::new();
+    world.rule("helm template *", 0, &manifest("builtin"), "");
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
+    assert!(!world.run(&["inspect", "prodmq"]).ended(0).stdout.contains("forecast"));
+}
+
+#[test]
+fn finds_each_risk_by_itself() {
+    let set = |path: &'static str, value: Value| {
+        codes("StatefulSet", move |set| *set.pointer_mut(path).unwrap_or_else(|| panic!("{path}")) = value.clone())
+    };
+    assert_eq!(set("/spec/podManagementPolicy", json!("OrderedReady")), [ErrorCode::KhepriLeader]);
+    assert_eq!(set("/spec/volumeClaimTemplates", json!([])), [ErrorCode::Ephemeral]);
+    assert_eq!(set("/spec/persistentVolumeClaimRetentionPolicy/whenDeleted", json!("Delete")), [ErrorCode::Retention]);
+    assert_eq!(set("/spec/persistentVolumeClaimRetentionPolicy/whenScaled", json!("Delete")), [ErrorCode::Retention]);
+    assert_eq!(set("/spec/replicas", json!(2)), [ErrorCode::TwoNodes]);
+    assert_eq!(set("/spec/replicas", json!(4)), [ErrorCode::TwoNodes]);
+    assert_eq!(set("/spec/template/spec/terminationGracePeriodSeconds", json!(10)), [ErrorCode::Grace]);
+    let by_hand = |set: &mut Value| set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+    assert_eq!(codes("StatefulSet", by_hand), [ErrorCode::ConfNotRolled]);
+    assert_eq!(
+        codes("PodDisruptionBudget", |budget| budget["spec"]["maxUnavailable"] = json!(0)),
+        [ErrorCode::PdbDrain]
+    );
+    assert_eq!(codes("PodDisruptionBudget", |budget| budget["kind"] = json!("Other")), [ErrorCode::PdbDrain]);
+    let limit = |set: &mut Value| broker(set)["resources"]["limits"]["memory"] = json!("384Mi");
+    assert_eq!(
+        changed("StatefulSet", limit),
+        [(ErrorCode::Mem, "values: {resources: {limits: {memory: 1Gi}}}".into())]
+    );
+    let hidden = |service: &mut Value| service["spec"]["publishNotReadyAddresses"] = json!(false);
+    assert_eq!(codes("Service", hidden), [ErrorCode::Dns]);
+    let alone = |map: &mut Value| map["data"] = json!({"rabbitmq.conf": "log.console = true\n"});
+    assert_eq!(codes("ConfigMap", alone), [ErrorCode::Split]);
+}
+
+/// The position and the name of the broker container do not matter.
+#[test]
+fn finds_the_broker_container_behind_a_sidecar() {
+    let mut objects = objects("builtin");
+    for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
+        broker(set)["name"] = json!("broker");
+        let sidecar = json!({"name": "proxy", "image": "proxy:4.3", "resources": {"limits": {"memory": "64Mi"}},
+            "livenessProbe": {"tcpSocket": {"port": 8080}}});
+        set["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap().insert(0, sidecar);
+    }
+    assert_eq!(forecast(&Manifests { objects: &objects, container: "broker", ..ASKED }), []);
+}
+
+#[test]
+fn finds_disruption_budgets_that_block_node_drains() {
+    let budget = |spec: Value| {
+        codes("PodDisruptionBudget", move |budget| {
+            let selector = budget["spec"]["selector"].clone();
+            budget["spec"] = spec.clone();
+            budget["spec"]["selector"] = selector;
+        })
+    };
+    for blocks in [json!({"minAvailable": 3}), json!({"minAvailable": "100%"}), json!({"maxUnavailable": "0"})] {
+        assert_eq!(budget(blocks.clone()), [ErrorCode::PdbDrain], "{blocks}");
+    }
+    for lets in [json!({"minAvailable": 2}), json!({"minAvailable": "50%"}), json!({"maxUnavailable": "34%"})] {
+        assert_eq!(budget(lets.clone()), [], "{lets}");
+    }
+    let of_others = |budget: &mut Value| budget["spec"]["selector"] = json!({"matchLabels": {"app": "other"}});
+    assert_eq!(codes("PodDisruptionBudget", of_others), [ErrorCode::PdbDrain], "it counts other pods");
+}
+
+#[test]
+fn finds_probes_that_kill_starting_brokers() {
+    let probe = |kind: &'static str, probe: Value| codes("StatefulSet", move |set| broker(set)[kind] = probe.clone());
+    let check = |words: &str, delay: u64, period: u64, failures: u64| {
+        json!({"exec": {"command": ["rabbitmq-diagnostics", "-q", words]}, "initialDelaySeconds": delay,
+            "periodSeconds": period, "failureThreshold": failures})
+    };
+    assert_eq!(probe("livenessProbe", check("check_running", 120, 30, 6)), [ErrorCode::ProbeKill], "270 s");
+    assert_eq!(probe("livenessProbe", check("check_running", 150, 30, 6)), [], "300 s");
+    assert_eq!(probe("livenessProbe", check("ping", 120, 30, 6)), [], "a node that waits answers a ping");
+    assert_eq!(probe("startupProbe", check("check_running", 10, 10, 10)), [ErrorCode::ProbeKill], "100 s");
+    // A liveness probe begins when the startup probe has passed.
+    let both = codes("StatefulSet", |set| {
+        broker(set)["startupProbe"] = check("check_running", 10, 10, 31);
+        broker(set)["livenessProbe"] = check("check_running", 0, 10, 3);
+    });
+    assert_eq!(both, []);
+    let one_node = codes("StatefulSet", |set| {
+        broker(set)["livenessProbe"] = check("check_running", 120, 30, 6);
+        set["spec"]["replicas"] = json!(1);
+    });
+    assert_eq!(one_node, [], "it waits for nobody");
+}
+
+#[test]
+fn checks_whether_the_data_folder_is_on_a_volume() {
+    let volumes = |mounts: Value, volumes: Value, claims: Value| {
+        codes("StatefulSet", move |set| {
+            broker(set)["volumeMounts"] = mounts.clone();
+            set["spec"]["template"]["spec"]["volumes"] = volumes.clone();
+            set["spec"]["volumeClaimTemplates"] = claims.clone();
+        })
+    };
+    let at = |path: &str, name: &str| json!({"name": name, "mountPath": path});
+    let claim = json!([{"metadata": {"name": "data"}}]);
+    let folder = json!([{"name": "data", "emptyDir": {}}]);
+    assert_eq!(volumes(json!([at("/var/lib/rabbitmq/", "data")]), json!([]), claim.clone()), []);
+    assert_eq!(volumes(json!([at("/var/lib/rabbitmq", "data")]), folder.clone(), json!([])), [ErrorCode::Ephemeral]);
+    let existing = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "mine"}}]);
+    assert_eq!(volumes(json!([at("/var/lib/rabbitmq", "data")]), existing, json!([])), []);
+    let below = json!([at("/var/lib/rabbitmq", "all"), at("/var/lib/rabbitmq/mnesia", "data")]);
+    let all = json!([{"name": "all", "emptyDir": {}}]);
+    assert_eq!(volumes(below, all, claim.clone()), [], "the nearest one decides");
+    assert_eq!(volumes(json!([at("/old/place", "data")]), json!([]), claim), [], "an older layout");
+}
+
+#[test]
+fn ignores_internal_ports_of_an_external_service() {
+    for family in ["stable", "bitnami"] {
+        for (kind, open) in [("ClusterIP", false), ("LoadBalancer", true), ("NodePort", true)] {
+            let mut objects = objects(family);
+            let client = |object: &&mut Value| object["kind"] == "Service" && object["spec"]["clusterIP"] != "None";
+            objects.iter_mut().filter(client).for_each(|service| service["spec"]["type"] = kind.into());
+            let told = told(family, "/nowhere", &objects);
+            let found = told.iter().find(|one| one.code == ErrorCode::DistOpen);
+            assert_eq!(found.is_some(), open, "{family} {kind}");
+            let fix = found.map_or("", |one| one.fix.as_str());
+            assert!(!open || fix.starts_with(&format!("expose: {{type: {kind}, ports: [amqp]}}")), "{fix}");
+        }
+    }
+    let clients_alone = codes("Service", |service| {
+        if service["spec"]["clusterIP"] != "None" {
+            service["spec"]["type"] = "LoadBalancer".into();
+            service["spec"]["ports"] = json!([{"name": "amqp", "port": 5672}]);
+        }
+    });
+    assert_eq!(clients_alone, []);
+}
+
+/// Returns only the section with the risks.
+pub fn section(run: &Transcript) -> String {
+    let lines = run.stdout.lines().skip_while(|line| !line.starts_with("forecast"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+pub fn wished(family: &str) -> World {
+    let world = World::new();
+    speak(&world, family, "");
+    world.rule("helm template *", 0, &manifest(family), "");
+    world.object("next", &rendered(family));
+    world
+}
+
+#[test]
+fn warns_before_a_first_install_of_stable() {
+    let world = wished("stable");
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @r#"
+    $ mqctl plan prodmq   [exit 0]
+    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
+      2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
+      3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
+                   livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+      4  waits     3 nodes booted                   up to 10m
+      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+
+    forecast: expected problems, and how to prevent them
+      BOOT-MNESIA  the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages
+                   fix: values: {podManagementPolicy: Parallel}
+      DNS          the brokers cannot start after a full shutdown: they wait for each other, but have no DNS names until they are ready
+                   fix: kubectl --context test --namespace rabbitmq patch service prodmq-headless --patch '{"spec":{"publishNotReadyAddresses":true}}'
+      PROBE-KILL   the livenessProbe kills a broker 270 s after its start, but a broker may wait 300 s for its peers
+                   fix: values: {livenessProbe: {initialDelaySeconds: 600}}
+      GRACE        a broker that needs more than 10 s to stop is killed, and loses messages that were not confirmed
+                   fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more
+      PDB-DRAIN    no PodDisruptionBudget: draining nodes may stop all brokers at once
+                   fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
+    "#);
+    assert_eq!(run.calls.len(), 5, "its objects are rendered, and the API server is asked about them\n{run}");
+    assert_eq!(section(&world.run(&["inspect", "prodmq"]).ended(0)), section(&run));
+}
+
+#[test]
+fn prints_risks_of_bitnami_as_json() {
+    let world = wished("bitnami");
+    let plan = world.run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
+    assert_snapshot!(serde_json::to_string_pretty(&plan["forecast"]).unwrap(), @r#"
+    [
+      {
+        "code": "BOOT-MNESIA",
+        "fix": "values: {podManagementPolicy: Parallel}",
+        "message": "the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages",
+        "subject": "StatefulSet/prodmq"
+      },
+      {
+        "code": "PROBE-KILL",
+        "fix": "values: {livenessProbe: {initialDelaySeconds: 600}}",
+        "message": "the livenessProbe kills a broker 270 s after its start, but a broker may wait 300 s for its peers",
+        "subject": "StatefulSet/prodmq"
+      },
+      {
+        "code": "PDB-DRAIN",
+        "fix": "values: {pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}}",
+        "message": "no PodDisruptionBudget: draining nodes may stop all brokers at once",
+        "subject": "StatefulSet/prodmq"
+      },
+      {
+        "code": "MEM",
+        "fix": "values: {resources: {limits: {memory: 1Gi}}}",
+        "message": "a memory limit of 384Mi is too low: brokers are killed under load, and lose messages that were not confirmed",
+        "subject": "StatefulSet/prodmq"
+      }
+    ]
+    "#);
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    assert_eq!(page["forecast"], plan["forecast"]);
+}
+
+#[test]
+fn reports_risks_of_an_installed_release() {
+    let world = World::installed();
+    speak(&world, "bitnami", "");
+    world.object("release", &release("16.0.16"));
+    world.write("cluster/manifest", &manifest("bitnami"));
+    world.object("next", &rendered("bitnami"));
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(run.stdout.contains("nothing to change"), "{run}");
+    assert!(section(&run).contains("BOOT-MNESIA"), "{run}");
+}
+
+#[test]
+fn prints_risks_before_an_install_in_a_pipeline() {
+    let run = wished("bitnami").run(&["install", "prodmq", "--yes"]).ended(0);
+    let first = run.stderr.lines().position(|line| line.starts_with("forecast: BOOT-MNESIA: the brokers cannot start"));
+    let helm = run.stderr.lines().position(|line| line.contains("helm release installed"));
+    assert!(first.is_some() && first < helm, "{run}");
+}
+
+#[test]
+fn warns_about_the_number_of_brokers_once() {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\nvalues: {{podLabels: {{a: b}}}}\n"));
+    let two = manifest("builtin").replace("\n  replicas: 3", "\n  replicas: 2");
+    world.rule("helm template *", 0, &two, "");
+    world.object("next", &json!({"manifest": two}));
+    for verb in ["plan", "inspect"] {
+        let run = world.run(&[verb, "prodmq"]).ended(0);
+        assert!(section(&run).contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
+        let json = world.run(&[verb, "prodmq", "-o", "json"]).ended(0).json();
+        assert_eq!((&json["forecast"][0]["code"], &json["warnings"]), (&json!("TWO-NODES"), &json!([])), "{json:#}");
+    }
+}
+
+#[test]
+fn rejects_a_chart_that_does_not_render() {
+    let world = World::with_secrets();
+    speak(&world, "bitnami", "");
+    world.rule("helm upgrade * --dry-run *", 1, "", "Error: execution error at (rabbitmq/templates/x.yaml:1:1): no");
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+    run.changed_nothing();
+    assert!(run.stderr.contains("nothing was changed"), "{run}");
+}

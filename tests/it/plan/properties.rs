@@ -1,0 +1,255 @@
+//! Properties of commands and plans, checked with random releases.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use mqctl::cluster::{Access, ClusterState, Existence, StatefulSet, VolumeClaim};
+use mqctl::credentials::{CredentialOrigin, ResolvedCredentials};
+use mqctl::plan::install::install;
+use mqctl::plan::release_change::{Operation, OptIns, ReleaseChange};
+use mqctl::plan::{Impact, Plan, delete};
+use mqctl::profile::{self, Profile};
+use mqctl::tools::helm::Release;
+use mqctl::tools::process::{CommandSpec, Program};
+use mqctl::tools::secret::{SecretKind, SecretStore};
+use mqctl::tools::secrets_file;
+use mqctl::tools::target::Target;
+
+use crate::harness::objects::{COOKIE, PASSWORD, base64};
+
+/// A random state of a release.
+#[expect(clippy::struct_excessive_bools, reason = "each is thrown like a coin")]
+#[derive(Clone, Debug)]
+struct Made {
+    replicas: u32,
+    size: u32,
+    release: Option<&'static str>,
+    set: Option<(u32, u32)>,
+    claims: u32,
+    namespace: bool,
+    in_cluster: bool,
+    /// The origins of cookie and password.
+    origins: [u8; 2],
+    protected: bool,
+    purge: bool,
+}
+
+prop_compose! {
+    fn made()(
+        replicas in 1_u32..9, size in 1_u32..99, claims in 0_u32..5, set in prop::option::of((0_u32..5, 0_u32..5)),
+        release in prop::option::of(prop::sample::select(vec!["deployed", "failed", "pending-install", "pending-upgrade", "uninstalling"])),
+        namespace: bool, in_cluster: bool, origins in [0_u8..4, 0_u8..4], protected: bool, purge: bool,
+    ) -> Made {
+        Made { replicas, size, release, set, claims, namespace, in_cluster, origins, protected, purge }
+    }
+}
+
+impl Made {
+    fn profile(&self) -> Profile {
+        let Self { replicas, size, protected, .. } = self;
+        let text = format!(
+            "format: 1\nnamespace: mq\nreplicas: {replicas}\nstorage: {{size: {size}Gi}}\nprotected: {protected}\n"
+        );
+        profile::read(&text, Path::new("profiles/prodmq.yaml")).unwrap()
+    }
+
+    fn observed(&self) -> ClusterState {
+        let claim = |n: u32| VolumeClaim {
+            name: format!("data-prodmq-{n}"),
+            created: String::new(),
+            size: "8Gi".into(),
+            class: "standard".into(),
+            phase: "Bound".into(),
+            volume: String::new(),
+            deleted: None,
+            access: Access::ReadWriteOnce,
+        };
+        ClusterState {
+            release: self.release.map(release),
+            stateful_set: self.set.map(|(replicas, ready)| set(replicas, ready, None)),
+            claims: (0..self.claims).map(claim).collect(),
+            namespace: if self.namespace { Existence::Present } else { Existence::Missing },
+            secret: self.in_cluster.then(vault),
+            ..ClusterState::default()
+        }
+    }
+
+    fn found(&self) -> ResolvedCredentials {
+        let origin = |n: u8| match n {
+            0 => CredentialOrigin::Profile("$PASSWORD".to_owned()),
+            1 => CredentialOrigin::File,
+            2 => CredentialOrigin::Cluster,
+            _ => CredentialOrigin::Generated,
+        };
+        let origins = SecretKind::BOTH.into_iter().zip(self.origins.map(origin)).collect();
+        ResolvedCredentials {
+            vault: vault(),
+            origins,
+            file: PathBuf::from("profiles/prodmq.secrets.yaml"),
+            in_cluster: self.in_cluster,
+        }
+    }
+
+    /// Returns the plan or the error.
+    fn install(&self) -> Result<Plan, String> {
+        planned(&self.profile(), &self.observed(), &self.found())
+    }
+
+    /// Returns all possible plans for this state.
+    fn plans(&self) -> Vec<Plan> {
+        self.install().into_iter().chain([self.delete()]).collect()
+    }
+
+    fn delete(&self) -> Plan {
+        delete::delete(&self.profile(), &target(), &self.observed(), self.purge, LIMIT)
+    }
+}
+
+const LIMIT: Duration = Duration::from_secs(600);
+
+fn target() -> Target {
+    Target {
+        kubeconfig: None,
+        context: Some("test".into()),
+        namespace: "mq".into(),
+        release: "prodmq".into(),
+        stateful_set: "prodmq".into(),
+        label: mqctl::tools::target::INSTANCE.to_owned(),
+        broker_selector: String::new(),
+        container: mqctl::chart::CONTAINER.to_owned(),
+    }
+}
+
+fn release(status: &str) -> Release {
+    Release {
+        name: "q".to_owned(),
+        revision: "3".into(),
+        status: status.into(),
+        chart: "mqctl-rabbitmq-1.0.0".into(),
+        updated: String::new(),
+    }
+}
+
+/// Returns the test secrets, parsed by mqctl.
+fn vault() -> SecretStore {
+    use std::io::Write as _;
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    write!(file, "erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n").unwrap();
+    secrets_file::read_file(file.path()).unwrap()
+}
+
+fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet {
+    StatefulSet {
+        replicas,
+        ready,
+        created: String::new(),
+        settled: true,
+        values_digest,
+        revision: None,
+        pod_spec: serde_json::Value::Null,
+        parallel: true,
+        recovery: None,
+        migration: None,
+        stopped: None,
+        generation: 1,
+        manifest: serde_json::Value::Null,
+    }
+}
+
+fn planned(profile: &Profile, observed: &ClusterState, found: &ResolvedCredentials) -> Result<Plan, String> {
+    let (chart, target) = (mqctl::tools::helm::ChartSource { reference: "/chart".into(), version: None }, target());
+    let given = ReleaseChange {
+        profile,
+        target: &target,
+        observed,
+        credentials: found,
+        chart,
+        limit: LIMIT,
+        address_limit: LIMIT,
+        next: None,
+        import: None,
+        forecast: &[],
+        drift: &[],
+        verb: Operation::Install,
+        opt_ins: OptIns::default(),
+    };
+    install(&given).map_err(|error| format!("{error:#}"))
+}
+
+/// Returns the cluster after an install of this profile.
+fn installed(profile: &Profile) -> ClusterState {
+    let values = profile.chart_values();
+    let digest = values["annotations"]["mqctl/values"].as_str().map(str::to_owned);
+    let replicas = profile.replicas;
+    let mut observed = ClusterState {
+        release: Some(release("deployed")),
+        stateful_set: Some(set(replicas, replicas, digest)),
+        services: profile.names().services,
+        namespace: Existence::Present,
+        ..ClusterState::default()
+    };
+    observed.secret_annotations.tag = Some(profile.image.tag.clone());
+    observed.secret_annotations.booted = Some(profile.image.tag.clone());
+    observed.secret_annotations.username = Some(profile.credentials.username.clone());
+    observed
+}
+
+fn shows_a_secret(text: &str) -> bool {
+    [COOKIE, PASSWORD].iter().any(|secret| text.contains(*secret) || text.contains(&base64(secret)))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn printed_commands_split_into_the_original_arguments(args: Vec<String>) {
+        let call = CommandSpec::new(Program::Kubectl, args.clone());
+        let split = shell_words::split(&call.to_string()).unwrap();
+        prop_assert_eq!(&split[0], "kubectl");
+        prop_assert_eq!(&split[1..], &args[..]);
+    }
+
+    #[test]
+    fn plans_contain_no_secrets(made in made()) {
+        for plan in made.plans() {
+            for text in [plan.to_text(), plan.to_json().to_string(), format!("{plan:?}")] {
+                prop_assert!(!shows_a_secret(&text), "{}", text);
+            }
+        }
+        let refusal = made.install().err().unwrap_or_default();
+        prop_assert!(!shows_a_secret(&refusal), "{}", refusal);
+        let seen = format!("{:?}", (made.found(), made.observed()));
+        prop_assert!(!shows_a_secret(&seen), "{}", seen);
+    }
+
+    #[test]
+    fn second_plan_changes_nothing(made in made()) {
+        let profile = made.profile();
+        let found = ResolvedCredentials { in_cluster: true, ..Made { origins: [1, 1], ..made }.found() };
+        let again = planned(&profile, &installed(&profile), &found).map_err(TestCaseError::fail)?;
+        // The brokers were not asked here: only that is left to do.
+        prop_assert!(!again.changes(), "{}", again.to_text());
+    }
+
+    #[test]
+    fn impact_never_decreases_with_more_steps(made in made()) {
+        for plan in made.plans() {
+            let mut before = Impact::ReadOnly;
+            for length in 0..=plan.steps.len() {
+                let shorter = Plan { steps: plan.steps[..length].to_vec(), ..plan.clone() };
+                prop_assert!(shorter.impact() >= before);
+                before = shorter.impact();
+            }
+            prop_assert_eq!(Some(before), plan.steps.iter().map(|step| step.impact).max().or(Some(Impact::ReadOnly)));
+        }
+    }
+
+    #[test]
+    fn only_a_purge_destroys_data(made in made()) {
+        prop_assert!(made.install().map_or(true, |plan| plan.count(Impact::Destructive) == 0));
+        let plan = made.delete();
+        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan.to_text());
+    }
+}

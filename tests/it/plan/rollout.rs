@@ -1,0 +1,88 @@
+//! The brokers that a plan restarts. Their number and order match the StatefulSet controller.
+
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::{PROFILE, World};
+use crate::upgrade::{DEPLOYED, changed, more_memory};
+
+/// Returns the step that waits for the brokers.
+fn wait(world: &World) -> String {
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let line = run.stdout.lines().find(|line| line.contains("  waits  ")).unwrap_or_else(|| panic!("{run}"));
+    let words: Vec<&str> = line.split_whitespace().skip(2).collect();
+    words.join(" ")
+}
+
+fn edit(world: &World, object: &str, change: impl Fn(&mut Value)) {
+    let text = std::fs::read_to_string(world.path(&format!("cluster/{object}"))).unwrap();
+    let mut value = serde_json::from_str(&text).unwrap();
+    change(&mut value);
+    world.object(object, &value);
+}
+
+fn without_image(world: &World, pod: &str) {
+    edit(world, &format!("pod.{pod}"), |object| object["status"] = objects::without_image());
+    world.remove(&format!("cluster/answer.{pod}"));
+}
+
+/// Pods of two revisions: only these have the new one.
+fn half_rolled(world: &World, new: &[&str]) {
+    edit(world, "statefulset.prodmq", |set| {
+        set["status"]["updateRevision"] = "prodmq-new".into();
+        set["status"]["updatedReplicas"] = new.len().into();
+    });
+    for pod in PODS {
+        let revision = if new.contains(&pod) { "prodmq-new" } else { "prodmq-old" };
+        let labels = json!({"controller-revision-hash": revision});
+        edit(world, &format!("pod.{pod}"), |object| object["metadata"]["labels"] = labels.clone());
+    }
+}
+
+#[test]
+fn does_not_restart_a_broker_that_is_down() {
+    let world = more_memory();
+    without_image(&world, "prodmq-2");
+    let restarted = "prodmq-1, prodmq-0: one by one, each once no quorum needs it";
+    assert_eq!(wait(&world), format!("2 nodes restarted {restarted}; prodmq-2 boots; about 1m30s"));
+}
+
+#[test]
+fn estimates_the_start_of_one_new_broker() {
+    let world = changed(&DEPLOYED.replace("replicas: 3", "replicas: 4"));
+    world.profile("prodmq", &format!("{PROFILE}replicas: 4\n"));
+    assert_eq!(wait(&world), "1 node booted prodmq-3; up to 10m");
+}
+
+#[test]
+fn continues_an_interrupted_rollout() {
+    let world = World::installed();
+    half_rolled(&world, &["prodmq-2", "prodmq-1"]);
+    assert_eq!(wait(&world), "1 node restarted prodmq-0: once no quorum needs it; about 30s");
+}
+
+/// `prodmq-2` could not pull the wrong image, and the profile has the old tag again.
+#[test]
+fn corrected_tag_restarts_only_affected_brokers() {
+    let template =
+        |tag: &str| json!({"spec": {"containers": [{"name": "rabbitmq", "image": format!("rabbitmq:{tag}")}]}});
+    let manifest = |tag: &str| {
+        let metadata = json!({"name": "prodmq"});
+        let spec = json!({"replicas": 3, "template": template(tag)});
+        format!("---\n{}\n", json!({"kind": "StatefulSet", "metadata": metadata, "spec": spec}))
+    };
+    let right = mqctl::profile::Image::TAG;
+    for (tag, words) in [
+        (right, "1 node booted prodmq-2; up to 10m"),
+        (
+            "4.3.7",
+            "2 nodes restarted prodmq-1, prodmq-0: one by one, each once no quorum needs it; prodmq-2 boots; about 1m30s",
+        ),
+    ] {
+        let world = changed(&manifest(tag));
+        world.write("cluster/manifest", &manifest("9.9.9"));
+        half_rolled(&world, &["prodmq-2"]);
+        without_image(&world, "prodmq-2");
+        assert_eq!(wait(&world), words);
+    }
+}

@@ -1,0 +1,279 @@
+//! `mqctl profile` checks, lists and describes profiles without a cluster.
+
+mod placeholders;
+mod sources;
+mod values;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use insta::assert_snapshot;
+use serde_json::Value;
+
+use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+const CHECK: [&str; 3] = ["profile", "check", "prodmq"];
+
+/// Checks that no cluster was asked and no secret was printed.
+#[track_caller]
+fn offline(run: Transcript) -> Transcript {
+    run.changed_nothing();
+    assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
+    assert!(!run.to_string().contains(COOKIE) && !run.to_string().contains(PASSWORD), "{run}");
+    run
+}
+
+#[test]
+fn accepts_a_valid_profile() {
+    let run = offline(World::with_secrets().run(&CHECK)).ended(0);
+    assert!(run.calls.is_empty(), "without a git on PATH nobody is started: {run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl profile check prodmq   [exit 0]
+    profiles/prodmq.yaml           ok
+    profiles/prodmq.secrets.yaml   ok: Erlang cookie and password
+    ");
+    assert_snapshot!(offline(World::new().run(&CHECK)).ended(0).words(), @"
+    $ mqctl profile check prodmq   [exit 0]
+    profiles/prodmq.yaml           ok
+    profiles/prodmq.secrets.yaml   no secrets yet
+    ");
+}
+
+#[test]
+fn checks_a_profile_by_path() {
+    let world = World::new();
+    world.write("work/shop.yaml", &format!("{PROFILE}replicas: 4\n"));
+    assert_snapshot!(offline(world.run(&["profile", "check", "--profile", "shop.yaml"])).ended(0).words(), @"
+    $ mqctl profile check --profile shop.yaml   [exit 0]
+    shop.yaml           ok
+    shop.secrets.yaml   no secrets yet
+    warning: `replicas`: 4 brokers tolerate no more failures than 3; use an odd number
+    ");
+    let run = offline(world.run(&["profile", "check"])).ended(64);
+    assert!(run.stderr.contains("no profile name given"), "{run}");
+    let run = offline(world.run(&["profile", "check", "prodmp"])).ended(65);
+    assert!(run.stderr.contains("did you mean `prodmq`?"), "{run}");
+}
+
+/// Both files have errors, and Git tracks the secrets file.
+fn mistaken() -> World {
+    let world = World::with_secrets();
+    world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nreplica: 3\nstorage: {size: 8 GB}\n");
+    fs::set_permissions(world.path(SECRETS_FILE), fs::Permissions::from_mode(0o644)).unwrap();
+    world.program("git");
+    world.rule("git *", 0, "prodmq.secrets.yaml", "");
+    world
+}
+
+#[test]
+fn reports_all_problems() {
+    let run = offline(mistaken().run(&CHECK)).ended(65);
+    assert_snapshot!(run, @"
+    $ mqctl profile check prodmq   [exit 65]
+    stderr | error: `profiles/prodmq.secrets.yaml` is readable by other users
+    stderr | `profiles/prodmq.secrets.yaml` is tracked by Git: everyone with access to the repository can read its secrets
+    stderr | profiles/prodmq.yaml has 2 mistakes
+    stderr |   3:1   `replica`        unknown key; did you mean `replicas`?
+    stderr |   4:17  `storage.size`   expected a size such as 8Gi, found `8 GB`
+    stderr | hint: chmod 600 profiles/prodmq.secrets.yaml
+    stderr | hint: git rm --cached profiles/prodmq.secrets.yaml && echo '*.secrets.yaml' >> .gitignore   # then mqctl credentials rotate: the Git history keeps the old secrets
+    1. reads git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml
+    ");
+}
+
+#[test]
+fn prints_all_problems_as_json() {
+    let run = offline(mistaken().run(&[&CHECK[..], &["-o", "json"]].concat())).ended(65);
+    assert!(run.stderr.starts_with("error: "), "{run}");
+    assert_snapshot!(run.stdout, @r#"
+    {
+      "apiVersion": "mqctl/v1",
+      "definitions": null,
+      "kind": "ProfileCheck",
+      "mistakes": [
+        {
+          "column": 1,
+          "line": 3,
+          "message": "unknown key; did you mean `replicas`?",
+          "path": "replica"
+        },
+        {
+          "column": 17,
+          "line": 4,
+          "message": "expected a size such as 8Gi, found `8 GB`",
+          "path": "storage.size"
+        }
+      ],
+      "ok": false,
+      "path": "profiles/prodmq.yaml",
+      "secretsFile": {
+        "holds": [],
+        "message": "`profiles/prodmq.secrets.yaml` is readable by other users",
+        "path": "profiles/prodmq.secrets.yaml",
+        "tracked": true
+      },
+      "sources": [],
+      "warnings": []
+    }
+    "#);
+    let good = offline(World::with_secrets().run(&[&CHECK[..], &["-o", "json"]].concat())).ended(0).json();
+    assert!(good["ok"] == true && good["secretsFile"]["tracked"].is_null(), "{good}");
+    assert_eq!(good["secretsFile"]["holds"], serde_json::json!(["erlangCookie", "password"]));
+}
+
+#[test]
+fn checks_whether_git_tracks_the_secrets_file() {
+    for (code, said, words) in
+        [(0, "", "ok: Erlang cookie and password, not tracked by Git\n"), (128, "", "ok: Erlang cookie and password\n")]
+    {
+        let world = World::with_secrets();
+        world.program("git");
+        world.rule("git *", code, said, "fatal: not a git repository (or any of the parent directories): .git");
+        let run = offline(world.run(&CHECK)).ended(0);
+        assert!(run.stdout.ends_with(words) && run.stderr.is_empty(), "{run}");
+        assert_eq!(
+            run.calls[0].to_string(),
+            "git -c 'core.fsmonitor=false' -C profiles ls-files -- prodmq.secrets.yaml"
+        );
+    }
+}
+
+#[test]
+fn hides_secrets_in_errors_of_the_secrets_file() {
+    let world = World::with_secrets();
+    world.write(SECRETS_FILE, &format!("passwort: {PASSWORD}\n"));
+    let run = offline(world.run(&CHECK)).ended(65);
+    assert!(run.stderr.contains("prodmq.secrets.yaml`: 1:11 unknown key; one of `erlangCookie`, `password`"), "{run}");
+}
+
+/// A profile with two sources, one of which fails.
+fn with_sources() -> World {
+    let world = World::new();
+    let command = format!("[/bin/sh, -c, 'echo ran >ran; echo {COOKIE}']");
+    let sources = format!("{{password: {{file: none.txt}}, erlangCookie: {{command: {command}}}}}");
+    world.profile("prodmq", &format!("{PROFILE}credentials: {sources}\n"));
+    world
+}
+
+#[test]
+fn tries_sources_without_showing_secrets() {
+    let world = with_sources();
+    let check = [&CHECK[..], &["--allow-commands"]].concat();
+    let run = world.run(&check).ended(65);
+    assert!(run.calls.is_empty() && !run.to_string().contains(COOKIE), "{run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl profile check prodmq --allow-commands   [exit 65]
+    error: `credentials.password`: cannot read `profiles/none.txt`: No such file or directory (os error 2)
+    ");
+    world.write("work/profiles/none.txt", PASSWORD);
+    let run = world.run(&check).ended(0);
+    assert!(!run.to_string().contains(COOKIE) && !run.to_string().contains(PASSWORD), "{run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl profile check prodmq --allow-commands   [exit 0]
+    profiles/prodmq.yaml           ok
+    profiles/prodmq.secrets.yaml   no secrets yet
+    credentials.erlangCookie       command `/bin/sh`: ok
+    credentials.password           profiles/none.txt: ok
+    ");
+    let sources = world.run(&[&check[..], &["-o", "json"]].concat()).ended(0).json()["sources"].clone();
+    assert_eq!(sources[0]["source"], "command `/bin/sh`");
+    assert!(sources[1]["usable"] == true && sources[1]["message"].is_null(), "{sources}");
+}
+
+#[test]
+fn no_sources_runs_no_source_command() {
+    let world = with_sources();
+    let run = offline(world.run(&[&CHECK[..], &["--no-sources"]].concat())).ended(0);
+    assert!(!world.path("work/ran").exists(), "{run}");
+    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{secret: {{name: vault, key: pass}}}}}}\n"));
+    let run = offline(world.run(&CHECK)).ended(0);
+    assert!(
+        run.stdout
+            .ends_with("credentials.password           Secret vault: not checked, because it is in the cluster\n"),
+        "{run}"
+    );
+}
+
+/// Profiles in two folders: one is hidden by another of the same name, and one has an error.
+fn places() -> World {
+    let world = World::with_secrets();
+    fs::create_dir(world.path("work/more")).unwrap();
+    world.write("work/more/prodmq.yaml", PROFILE);
+    world.write("work/more/shop.yaml", "format: 1\nnamespace: shop\nrelease: shopmq\n");
+    world.write("work/more/dev.yaml", "format: 1\n");
+    world
+}
+
+const LIST: [&str; 2] = ["profile", "list"];
+
+#[test]
+fn lists_profiles_of_all_folders() {
+    let run = offline(places().run_with(("MQCTL_PROFILES", "more"), &LIST)).ended(0);
+    assert_snapshot!(run.words(), @"
+    $ mqctl profile list   [exit 0]
+    profile   namespace   release   chart     file
+    prodmq    rabbitmq    prodmq    builtin   profiles/prodmq.yaml
+    dev       -           -         -         more/dev.yaml          has mistakes: mqctl profile check dev
+    prodmq    rabbitmq    prodmq    builtin   more/prodmq.yaml       hidden by profiles/prodmq.yaml
+    shop      shop        shopmq    builtin   more/shop.yaml
+    ");
+    let same = offline(World::new().run_with(("MQCTL_PROFILES", "profiles"), &LIST)).ended(0);
+    assert_eq!(same.stdout.lines().count(), 2, "a folder that is two places is listed once: {same}");
+}
+
+#[test]
+fn prints_the_list_as_json() {
+    let world = places();
+    fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
+    world.write("home/.config/mqctl/profiles/own.yaml", PROFILE);
+    let list = world.run_with(("MQCTL_PROFILES", "more"), &[&LIST[..], &["-o", "json"]].concat()).ended(0).json();
+    let of = |key: &str| list["profiles"].as_array().unwrap().iter().map(|p| p[key].clone()).collect::<Vec<Value>>();
+    assert_eq!(list["kind"], "ProfileList");
+    assert_eq!(of("name"), ["prodmq", "dev", "prodmq", "shop", "own"]);
+    assert_eq!(of("release"), [Value::from("prodmq"), Value::Null, "prodmq".into(), "shopmq".into(), "own".into()]);
+    assert_eq!(of("hiddenBy"), [Value::Null, Value::Null, "profiles/prodmq.yaml".into(), Value::Null, Value::Null]);
+    assert_eq!(of("valid"), [true, false, true, true, true]);
+}
+
+#[test]
+fn reports_that_no_profile_exists() {
+    let world = World::new();
+    world.remove("work/profiles/prodmq.yaml");
+    assert_snapshot!(offline(world.run(&LIST)).ended(0).words(), @"
+    $ mqctl profile list   [exit 0]
+    no profile in profiles, ~/home/.config/mqctl/profiles
+    ");
+}
+
+#[test]
+fn schema_matches_the_readme_table() {
+    let run = offline(World::new().run(&["profile", "schema"])).ended(0);
+    let schema = run.json();
+    assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
+    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).unwrap();
+    let rows: Vec<(&str, &str)> = readme.lines().filter_map(field_row).collect();
+    assert!(rows.len() > 15, "the table of the README was not found: {rows:?}");
+    for (field, default) in rows {
+        let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
+        let found = schema.pointer(&pointer).unwrap_or_else(|| panic!("the schema has no `{field}`"));
+        assert!(found["description"].is_string() && found["examples"].is_array(), "{field}: {found}");
+        let kind = ["type", "const"].iter().any(|key| !found[key].is_null());
+        assert!(
+            kind && (found["type"] != "string" || found.get("pattern").or(found.get("enum")).is_some()),
+            "{field}: {found}"
+        );
+        let required = schema["required"].as_array().unwrap().iter().any(|key| key == field);
+        assert_eq!(required, default == "required", "{field}");
+        let shown = found.get("default").map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        assert_eq!(shown.as_deref(), default.strip_prefix('`').and_then(|text| text.strip_suffix('`')), "{field}");
+    }
+}
+
+/// Parses field and default from `` | `replicas` | 1 to 9 | `3` | … | ``.
+fn field_row(line: &str) -> Option<(&str, &str)> {
+    let cells: Vec<&str> = line.strip_prefix("| `")?.split(" | ").collect();
+    let [field, _, default, _] = cells[..] else { return None };
+    Some((field.strip_suffix('`')?, default))
+}

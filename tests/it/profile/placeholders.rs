@@ -1,0 +1,65 @@
+//! References it is a reference or a variable that was not replaced. mqctl rejects them and suggests a source.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use insta::assert_snapshot;
+
+use crate::harness::world::{SECRETS_FILE, World};
+
+const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
+
+fn with_profile(text: &str) -> World {
+    let world = World::new();
+    world.profile("prodmq", text);
+    world
+}
+
+#[test]
+fn rejects_unresolved_references_in_the_profile() {
+    let text = "format: 1\nnamespace: ${NAMESPACE}\nimage: {tag: '{{ tag }}'}\ncredentials:\n  \
+        username: ref+vault://team/mq#/user\n  password: op://team/mq/password\n  erlangCookie: {file: '<path:team/mq#cookie>'}\n";
+    assert_snapshot!(with_profile(text).run(&INSTALL).ended(65).words(), @r"
+    $ mqctl install prodmq --yes   [exit 65]
+    error: profiles/prodmq.yaml has 5 mistakes
+      2:12  `namespace`              mqctl does not replace references or variables here; write the value itself
+      3:14  `image.tag`              mqctl does not replace references or variables here; write the value itself
+      5:13  `credentials.username`   mqctl does not replace references or variables here; write the name itself. Only a secret can have a source: `password: {command: [vals, get, REFERENCE]}`
+      6:13  `credentials.password`   mqctl does not replace references or variables here; write `password: {command: [op, read, REFERENCE]}`
+      7:24  `credentials.erlangCookie.file`   mqctl does not replace references or variables here; write `erlangCookie: {command: [vault, kv, get, -field=KEY, PATH]}`
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+    let accepted =
+        "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
+    assert_eq!(with_profile(accepted).run(&["profile", "check", "prodmq", "--no-sources"]).code, Some(0));
+}
+
+#[test]
+fn rejects_unresolved_references_in_the_secrets_file() {
+    for (cookie, password) in [
+        ("ref+vault://team/mq#/cookie", "ref+vault://team/mq#/password"),
+        ("ENC[AES256_GCM,data:bm90LXJlYWw=,iv:bm90LXJlYWw=,tag:bm90LXJlYWw=,type:str]", "<path:team/data/mq#password>"),
+        ("${COOKIE}", "vault:secret/data/mq#password"),
+    ] {
+        let world = World::new();
+        world.write(SECRETS_FILE, &format!("erlangCookie: {cookie}\npassword: {password}\n"));
+        let mode = std::fs::Permissions::from_mode(0o600);
+        std::fs::set_permissions(world.path(SECRETS_FILE), mode).unwrap();
+        for command in [&["profile", "check", "prodmq"][..], &INSTALL] {
+            let run = world.run(command);
+            assert_eq!(run.code, Some(65), "{run}");
+            run.changed_nothing();
+            for key in ["erlangCookie", "password"] {
+                assert!(run.stderr.contains(&format!("`credentials: {{{key}: {{")), "{run}");
+            }
+            assert!(!run.stderr.contains(cookie) && !run.stderr.contains(password), "{run}");
+        }
+    }
+}
+
+#[test]
+fn rejects_unresolved_references_from_a_source() {
+    let world = with_profile("format: 1\nnamespace: rabbitmq\ncredentials: {password: {env: MQ_PASSWORD}}\n");
+    let run = world.run_with(("MQ_PASSWORD", "ref+vault://team/mq#/password"), &["profile", "check", "prodmq"]);
+    assert_eq!(run.code, Some(65), "{run}");
+    assert!(run.stderr.contains("it is a reference or a variable that was not replaced"), "{run}");
+}

@@ -1,0 +1,78 @@
+//! A release of plain Helm was imported but not upgraded yet, and its brokers are down. The pods still use the Secret
+//! of the chart.
+
+use serde_json::json;
+
+use crate::credentials::leaks::nowhere;
+use crate::harness::objects::{COOKIE, PASSWORD};
+use crate::harness::plain_helm::{stable, text};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::AUTO;
+use crate::recover::force_boot_by_chart::{FORCE, stopped};
+
+const MINE: &str = "prodmq-mqctl-credentials";
+
+/// All brokers wait. Their template uses the Secret `prodmq`, which the next revision of the chart does not contain.
+fn taken_over() -> World {
+    let world = stopped("stable");
+    let refer = |file: &str, secret: &str| {
+        let mut set: serde_json::Value = serde_json::from_str(&text(&world, file)).unwrap();
+        set["spec"]["template"]["spec"]["containers"][0]["env"] =
+            stable().template(secret).pointer("/spec/containers/0/env").unwrap().clone();
+        world.write(file, &set.to_string());
+    };
+    refer("cluster/statefulset.prodmq", "prodmq");
+    refer("chart/statefulset.prodmq", MINE);
+    world.object("secret.prodmq", &json!({"kind": "Secret", "metadata": {"name": "prodmq"}}));
+    world.write("cluster/manifest", &stable().manifest("prodmq"));
+    world.write("cluster/next", &json!({"manifest": stable().manifest(MINE)}).to_string());
+    world
+}
+
+fn place(run: &Transcript, words: &str) -> usize {
+    let calls = run.work();
+    calls.iter().position(|call| call.to_string().contains(words)).unwrap_or_else(|| panic!("{words}: {run}"))
+}
+
+#[test]
+fn force_boot_by_chart_keeps_the_secret_of_the_pods() {
+    let world = taken_over();
+    let run = world.run(&FORCE).ended(0);
+    let order = [
+        "annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'",
+        "helm upgrade",
+        "delete --ignore-not-found '--wait=true' --timeout 2m secret/prodmq",
+    ];
+    let places = order.map(|words| place(&run, words));
+    assert!(places.is_sorted(), "{places:?}: {run}");
+    assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
+}
+
+#[test]
+fn recover_restores_a_missing_secret_before_pods_start() {
+    let world = taken_over();
+    world.remove("cluster/secret.prodmq");
+    let run = world.run(&AUTO).ended(0);
+    assert!(run.stderr.contains("Secret prodmq restored"), "{run}");
+    assert!(place(&run, "Secret") < place(&run, "delete statefulset"), "{run}");
+    let restored = text(&world, "cluster/secret.prodmq");
+    assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
+    assert!(text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing-secrets"), "{run}");
+    [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
+    let script = taken_over();
+    script.remove("cluster/secret.prodmq");
+    let script = script.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
+    assert!(script.stdout.contains("run this by hand, because the script contains no secrets"), "{script}");
+}
+
+#[test]
+fn recover_reports_a_missing_secret_with_unknown_content() {
+    let world = taken_over();
+    let set = text(&world, "cluster/statefulset.prodmq").replace("rabbitmq-password", "tls.key");
+    world.write("cluster/statefulset.prodmq", &set);
+    world.remove("cluster/secret.prodmq");
+    let run = world.run(&AUTO).ended(78);
+    assert_eq!(run.work().len(), 1, "only the evidence is kept: {run}");
+    assert!(run.stderr.contains("pods need Secret `prodmq`, which does not exist"), "{run}");
+}

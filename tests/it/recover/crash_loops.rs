@@ -1,0 +1,157 @@
+//! Brokers that fail at each start for the same reason. mqctl removes the reason and does not repeat a strategy that
+//! did not help.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+use crate::recover::evidence::{RUNS, probe};
+use crate::recover::resume::nothing_is_left;
+use crate::recover::{AUTO, stateful_set, trap};
+
+/// `prodmq-0` serves clients, and `prodmq-1` fails repeatedly.
+fn one_fails() -> World {
+    let world = trap();
+    for pod in ["prodmq-0", "prodmq-2"] {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+    }
+    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", &PODS, &[], ""));
+    let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &crashed));
+    let mut set = stateful_set("Parallel", true);
+    set["status"]["readyReplicas"] = json!(3);
+    world.object("statefulset.prodmq", &set);
+    world
+}
+
+fn locked() -> World {
+    let world = one_fails();
+    let text = probe("prodmq-1", &PODS, &[], "").replace("@@ times\n", "@@ times\n1795337000 schema_upgrade_lock\n");
+    world.write("cluster/probe.prodmq-1", &text);
+    world
+}
+
+#[test]
+fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
+    let world = locked();
+    let run = world.run(&AUTO).ended(0);
+    assert!(run.stderr.contains("prodmq-1: a schema upgrade was interrupted"), "{run}");
+    assert!(run.stderr.contains("lock file removed on prodmq-1"), "{run}");
+    let calls: Vec<String> = run.work().iter().map(ToString::to_string).collect();
+    let removed = calls.iter().position(|call| call.contains("schema_upgrade_lock"));
+    let restarted = calls.iter().position(|call| call.contains("--grace-period 10") && call.ends_with("pod/prodmq-1"));
+    assert!(removed.is_some() && removed < restarted, "{run}");
+}
+
+/// The upgrade may be in progress as long as a container runs and has not rejected the file.
+#[test]
+fn keeps_the_lock_file_of_a_running_schema_upgrade() {
+    let world = locked();
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).ended(0);
+    assert!(!run.stdout.contains("lock file"), "{run}");
+    let log = "2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> {error,previous_upgrade_failed}";
+    world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", log));
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).ended(0);
+    assert!(run.stdout.contains("remove the lock file on prodmq-1"), "{run}");
+}
+
+fn run_script(base: &Path) -> bool {
+    let script = mqctl::tools::kubectl::recovery::remove_upgrade_lock(&base.display().to_string(), "rabbit@q-0");
+    Command::new("sh").args(["-c", &script]).status().unwrap().success()
+}
+
+/// RabbitMQ created the backup, and mqctl deletes nothing.
+#[test]
+fn restores_the_backup_after_a_second_failed_upgrade() {
+    let base = tempfile::tempdir().unwrap();
+    let path = |name: &str| base.path().join(name);
+    let lock = path("rabbit@q-0/schema_upgrade_lock");
+    fs::create_dir(path("rabbit@q-0")).unwrap();
+    fs::write(path("rabbit@q-0/schema.DAT"), "half").unwrap();
+    fs::write(&lock, "").unwrap();
+    assert!(run_script(base.path()) && !lock.exists());
+    fs::write(&lock, "").unwrap();
+    assert!(!run_script(base.path()), "no copy to restore");
+    fs::create_dir(path("rabbit@q-0-upgrade-backup")).unwrap();
+    fs::write(path("rabbit@q-0-upgrade-backup/schema.DAT"), "whole").unwrap();
+    assert!(run_script(base.path()) && !lock.exists());
+    assert_eq!(fs::read_to_string(path("rabbit@q-0/schema.DAT")).unwrap(), "whole");
+    assert_eq!(fs::read_to_string(path("mqctl-copy-of-rabbit@q-0.1/schema.DAT")).unwrap(), "half");
+}
+
+#[test]
+fn does_not_repeat_a_strategy_that_did_not_help() {
+    let world = one_fails();
+    let mut set = stateful_set("Parallel", true);
+    set["status"]["readyReplicas"] = json!(2);
+    world.object("statefulset.prodmq", &set);
+    world.write("chart/pod.prodmq-1", &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap());
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).ended(75);
+    let noted = run.calls.iter().find(|call| call.stdin.contains("tried.json")).unwrap_or_else(|| panic!("{run}"));
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).ended(78);
+    assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
+    assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
+    world.run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"]).ended(75);
+}
+
+/// The old volume was deleted, and the broker cannot join with the data on the new one.
+#[test]
+fn warns_about_data_lost_with_a_replaced_volume() {
+    let world = one_fails();
+    let text = probe("prodmq-1", &["prodmq-1"], &[], "");
+    let text: Vec<&str> = text.lines().filter(|line| !line.ends_with(" rabbit_serial")).collect();
+    world.write("cluster/probe.prodmq-1", &alone(&text.join("\n")));
+    let run = world.run(&AUTO).ended(64);
+    assert!(run.stderr.contains("classic queues of prodmq-1 with their messages"), "{run}");
+    assert!(!run.stderr.contains("loses nothing"), "{run}");
+}
+
+/// The broker knows no other member.
+fn alone(probe: &str) -> String {
+    let (head, rest) = probe.split_once("@@ cluster_nodes.config\n").unwrap();
+    let (_, rest) = rest.split_once("@@ ").unwrap();
+    let own = "rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local";
+    format!("{head}@@ cluster_nodes.config\n{{['{own}'],['{own}']}}.\n\n@@ {rest}\n")
+}
+
+/// The image of the interrupted recovery cannot be pulled any more, and `upgrade` sets another image.
+#[test]
+fn cancels_a_recovery_that_cannot_be_completed() {
+    let world = trap();
+    world.write("kill/before", "kubectl * delete *configmap/prodmq-hold*\n");
+    assert_eq!(world.run_to_the_last_child(&AUTO).code, Some(128 + 9));
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
+    let refused = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    assert!(refused.stderr.contains("hint: mqctl recover prodmq --abandon   # cancels it"), "{refused}");
+    // prodmq-0, which was held back, starts with the others now.
+    let abandon = ["recover", "prodmq", "--abandon"];
+    let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).ended(64);
+    assert!(
+        unconfirmed.stderr.contains("loads the copy of prodmq-0: queues and users declared after it stopped"),
+        "{unconfirmed}"
+    );
+    let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).ended(0);
+    nothing_is_left(&world);
+    assert!(!run.stderr.contains("nodes ready"), "nothing is waited for: {run}");
+    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
+    assert!(world.run(&abandon).ended(0).stdout.contains("nothing to abandon"));
+}
+
+/// The note was deleted, but `upgrade` still finds the annotation.
+#[test]
+fn cancels_a_recovery_without_its_note() {
+    let world = World::installed();
+    let mut set = stateful_set("Parallel", true);
+    set["metadata"]["annotations"]["mqctl/recovery"] = json!("together");
+    world.object("statefulset.prodmq", &set);
+    world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    world.run(&["recover", "prodmq", "--abandon", "--yes"]).ended(0);
+    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
+}

@@ -1,0 +1,57 @@
+//! Helper pods satisfy the quotas and policies that apply to the broker pods.
+
+use serde_json::{Value, json};
+
+use crate::harness::objects;
+use crate::recover::evidence::waiting;
+use crate::recover::helper_pods::made_by;
+
+/// Returns the user and group IDs that a helper pod requests.
+fn ids(pod: &Value) -> Vec<String> {
+    let containers = pod["spec"]["containers"].as_array().unwrap();
+    let contexts = containers.iter().map(|one| &one["securityContext"]).chain([&pod["spec"]["securityContext"]]);
+    let ids = |context: &Value| ["runAsUser", "runAsGroup", "fsGroup"].map(|key| context[key].to_string());
+    contexts.flat_map(ids).filter(|id| id != "null").collect()
+}
+
+#[test]
+fn sets_no_user_if_the_platform_assigns_one() {
+    let bare = json!({"spec": {"containers": [{"name": "rabbitmq"}]}});
+    let world = waiting();
+    assert_eq!(ids(&made_by(&world, &bare)), ["999", "999"], "the image's user elsewhere");
+    let world = waiting();
+    let range = json!({"openshift.io/sa.scc.uid-range": "1000500000/10000"});
+    world.object(
+        "namespace.rabbitmq",
+        &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq", "annotations": range}}),
+    );
+    assert_eq!(ids(&made_by(&world, &bare)), [""; 0]);
+    let world = waiting();
+    let mut pod = objects::pod("prodmq-0", &objects::running(false));
+    pod["metadata"]["annotations"]["openshift.io/scc"] = "restricted-v2".into();
+    world.object("pod.prodmq-0", &pod);
+    assert_eq!(ids(&made_by(&world, &bare)), [""; 0], "its own pods show it, too");
+}
+
+#[test]
+fn helper_pods_satisfy_quotas_and_policies() {
+    let labels = json!({"app.kubernetes.io/instance": "prodmq", "team": "payments"});
+    let resources = json!({"limits": {"cpu": "200m", "memory": "1Gi"}});
+    let spec = json!({
+        "priorityClassName": "high", "serviceAccountName": "prodmq",
+        "containers": [{"name": "rabbitmq", "resources": resources}],
+    });
+    let pod = made_by(&waiting(), &json!({"metadata": {"labels": labels}, "spec": spec}));
+    let found = &pod["metadata"]["labels"];
+    assert_eq!((&found["team"], &found["app.kubernetes.io/instance"]), (&json!("payments"), &Value::Null));
+    let container = &pod["spec"]["containers"][0];
+    for (kind, name) in [("requests", "cpu"), ("requests", "memory"), ("limits", "cpu"), ("limits", "memory")] {
+        assert!(container["resources"][kind][name].is_string(), "{kind}.{name}: {container}");
+    }
+    assert_eq!(container["resources"]["limits"]["cpu"], "200m", "as the broker's: a LimitRange may allow no more");
+    assert!(container["livenessProbe"].is_object() && container["readinessProbe"].is_object(), "{container}");
+    assert_eq!(
+        (&pod["spec"]["priorityClassName"], &pod["spec"]["serviceAccountName"]),
+        (&json!("high"), &json!("prodmq"))
+    );
+}

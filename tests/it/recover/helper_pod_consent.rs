@@ -1,0 +1,61 @@
+//! Helper pods that read volumes are created only after consent, and only if nothing else has the evidence.
+
+use insta::assert_snapshot;
+
+use crate::recover::evidence::{RECOVER, waiting};
+
+#[test]
+fn helper_pods_need_consent() {
+    for command in ["doctor", "status"] {
+        waiting().run(&[command, "prodmq", "--yes"]).changed_nothing();
+    }
+    let world = waiting();
+    let run = world.run(&RECOVER[..3]).ended(3);
+    assert_eq!(run.changing_verbs(), ["apply"], "only the evidence is saved: {run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl recover prodmq --evidence-only   [exit 3]
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 1 of 3 brokers read
+
+    evidence
+
+      prodmq-0 ··· prodmq-1 ··· prodmq-2
+
+      broker     state                                            store    last change            saw running                    read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
+      prodmq-1   not created yet                                  -        -                      -                              no
+      prodmq-2   not created yet                                  -        -                      -                              no
+
+      newest        prodmq-0 or prodmq-1 or prodmq-2: a tie
+      why           prodmq-1, prodmq-2 may be newer and could not be read
+      all at once   starting all brokers together loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      not read      prodmq-1: not created yet; pass --yes to read its volume through a helper pod
+      not read      prodmq-2: not created yet; pass --yes to read its volume through a helper pod
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    ");
+    let world = waiting();
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).ended(64);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl recover prodmq --strategy auto   [exit 64]
+    test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
+
+      1  changes   create 2 helper pods  deleted afterwards; no data is changed
+
+    error: reading volumes needs confirmation, but mqctl runs non-interactively; nothing was changed
+    hint: check the plan with --dry-run, then confirm with --yes
+    see: mqctl explain CONSENT
+    ");
+    let script = waiting().run(&["recover", "prodmq", "--strategy", "together", "--as-script"]).ended(78);
+    assert!(script.stderr.contains("pass --yes to read its volume"), "{script}");
+    assert_eq!(script.changing_verbs(), ["apply"], "{script}");
+}
+
+/// No pod has run since, and prodmq-0 would have joined a peer that served clients.
+#[test]
+fn saved_readings_spare_helper_pods() {
+    let world = waiting();
+    world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER[..3]).ended(0);
+    run.changed_nothing();
+    assert!(run.stdout.contains("prodmq-2: certain") && !run.stdout.contains("not read"), "{run}");
+}

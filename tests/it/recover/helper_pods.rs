@@ -1,0 +1,376 @@
+//! Helper pods read the volumes of pods that do not run. mqctl creates them only if necessary and always deletes them.
+
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+use crate::recover::evidence::{RECOVER, probe, waiting};
+use crate::recover::trap;
+
+/// Returns the helper pod for a volume whose pod has this spec.
+fn made_for(spec: &Value) -> Value {
+    made_by(&waiting(), &json!({"spec": spec}))
+}
+
+pub fn made_by(world: &World, template: &Value) -> Value {
+    let mut set = objects::stateful_set(0, "");
+    set["spec"]["selector"] = json!({"matchLabels": {"app.kubernetes.io/instance": "prodmq"}});
+    set["spec"]["template"] = template.clone();
+    world.object("statefulset.prodmq", &set);
+    let run = world.run(&RECOVER).ended(0);
+    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let mut pod = pods["items"][0].clone();
+    pod["spec"]["containers"][0]["command"][4] = json!("(the probe)");
+    pod
+}
+
+/// It uses the image and the user of the broker, and has no labels that a Service selects.
+#[test]
+fn helper_pod_mounts_its_volume_read_only() {
+    let pod = made_for(&json!({
+        "imagePullSecrets": [{"name": "hub"}], "securityContext": {"runAsUser": 1234},
+        "containers": [{"name": "rabbitmq", "image": "hub.example/rabbitmq:4.0.5", "securityContext": {"readOnlyRootFilesystem": true}}],
+    }));
+    assert_snapshot!(serde_json::to_string_pretty(&pod).unwrap(), @r#"
+    {
+      "apiVersion": "v1",
+      "kind": "Pod",
+      "metadata": {
+        "labels": {
+          "app.kubernetes.io/managed-by": "mqctl",
+          "mqctl/reader": "prodmq"
+        },
+        "name": "prodmq-mqctl-reader-1"
+      },
+      "spec": {
+        "activeDeadlineSeconds": 120,
+        "automountServiceAccountToken": false,
+        "containers": [
+          {
+            "command": [
+              "sh",
+              "-c",
+              "timeout -k 2 \"$2\" sh -c \"$1\"; exit",
+              "reader",
+              "(the probe)",
+              "50"
+            ],
+            "image": "hub.example/rabbitmq:4.0.5",
+            "livenessProbe": {
+              "initialDelaySeconds": 240,
+              "tcpSocket": {
+                "port": 5672
+              }
+            },
+            "name": "reader",
+            "readinessProbe": {
+              "periodSeconds": 60,
+              "tcpSocket": {
+                "port": 5672
+              }
+            },
+            "resources": {
+              "limits": {
+                "cpu": "500m",
+                "memory": "256Mi"
+              },
+              "requests": {
+                "cpu": "10m",
+                "memory": "64Mi"
+              }
+            },
+            "securityContext": {
+              "readOnlyRootFilesystem": true
+            },
+            "volumeMounts": [
+              {
+                "mountPath": "/var/lib/rabbitmq",
+                "name": "data",
+                "readOnly": true
+              }
+            ]
+          }
+        ],
+        "enableServiceLinks": false,
+        "imagePullSecrets": [
+          {
+            "name": "hub"
+          }
+        ],
+        "restartPolicy": "Never",
+        "securityContext": {
+          "runAsUser": 1234
+        },
+        "terminationGracePeriodSeconds": 0,
+        "tolerations": [],
+        "volumes": [
+          {
+            "name": "data",
+            "persistentVolumeClaim": {
+              "claimName": "data-prodmq-1",
+              "readOnly": true
+            }
+          }
+        ]
+      }
+    }
+    "#);
+}
+
+/// If the chart sets no user, the API server stores `{}`. Root without capabilities cannot read the files.
+#[test]
+fn helper_pod_uses_the_broker_user_by_default() {
+    let contexts = |pod: Value, broker: Value| {
+        let containers = json!([{"name": "rabbitmq", "securityContext": broker}]);
+        let made = made_for(&json!({"securityContext": pod, "containers": containers}));
+        let context = made["spec"]["securityContext"].clone();
+        let ids = ["runAsUser", "runAsGroup", "fsGroup", "runAsNonRoot"].map(|key| context[key].clone());
+        (json!(ids), made["spec"]["containers"][0]["securityContext"].clone())
+    };
+    let bare =
+        json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}});
+    // No group for the volume: a cookie on it has to stay its owner's alone.
+    let filled = json!([999, 999, null, true]);
+    assert_eq!(contexts(json!({}), json!({})), (filled.clone(), bare.clone()));
+    assert_eq!(contexts(Value::Null, Value::Null), (filled.clone(), bare.clone()));
+    let own = json!({"privileged": false});
+    assert_eq!(contexts(json!({}), own.clone()), (filled, own), "the container's own stays");
+    assert_eq!(contexts(json!({"fsGroup": 7}), json!({})).0, json!([999, 999, 7, true]), "the pod's own stays");
+    for own in [json!({"runAsUser": 1234}), json!({"runAsNonRoot": true})] {
+        let of_pod = json!([own["runAsUser"], null, 7, own["runAsNonRoot"]]);
+        let mut pod = own.clone();
+        pod["fsGroup"] = json!(7);
+        assert_eq!(contexts(pod, json!({})), (of_pod, bare.clone()), "the user is the pod's own");
+        let of_broker = contexts(json!({"fsGroup": 7}), own.clone());
+        assert_eq!(of_broker, (json!([null, null, 7, null]), own), "the user is the container's own");
+    }
+}
+
+#[test]
+fn names_missing_permissions_for_exec_and_pods() {
+    let world = waiting();
+    let forbidden = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\"";
+    world.rule("*exec*", 1, "", forbidden);
+    world.rule(
+        "*create*",
+        1,
+        "",
+        "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot create resource \"pods\"",
+    );
+    assert_snapshot!(world.run(&RECOVER).ended(3).words(), @r#"
+    $ mqctl recover prodmq --evidence-only --yes   [exit 3]
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · 0 of 3 brokers read
+
+    evidence
+
+      broker     state                                            store   last change   saw running   read
+      prodmq-0   waiting for tables of its peers (9 tries left)   -       -             -             no
+      prodmq-1   not created yet                                  -       -             -             no
+      prodmq-2   not created yet                                  -       -             -             no
+
+      newest     unknown: no broker could be read
+      not read   prodmq-0: pods "prodmq-0" is forbidden: User "ci" cannot create resource "pods/exec"; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
+      not read   prodmq-1: not created yet; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
+      not read   prodmq-2: not created yet; `kubectl create`: pods is forbidden: User "ci" cannot create resource "pods"
+      fix        ask an administrator for the permission `create pods/exec`, or use another --context
+    test / rabbitmq / prodmq     read the volumes of prodmq-0, prodmq-1, prodmq-2 through helper pods
+
+      1  changes   create 3 helper pods  deleted afterwards; no data is changed
+
+       0.0s 0 of 3 volumes read
+    "#);
+}
+
+#[test]
+fn reads_the_volume_of_a_hanging_pod() {
+    let world = waiting();
+    // `timeout` ended the probe in the container before it had looked at anything.
+    world.rule("*exec*", 124, "", "command terminated with exit code 124");
+    let run = world.run(&RECOVER).ended(0);
+    assert!(
+        run.stdout.contains("prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read"),
+        "{run}"
+    );
+    assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
+    // And one that hangs behind its files has been read as far as that.
+    let world = waiting();
+    let files = probe("prodmq-0", &PODS, &[], "");
+    world.rule("*exec*", 124, files.split("@@ peers").next().unwrap(), "command terminated with exit code 124");
+    let run = world.run(&RECOVER).ended(0);
+    assert!(!run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2: certain"), "{run}");
+}
+
+#[test]
+fn treats_a_lost_volume_as_empty() {
+    let world = waiting();
+    world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
+    assert_snapshot!(world.run(&RECOVER).ended(0).stdout, @"
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+
+    evidence
+
+      prodmq-0 ──► prodmq-1
+      prodmq-2 ···     when it stopped is unknown
+
+      broker     state                                            store    last change            saw running                    read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
+      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
+      prodmq-2   not created yet                                  blank    -                      -                              now
+
+      newest        prodmq-1: likely
+      why           no broker recorded its stop, but the evidence of another broker is missing
+      all at once   not before the lost member is forgotten: it may start as a separate, empty broker
+      blank         prodmq-2: its volume is empty; prodmq-0, prodmq-1 still list it as a member
+      helper pods   prodmq-mqctl-reader-1: created to read volumes, deleted again
+    ");
+    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).ended(0);
+    assert!(run.stdout.contains("blank         prodmq-2"), "that needs no helper pod to be seen: {run}");
+}
+
+#[test]
+fn removes_old_helper_pods_first() {
+    let world = waiting();
+    world.write("kill/after", "kubectl*create*\n");
+    assert_eq!(world.run(&RECOVER).code, None);
+    assert!(world.path("cluster/pod.prodmq-mqctl-reader-1").is_file());
+    let run = world.run(&RECOVER).ended(0);
+    assert_eq!(run.changing_verbs(), ["delete", "create", "delete", "apply"], "{run}");
+    assert!(!world.path("cluster/pod.prodmq-mqctl-reader-1").exists());
+}
+
+#[test]
+fn removes_helper_pods_after_an_interruption() {
+    let world = waiting();
+    // They never end by themselves.
+    world.rule("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
+    let mut child = world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let made = world.path("cluster/pod.prodmq-mqctl-reader-2");
+    let limit = Instant::now() + Duration::from_secs(20);
+    while !made.is_file() && Instant::now() < limit {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    assert!(Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap().success());
+    assert_eq!(child.wait().unwrap().code(), Some(130));
+    assert!(!made.exists(), "it was left");
+}
+
+#[test]
+fn reports_unread_volumes_without_helper_pods() {
+    let world = waiting();
+    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).ended(3);
+    assert_eq!(run.changing_verbs(), ["apply"], "what was read is kept: {run}");
+    assert!(run.stdout.contains("not read      prodmq-1: not created yet\n"), "{run}");
+}
+
+/// What was kept of an earlier stop says nothing of this one, where no node can be read now.
+#[test]
+fn ignores_saved_evidence_of_an_earlier_outage() {
+    let world = waiting();
+    world.run(&RECOVER).ended(0);
+    PODS.iter().for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--no-helper-pods", "--yes"]).ended(78);
+    run.changed_nothing();
+    assert!(run.stderr.contains("no recovery strategy is possible: no broker could be read"), "{run}");
+}
+
+#[test]
+fn dry_run_creates_no_pod_and_saves_nothing() {
+    let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).ended(3);
+    run.changed_nothing();
+    assert!(run.stderr.contains("skipped because of --dry-run: ConfigMap prodmq-mqctl-evidence"), "{run}");
+}
+
+#[test]
+fn reads_a_pod_at_the_start_gate() {
+    let world = waiting();
+    let gate = json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}]});
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &gate));
+    let run = world.run(&RECOVER).ended(0);
+    assert!(run.to_string().contains("exec --stdin prodmq-1 --container start-gate"), "{run}");
+    assert!(run.stdout.contains("prodmq-mqctl-reader-2: created") && run.stdout.contains("at the start gate"), "{run}");
+}
+
+/// The pod is in back-off, and its volume is attached to this node.
+fn placed(world: &World, pod: &str, machine: &str) {
+    let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4,
+        "lastState": {"terminated": {"reason": "Error", "exitCode": 1}}, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
+    let mut object = objects::pod(pod, &crashed);
+    object["spec"]["nodeName"] = json!(machine);
+    world.object(&format!("pod.{pod}"), &object);
+}
+
+fn claimed(world: &World, pod: &str, mode: &str) {
+    let name = format!("data-{pod}");
+    let mut claim = objects::claim(&name);
+    claim["spec"]["accessModes"] = json!([mode]);
+    world.object(&format!("persistentvolumeclaim.{name}"), &claim);
+}
+
+#[test]
+fn reads_a_volume_on_the_node_of_its_pod() {
+    let world = waiting();
+    PODS[1..].iter().for_each(|pod| placed(&world, pod, "machine-b"));
+    claimed(&world, "prodmq-2", "ReadWriteMany");
+    let run = world.run(&RECOVER).ended(0);
+    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let machines = [0, 1].map(|n| pods["items"][n]["spec"]["nodeName"].clone());
+    assert_eq!(machines, [json!("machine-b"), Value::Null], "{run}");
+}
+
+#[test]
+fn reports_a_volume_that_only_its_pod_can_mount() {
+    let world = waiting();
+    placed(&world, "prodmq-1", "machine-b");
+    claimed(&world, "prodmq-1", "ReadWriteOncePod");
+    let run = world.run(&RECOVER).ended(3);
+    assert!(!run.to_string().contains("mqctl-reader-1 on"), "{run}");
+    let why = "prodmq-1: crashed: Error, exit code 1, restarts 4; data-prodmq-1 is ReadWriteOncePod: only prodmq-1 can mount it";
+    assert!(run.stdout.contains(why), "{run}");
+}
+
+#[test]
+fn reports_a_node_without_room_for_a_helper_pod() {
+    let world = waiting();
+    placed(&world, "prodmq-1", "machine-b");
+    let status = json!({"phase": "Failed", "reason": "OutOfmemory", "message": "Pod was rejected: Node didn't have enough resource: memory"});
+    let refused = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-1"}, "status": status});
+    let other = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": status});
+    world.rule("*get*json pod/prodmq-mqctl-reader-1*", 0, &json!({"items": [refused, other]}).to_string(), "");
+    world.rule("*logs*mqctl/reader=*", 0, "", "");
+    let run = world.run(&RECOVER).ended(3);
+    assert!(run.stdout.contains("the helper pod prodmq-mqctl-reader-1 did not run: Pod was rejected"), "{run}");
+}
+
+const FORCED: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
+
+/// All pods wait on one node.
+fn on_one_machine() -> World {
+    let world = trap();
+    for pod in PODS {
+        let mut object = objects::pod(pod, &objects::running(false));
+        object["spec"]["nodeName"] = "machine-b".into();
+        world.object(&format!("pod.{pod}"), &object);
+    }
+    world
+}
+
+#[test]
+fn copies_folders_on_the_nodes_of_their_pods() {
+    let world = on_one_machine();
+    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).ended(0);
+    assert!(plan.stdout.contains("copy the folders of prodmq-0, prodmq-1, prodmq-2"), "{plan}");
+    let run = world.run(&FORCED).ended(0);
+    let helpers = run.changes().iter().filter(|call| call.stdin.contains(r#""nodeName":"machine-b""#)).count();
+    assert_eq!(helpers, 3, "{run}");
+    let world = on_one_machine();
+    let mut claim = objects::claim("data-prodmq-1");
+    claim["spec"]["accessModes"] = json!(["ReadWriteOncePod"]);
+    world.object("persistentvolumeclaim.data-prodmq-1", &claim);
+    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).ended(0);
+    assert!(plan.stdout.contains("mqctl cannot copy the folders first: data-prodmq-1 is ReadWriteOncePod"), "{plan}");
+    assert!(!plan.stdout.contains("copy the folders of"), "{plan}");
+}

@@ -1,0 +1,391 @@
+//! `mqctl recover` lists the strategies, runs one, and removes its temporary settings.
+
+mod chart_secret;
+mod crash_loops;
+pub mod evidence;
+pub mod force_boot_by_chart;
+mod force_boot_interrupted;
+mod force_boot_script;
+mod helper_pod_admission;
+mod helper_pod_consent;
+pub mod helper_pods;
+mod output;
+pub mod permissions;
+mod probe;
+pub mod prompts;
+pub mod repair;
+pub mod resume;
+pub mod stop_order;
+mod strategies;
+mod together;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::evidence::{WAITS, logged, probe, waiting};
+
+pub const AUTO: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--yes"];
+
+/// Returns the StatefulSet of the built-in chart or of a chart with ordered pods.
+pub fn stateful_set(policy: &str, gate: bool) -> Value {
+    let gate = if gate { json!([{"name": "start-gate"}]) } else { json!([]) };
+    json!({
+        "apiVersion": "apps/v1", "kind": "StatefulSet",
+        "metadata": {"annotations": {"mqctl/values": "d"}, "generation": 1, "name": "prodmq", "uid": "u7"},
+        "spec": {
+            "podManagementPolicy": policy, "replicas": 3,
+            "template": {"spec": {"containers": [{"name": "rabbitmq", "image": "rabbitmq:4.0.5-management"}], "initContainers": gate}},
+            "updateStrategy": {"type": "RollingUpdate"},
+        },
+        "status": {"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 0},
+    })
+}
+
+/// All pods wait. `prodmq-0` stopped first, and the others stopped later at the same time.
+pub fn trap() -> World {
+    let world = waiting();
+    world.object("statefulset.prodmq", &stateful_set("Parallel", true));
+    let gone = [("prodmq-0", 1_795_337_600)];
+    for pod in &PODS[1..] {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, WAITS));
+        let waits =
+            "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
+        world.write(&format!("cluster/log.{pod}"), &logged(pod, waits));
+    }
+    world
+}
+
+/// Only `prodmq-0` exists, and waits. All brokers were killed at the same time.
+pub fn deadlock() -> World {
+    let world = waiting();
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    for pod in PODS {
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], if pod == PODS[0] { WAITS } else { "" }));
+    }
+    world
+}
+
+/// Replaces the files of Mnesia with the feature flags of Khepri.
+pub fn khepri(world: &World, pod: &str) {
+    let file = format!("cluster/probe.{pod}");
+    let text = std::fs::read_to_string(world.path(&file)).unwrap();
+    let text = text.replace("[quorum_queue,", "[khepri_db,").replace("1795337000 schema.DAT\n", "");
+    world.write(&file, &text);
+}
+
+pub fn blank(world: &World, pod: &str) {
+    world.write(
+        &format!("cluster/probe.{pod}"),
+        &format!("\n@@ id\npod={pod} node= now=1795345200\n@@ times\n\n@@ end\n"),
+    );
+}
+
+/// Returns the output after the evidence, and one line per change of the cluster, except for the Lease.
+pub fn story(run: &Transcript) -> String {
+    let told = run.stderr.lines().skip_while(|line| !line.starts_with("recovery strategies"));
+    let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
+    for call in run.work() {
+        let text = call.to_string().replace(" --context test --namespace rabbitmq", "");
+        lines.push(text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" "));
+    }
+    lines.join("\n")
+}
+
+#[test]
+fn starts_the_newest_brokers_first_after_a_tie() {
+    assert_snapshot!(story(&trap().run(&AUTO).ended(0)), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0 held back
+       0.0s prodmq-1 waiting for tables of its peers (9 tries left)
+       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
+       0.0s prodmq-1 released
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-1, prodmq-2
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
+    kubectl exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn recreates_an_ordered_statefulset_as_parallel() {
+    assert_snapshot!(story(&deadlock().run(&AUTO).ended(0)), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   start all together   loses nothing   about 30 s   recommended
+      -   newest-first        refused: no broker is known to have stopped earlier
+      -   forget              refused: no volume is lost
+      -   force-boot          refused: starting all together loses nothing: use `together`
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s StatefulSet prodmq is Parallel
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl create '--validate=false' --filename - --output json (2 pods that read volumes)
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn resolves_a_khepri_deadlock() {
+    let world = deadlock();
+    PODS.iter().for_each(|pod| khepri(&world, pod));
+    assert_snapshot!(story(&world.run(&AUTO).ended(0)), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   start all together   loses nothing   about 30 s   recommended
+      -   newest-first        refused: on Khepri the order does not matter
+      -   forget              refused: on Khepri a blank member rejoins by itself
+      -   force-boot          refused: on Khepri a force boot has no effect: use `together`
+      -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s StatefulSet prodmq is Parallel
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl create '--validate=false' --filename - --output json (2 pods that read volumes)
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn holds_back_the_oldest_broker_without_a_start_gate() {
+    let world = trap();
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
+    let run = world.run(&AUTO).ended(0);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0 held back
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s prodmq-1 released
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-1, prodmq-2
+       0.0s StatefulSet prodmq has all its ordinals
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals {"start":1}, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=1' --timeout 5s
+    kubectl scale statefulset prodmq --replicas 2
+    kubectl exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn forgets_a_lost_member_only_after_typed_consent() {
+    let world = trap();
+    blank(&world, "prodmq-1");
+    let run = world.run(&AUTO).ended(64);
+    assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
+    assert_snapshot!(story(&run), @r#"
+    recovery strategies
+      1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
+      -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   force-boot          refused: the lost member must be forgotten first: use `forget`
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+    error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
+    hint: check the plan with --dry-run, then confirm with --confirm prodmq
+    see: mqctl explain CONSENT
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    "#);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
+      -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   force-boot          refused: the lost member must be forgotten first: use `forget`
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+    test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0, prodmq-1 held back
+       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
+       0.0s prodmq-2 released
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-2
+       0.0s prodmq-1 forgotten
+       0.0s prodmq-0 started
+       0.0s prodmq-0 ready
+       0.0s clients are served by prodmq-0 too
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s quorum queues have prodmq-1 again
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "forget", first ["prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=forget'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl forget_cluster_node rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn starts_the_only_khepri_volume_alone() {
+    let world = trap();
+    PODS[..2].iter().for_each(|pod| blank(&world, pod));
+    khepri(&world, "prodmq-2");
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues of prodmq-0, prodmq-1 come back empty; what only they knew is lost   about 90 s   recommended
+      -   together       refused: no majority of volumes is left: blank brokers would form a new, empty cluster
+      -   newest-first   refused: on Khepri the order does not matter
+      -   forget         refused: on Khepri a blank member rejoins by itself
+      -   force-boot     refused: on Khepri a force boot has no effect: use `khepri-standalone`
+      -   repair         refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: recover: 6 to change, 2 to destroy
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0, prodmq-1 held back
+       0.0s prodmq-2 goes on alone
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-2
+       0.0s quorum queues shrunk
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s quorum queues have prodmq-0 again
+       0.0s quorum queues have prodmq-1 again
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "khepri-standalone", first ["prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=khepri-standalone'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}

@@ -1,0 +1,213 @@
+//! `mqctl recover` at a terminal: all offered strategies, their questions, and all ways to cancel.
+
+use rexpect::ReadUntil;
+use rexpect::session::{PtySession, spawn_command};
+
+use crate::cli::prompts::{PATIENCE_MS, at_terminal, to_the_end};
+use crate::harness::objects::PODS;
+use crate::harness::world::{PROFILE, World};
+use crate::recover::evidence::waiting;
+use crate::recover::repair::refused_step;
+use crate::recover::resume::nothing_is_left;
+use crate::recover::{blank, khepri, stateful_set, trap};
+
+const CHOICE: &str = "Recovery strategy";
+const CONSENT: &str = "Continue?";
+const NAME: &str = "Type the name of the release to continue";
+
+type Made = fn() -> World;
+
+/// Waits for the last item, moves down to this one, and selects it.
+fn choose(session: &mut PtySession, item: usize) {
+    // The plan with helper pods comes first if a volume needs one.
+    let prompts = [CHOICE, CONSENT].map(|prompt| ReadUntil::String(prompt.to_owned()));
+    if session.exp_any(prompts.into()).unwrap().1 == CONSENT {
+        session.send_line("y").unwrap();
+        session.exp_string(CHOICE).unwrap();
+    }
+    session.exp_string("quit").unwrap();
+    session.send(&"j".repeat(item)).unwrap();
+    session.send("\r").unwrap();
+    session.flush().unwrap();
+}
+
+/// Returns all changes of the cluster except for the saved evidence, which needs no confirmation.
+fn done(world: &World) -> Vec<String> {
+    let beyond = |text: &String| !text.contains("-mqctl-evidence\")") && !text.contains("read volumes");
+    let helpers = |text: &String| !text.contains("delete") || !text.contains("-mqctl-reader-");
+    let calls = world.calls();
+    let work = calls.iter().filter(|call| !call.reads() && !call.is_about_the_lease()).map(ToString::to_string);
+    work.filter(beyond).filter(helpers).collect()
+}
+
+/// Selects an item and answers its question. Returns the output and the exit code.
+fn answered(world: &World, args: &[&str], item: usize, prompt: &str, answer: &str) -> (String, i32) {
+    let mut session = at_terminal(world, &[&["recover", "prodmq"], args].concat());
+    choose(&mut session, item);
+    session.exp_string(prompt).unwrap();
+    session.send_line(answer).unwrap();
+    to_the_end(session)
+}
+
+/// `prodmq-2` certainly stopped last.
+fn certain() -> World {
+    let world = waiting();
+    world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
+    world
+}
+
+pub fn one_volume_lost() -> World {
+    let world = trap();
+    blank(&world, "prodmq-1");
+    world
+}
+
+pub fn majority_lost() -> World {
+    let world = trap();
+    PODS[..2].iter().for_each(|pod| blank(&world, pod));
+    khepri(&world, "prodmq-2");
+    world
+}
+
+#[test]
+fn completes_each_offered_strategy() {
+    let ways: [(Made, usize, &str, &str, &str); 6] = [
+        (certain, 0, "start all together", CONSENT, "y"),
+        (certain, 1, "start prodmq-2 first, then the others", CONSENT, "y"),
+        (trap, 0, "start prodmq-1 and prodmq-2 first, then the others", CONSENT, "y"),
+        (refused_step, 0, "boot all brokers on Khepri, which has the metadata now", CONSENT, "y"),
+        (one_volume_lost, 0, "start prodmq-2, forget prodmq-1, let it join anew", NAME, "prodmq"),
+        (majority_lost, 0, "let prodmq-2 go on alone, and prodmq-0 and prodmq-1 join anew", NAME, "prodmq"),
+    ];
+    for (world, item, title, prompt, answer) in ways {
+        let world = world();
+        let (words, code) = answered(&world, &[], item, prompt, answer);
+        assert_eq!(code, 0, "{title}: {words}");
+        assert!(words.contains("prodmq is back."), "{title}: {words}");
+        assert!(!done(&world).is_empty(), "{title}");
+    }
+}
+
+#[test]
+fn plan_uses_the_selected_strategy() {
+    let world = certain();
+    let mut session = at_terminal(&world, &["recover", "prodmq"]);
+    choose(&mut session, 1);
+    let plan = session.exp_string(CONSENT).unwrap();
+    assert!(plan.contains("recover (newest-first)") && plan.contains("hold back prodmq-0, prodmq-1"), "{plan}");
+    session.send_line("n").unwrap();
+    let (words, code) = to_the_end(session);
+    assert_eq!((code, done(&world).len()), (1, 0), "{words}");
+    assert!(words.contains("error: nothing was changed"), "{words}");
+}
+
+#[test]
+fn returns_to_the_menu_after_an_explanation() {
+    let world = trap();
+    // What was asked for is shown to whoever wants few words, too.
+    let mut session = at_terminal(&world, &["recover", "prodmq", "--quiet"]);
+    choose(&mut session, 1);
+    session.exp_string("A force boot makes one broker load its own copy").unwrap();
+    choose(&mut session, 2);
+    session.exp_string("#!/bin/sh").unwrap();
+    session.exp_string("# 1. changes ConfigMap prodmq-mqctl-evidence").unwrap();
+    choose(&mut session, 0);
+    session.exp_string(CONSENT).unwrap();
+    assert_eq!(done(&world), [""; 0], "nothing was done until now");
+    session.send_line("y").unwrap();
+    let (words, code) = to_the_end(session);
+    assert_eq!(code, 0, "{words}");
+    nothing_is_left(&world);
+}
+
+#[test]
+fn quitting_changes_nothing() {
+    for world in [trap(), one_volume_lost(), refused_step()] {
+        let mut session = at_terminal(&world, &["recover", "prodmq"]);
+        choose(&mut session, 3);
+        let (words, code) = to_the_end(session);
+        assert_eq!((code, done(&world).len()), (0, 0), "{words}");
+    }
+}
+
+#[test]
+fn declining_changes_nothing() {
+    for answer in ["n", ""] {
+        let world = refused_step();
+        let (words, code) = answered(&world, &[], 0, CONSENT, answer);
+        assert_eq!((code, done(&world).len()), (1, 0), "{answer:?}: {words}");
+        assert!(words.contains("error: nothing was changed"), "{words}");
+    }
+}
+
+#[test]
+fn a_wrong_name_changes_nothing() {
+    for name in ["prodmp", "", "y"] {
+        let world = one_volume_lost();
+        let (words, code) = answered(&world, &["--yes"], 0, NAME, name);
+        assert_eq!((code, done(&world).len()), (1, 0), "{name:?}: {words}");
+        assert!(words.contains("that is not the name of the release; nothing was changed"), "{words}");
+    }
+}
+
+#[test]
+fn protected_profile_needs_the_name_only_for_data_loss() {
+    let protected = |world: World| {
+        world.profile("prodmq", &format!("{PROFILE}protected: true\n"));
+        world
+    };
+    let world = protected(one_volume_lost());
+    let (words, code) = answered(&world, &["--confirm", "prodmq"], 0, NAME, "prodmq");
+    assert_eq!(code, 0, "{words}");
+    let (words, code) = answered(&protected(trap()), &[], 0, CONSENT, "y");
+    assert_eq!(code, 0, "{words}");
+}
+
+#[test]
+fn ctrl_c_at_any_prompt_changes_nothing() {
+    let prompts: [(Made, &str); 4] =
+        [(trap, CHOICE), (trap, CONSENT), (one_volume_lost, CHOICE), (one_volume_lost, NAME)];
+    for (world, prompt) in prompts {
+        let world = world();
+        let mut session = at_terminal(&world, &["recover", "prodmq"]);
+        if prompt == CHOICE {
+            session.exp_string("quit").unwrap();
+        } else {
+            choose(&mut session, 0);
+            session.exp_string(prompt).unwrap();
+        }
+        session.send_control('c').unwrap();
+        let (words, code) = to_the_end(session);
+        assert_eq!((code, done(&world).len()), (130, 0), "{prompt}: {words}");
+        assert!(words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"), "{words:?}");
+    }
+}
+
+#[test]
+fn ctrl_c_after_an_explanation() {
+    let world = trap();
+    let mut session = at_terminal(&world, &["recover", "prodmq"]);
+    choose(&mut session, 1);
+    session.exp_string("A force boot makes").unwrap();
+    session.exp_string("quit").unwrap();
+    session.send_control('c').unwrap();
+    let (words, code) = to_the_end(session);
+    assert_eq!((code, done(&world).len()), (130, 0), "{words}");
+}
+
+#[test]
+fn asks_nothing_in_ci_and_without_input() {
+    let world = trap();
+    let mut command = world.command(&["recover", "prodmq"]);
+    command.env("CI", "1");
+    let ci = spawn_command(command, Some(PATIENCE_MS)).unwrap();
+    for session in [ci, at_terminal(&world, &["recover", "prodmq", "--no-input"])] {
+        let (words, code) = to_the_end(session);
+        assert_eq!(code, 64, "{words}");
+        assert!(
+            words.contains("no strategy given, and mqctl runs non-interactively; no broker was started or stopped"),
+            "{words}"
+        );
+    }
+    assert_eq!(done(&world), [""; 0]);
+}

@@ -1,0 +1,313 @@
+//! `mqctl recover` after a failed upgrade to 4.3. Brokers without metadata start with Khepri and all data.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::evidence::probe;
+use crate::recover::resume::nothing_is_left;
+use crate::recover::{AUTO, khepri, stateful_set, story, trap};
+
+const OLD: &str = "rabbitmq:4.0.5-management";
+const NEW: &str = "rabbitmq:4.3.6-management";
+const DAMAGED: &str =
+    "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[],\"tables\":5}\n";
+
+fn pod(name: &str, status: &Value, image: &str) -> Value {
+    let mut pod = objects::pod(name, status);
+    pod["spec"]["containers"][0]["image"] = json!(image);
+    pod
+}
+
+/// `prodmq-2` got the image of 4.3 and failed to start. The others stay ready, but have no users and queues.
+pub fn refused_step() -> World {
+    let world = trap();
+    let mut set = stateful_set("Parallel", true);
+    set["spec"]["template"]["spec"]["containers"][0]["image"] = json!(NEW);
+    set["spec"]["template"]["spec"]["initContainers"][0]["image"] = json!(NEW);
+    set["status"]["readyReplicas"] = json!(2);
+    world.object("statefulset.prodmq", &set);
+    for name in &PODS[..2] {
+        world.object(&format!("pod.{name}"), &pod(name, &objects::running(true), OLD));
+        world.write(&format!("cluster/probe.{name}"), &probe(name, &PODS, &[], DAMAGED));
+    }
+    let crashed = json!({"containerStatuses": [{"name": "rabbitmq", "restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]});
+    world.object("pod.prodmq-2", &pod("prodmq-2", &crashed, NEW));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+    khepri(&world, "prodmq-2");
+    world
+}
+
+/// Checks that the previous image is restored and all brokers start with the same feature flags.
+#[track_caller]
+fn is_repaired(world: &World) {
+    nothing_is_left(world);
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    assert!(set.contains(OLD) && !set.contains(NEW), "{set}");
+    for name in PODS {
+        let probe = std::fs::read_to_string(world.path(&format!("cluster/probe.{name}"))).unwrap();
+        assert!(probe.contains("[khepri_db,\n quorum_queue,\n stream_queue]."), "{probe}");
+    }
+    let helpers = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-reader-"));
+    assert_eq!(helpers.count(), 0, "helper pods are removed");
+}
+
+#[test]
+fn starts_all_brokers_with_khepri() {
+    let world = refused_step();
+    assert_snapshot!(story(&world.run(&AUTO).ended(0)), @r#"
+    prodmq is back.   mqctl status prodmq
+    recovery strategies
+      1   boot all brokers on Khepri, which has the metadata now   loses nothing   about 90 s   recommended
+      -   together            refused: would make the damage worse: use `repair`
+      -   newest-first        refused: would make the damage worse: use `repair`
+      -   forget              refused: would make the damage worse: use `repair`
+      -   force-boot          refused: would make the damage worse: use `repair`
+      -   khepri-standalone   refused: would make the damage worse: use `repair`
+
+    test/rabbitmq/prodmq: recover: 6 to change, 0 to destroy
+    warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s feature flag khepri_db on prodmq-0, prodmq-1
+       0.0s all brokers stopped
+       0.0s the same feature flags on prodmq-2
+       0.0s all brokers started
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl create '--validate=false' --filename - --output json (1 pods that read volumes)
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "repair", first [])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=repair'
+    kubectl exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
+    kubectl exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 50 sh -s set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=false' pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+    is_repaired(&world);
+    let again = world.run(&AUTO).ended(0);
+    assert!(again.stdout.contains("brokers run") && again.changing_verbs().is_empty(), "{again}");
+}
+
+#[test]
+fn shows_the_lost_data_and_its_location() {
+    let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).ended(0);
+    run.changed_nothing();
+    assert_snapshot!(run.words(), @"
+    $ mqctl recover prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     recover (repair)
+
+      1  changes   ConfigMap prodmq-mqctl-evidence               saves the progress and the final StatefulSet
+      2  changes   feature flag khepri_db on prodmq-0, prodmq-1  writes the file feature_flags; the old one stays as *.mqctl
+      3  changes   stop all brokers                              sets rabbitmq:4.0.5-management in StatefulSet prodmq
+      4  changes   the same feature flags on prodmq-2            through helper pods, deleted afterwards
+      5  changes   start all brokers                             StatefulSet prodmq
+      6  waits     3 nodes ready                                 up to 10m
+      7  reads     login as user                                 asks each broker for members, alarms and cookie
+      8  reads     a leader for every queue                      asks every queue
+      9  changes   delete the saved progress
+
+    warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
+    test / rabbitmq / prodmq     read the volumes of prodmq-2 through helper pods
+
+      1  changes   create a helper pod  deleted afterwards; no data is changed
+
+    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers run · builtin 1.0.0 · Mnesia · 2 of 3 brokers read
+
+    evidence
+
+      broker     state       store    last change            saw running                    read
+      prodmq-0   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
+      prodmq-1   ready       Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
+      prodmq-2   crashed:    -        -                      -                              no
+
+      no metadata   prodmq-0, prodmq-1: a refused upgrade to 4.3 removed users, vhosts and queues
+      moved to      the Khepri stores on the volumes
+      not read      prodmq-2: crashed: ; --dry-run does not read its volume
+
+    recovery strategies
+      1   boot all brokers on Khepri, which has the metadata now   loses nothing   about 90 s   recommended
+      -   together            refused: would make the damage worse: use `repair`
+      -   newest-first        refused: would make the damage worse: use `repair`
+      -   forget              refused: would make the damage worse: use `repair`
+      -   force-boot          refused: would make the damage worse: use `repair`
+      -   khepri-standalone   refused: would make the damage worse: use `repair`
+    ");
+}
+
+#[test]
+fn rejects_all_other_strategies() {
+    for strategy in ["together", "newest-first", "forget", "force-boot", "khepri-standalone"] {
+        let run = refused_step().run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).ended(78);
+        let refusal =
+            format!("error: {strategy} is refused: would make the damage worse: use `repair`; nothing was changed");
+        assert!(run.stderr.contains(&refusal), "{run}");
+        no_more_than_read(&run);
+    }
+}
+
+/// Checks that mqctl changed nothing except for helper pods.
+#[track_caller]
+fn no_more_than_read(run: &Transcript) {
+    let reads = |text: &str| {
+        text.contains("pods that read volumes")
+            || (text.contains(" delete ") && text.ends_with(" pod/prodmq-mqctl-reader-2"))
+    };
+    assert!(run.work().iter().all(|call| reads(&call.to_string())), "{run}");
+}
+
+#[test]
+fn keeps_a_broker_without_khepri_files() {
+    let world = refused_step();
+    world.object("pod.prodmq-2", &pod("prodmq-2", &objects::running(false), OLD));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+    let run = world.run(&AUTO).ended(78);
+    run.changed_nothing();
+    assert_snapshot!(story(&run), @"
+    recovery strategies
+      -   together            refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   newest-first        refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   forget              refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   force-boot          refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   khepri-standalone   refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   repair              refused: prodmq-2 has no Khepri files and may still start
+
+    error: no recovery strategy is possible: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start; nothing was changed
+    hint: mqctl recover prodmq --evidence-only   # show the evidence
+    hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
+    ");
+}
+
+/// Kills mqctl before and after this command has run. The next run succeeds.
+fn killed_at(pattern: &str, world: fn() -> World, again: &[&str]) {
+    for moment in ["kill/before", "kill/after"] {
+        let world = world();
+        world.write(moment, &format!("{pattern}\n"));
+        let killed = world.run_to_the_last_child(&AUTO);
+        assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}: nobody was killed\n{killed}");
+        let again = world.run(again).ended(0);
+        assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
+        is_repaired(&world);
+    }
+}
+
+const STEPS: [&str; 10] = [
+    "kubectl * --field-manager mqctl-recovery *",
+    "kubectl * exec * prodmq-0 * <*<<'FLAGS'*",
+    "kubectl * exec * prodmq-1 * <*<<'FLAGS'*",
+    "kubectl * apply * <*\"replicas\":0*",
+    "kubectl * delete * --grace-period 10 *",
+    "kubectl * apply * <*prodmq-mqctl-reader-2*FLAGS*",
+    "kubectl * apply * <*StatefulSet*\"replicas\":3*",
+    "kubectl * exec * <*leaderless*",
+    "kubectl * annotate statefulset * mqctl/recovery-",
+    "kubectl * --field-manager mqctl-recovery * < {\"apiVersion\":\"v1\",\"kind\"*",
+];
+
+#[test]
+fn resumes_after_a_kill_at_each_step() {
+    STEPS.iter().for_each(|call| killed_at(call, refused_step, &AUTO));
+}
+
+#[test]
+fn completes_an_interrupted_repair_with_any_strategy() {
+    let again = ["recover", "prodmq", "--strategy", "together", "--yes"];
+    killed_at(STEPS[4], refused_step, &again);
+    killed_at(STEPS[5], refused_step, &again);
+}
+
+#[test]
+fn changes_ordered_pods_to_parallel() {
+    fn in_order() -> World {
+        let world = refused_step();
+        let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+        world.write("cluster/statefulset.prodmq", &set.replace("Parallel", "OrderedReady"));
+        world
+    }
+    killed_at("kubectl * delete statefulset * --cascade=orphan *", in_order, &AUTO);
+    killed_at("kubectl * apply * <*StatefulSet*\"replicas\":3*", in_order, &AUTO);
+}
+
+#[test]
+fn starts_held_pods_together_with_the_others() {
+    let world = refused_step();
+    world.object("configmap.prodmq-hold", &objects::named("ConfigMap", "prodmq-hold"));
+    world.run(&AUTO).ended(0);
+    is_repaired(&world);
+}
+
+#[test]
+fn next_run_completes_a_repair_after_a_failed_helper_pod() {
+    let world = refused_step();
+    let failed = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": {"phase": "Failed"}});
+    world.rule("kubectl * get * json pod/prodmq-mqctl-reader-2", 0, &failed.to_string(), "");
+    let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).ended(1);
+    let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
+    assert_snapshot!(error.join("\n"), @"
+    error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
+    hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2   # shows its output
+    steps not run: start all brokers, 3 nodes ready, login as user, a leader for every queue, delete the saved progress
+    to finish the recovery: mqctl recover prodmq
+    ");
+    world.remove("rules/0/pattern");
+    world.run(&AUTO).ended(0);
+    is_repaired(&world);
+}
+
+/// All brokers were stopped after the failure. The old volumes have this many tables left.
+fn all_stopped(tables: u32, booted: &str) -> World {
+    let world = refused_step();
+    for name in &PODS[..2] {
+        world.remove(&format!("cluster/pod.{name}"));
+        let probe = probe(name, &PODS, &[], "").replace("@@ clean", &format!("@@ tables\n{tables}\n\n@@ clean"));
+        world.write(&format!("cluster/probe.{name}"), &probe);
+    }
+    let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
+    secret["metadata"]["annotations"]["mqctl/booted-tag"] = json!(booted);
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    world
+}
+
+fn emptied() -> World {
+    all_stopped(0, "4.0.5-management")
+}
+
+#[test]
+fn repairs_stopped_brokers_through_helper_pods() {
+    let world = emptied();
+    let run = world.run(&AUTO).ended(0);
+    is_repaired(&world);
+    let laid = |call: &&crate::harness::transcript::Recorded| call.stdin.contains("FLAGS");
+    assert_eq!(run.work().into_iter().filter(laid).count(), 3, "through a helper pod each: {run}");
+    killed_at(STEPS[4], emptied, &AUTO);
+    killed_at("kubectl * apply * <*prodmq-mqctl-reader-0*FLAGS*", emptied, &AUTO);
+    killed_at(STEPS[6], emptied, &AUTO);
+}
+
+#[test]
+fn rejects_mixed_metadata_stores_without_missing_tables() {
+    let refusal = |world: &World| {
+        let run = world.run(&AUTO).ended(78);
+        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+    };
+    assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.6"))].join("\n"), @"
+    error: no recovery strategy is possible: the brokers' files belong to different metadata stores, and `repair` is not possible: no broker has lost its Mnesia tables; nothing was changed
+    hint: mqctl recover prodmq --evidence-only   # show the evidence
+    hint: mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first
+    error: mqctl does not know which version ran before rabbitmq:4.3.6-management; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq set image statefulset/prodmq rabbitmq=IMAGE   # the version before the upgrade; then run mqctl again
+    ");
+}

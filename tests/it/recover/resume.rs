@@ -1,0 +1,395 @@
+//! Interrupted recoveries that run again, and `mqctl force-boot`, which always removes its temporary settings.
+
+use insta::assert_snapshot;
+
+use crate::charts::external::speak;
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::evidence::{RUNS, probe};
+use crate::recover::{AUTO, blank, deadlock, khepri, stateful_set, story, trap};
+
+/// Checks that no temporary setting and no note is left.
+#[track_caller]
+pub fn nothing_is_left(world: &World) {
+    assert!(!world.path("cluster/configmap.prodmq-hold").exists(), "nobody is held back");
+    let evidence = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
+    assert!(!evidence.contains("recovery.json"), "{evidence}");
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    assert!(!set.contains("mqctl/recovery") && !set.contains("OnDelete"), "{set}");
+}
+
+/// Sets the probe output of a running cluster.
+pub fn serves(world: &World) {
+    for pod in PODS {
+        let answers = world.path(&format!("cluster/pod.{pod}")).exists();
+        if answers {
+            world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
+        }
+    }
+}
+
+/// Kills mqctl before and after this command has run. The next run succeeds.
+fn killed_at(pattern: &str, world: fn() -> World, args: &[&str]) {
+    for moment in ["kill/before", "kill/after"] {
+        let world = world();
+        world.write(moment, &format!("{pattern}\n"));
+        let killed = world.run_to_the_last_child(args);
+        assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}: nobody was killed\n{killed}");
+        let ready = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
+        if ready.contains("\"readyReplicas\":3") {
+            serves(&world);
+        }
+        let again: Transcript = world.run(args).ended(0);
+        assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
+        nothing_is_left(&world);
+    }
+}
+
+#[test]
+fn resumes_newest_first_after_each_step() {
+    let calls = [
+        "kubectl * --field-manager mqctl-recovery *",
+        "kubectl * apply * <*-hold*",
+        "kubectl * delete * pod/prodmq-0*",
+        "kubectl * exec * <*rabbit_table:force_load*",
+        "kubectl * delete * configmap/prodmq-hold*",
+        "kubectl * exec * <*leaderless*",
+        "kubectl * annotate statefulset * mqctl/recovery-",
+    ];
+    calls.iter().for_each(|call| killed_at(call, trap, &AUTO));
+}
+
+#[test]
+fn resumes_while_the_statefulset_is_deleted() {
+    fn world() -> World {
+        let world = deadlock();
+        PODS.iter().for_each(|pod| khepri(&world, pod));
+        world
+    }
+    let calls = ["kubectl * delete statefulset *", "kubectl * delete * pod/*", "kubectl * apply * <*StatefulSet*"];
+    calls.iter().for_each(|call| killed_at(call, world, &AUTO));
+}
+
+#[test]
+fn status_reports_an_interrupted_recovery() {
+    let world = trap();
+    world.write("kill/after", "kubectl * --field-manager mqctl-recovery *\n");
+    world.run_to_the_last_child(&AUTO);
+    world.write("kill/after", "kubectl * annotate statefulset *\n");
+    world.run_to_the_last_child(&AUTO);
+    let status = world.run(&["status", "prodmq"]);
+    assert!(status.stdout.contains("recovery") && status.stdout.contains("mqctl recover prodmq"), "{status}");
+    let json = world.run(&["status", "prodmq", "-o", "json"]).json();
+    assert_eq!(json["recovery"], "newest-first");
+}
+
+/// Between deleting and recreating the StatefulSet, only the saved note describes the recovery.
+#[test]
+fn other_commands_refer_to_recover_without_a_statefulset() {
+    let world = deadlock();
+    world.write("kill/after", "kubectl * delete statefulset *\n");
+    world.run_to_the_last_child(&AUTO);
+    assert!(!world.path("cluster/statefulset.prodmq").exists());
+    let doctor = world.run(&["doctor", "prodmq"]).ended(4);
+    assert!(doctor.stdout.contains("× RECOVERY  a recovery (together) was interrupted"), "{doctor}");
+    assert!(!doctor.stdout.contains("mqctl install"), "{doctor}");
+    let status = world.run(&["status", "prodmq"]);
+    assert!(status.stdout.contains("recovery: together was interrupted: mqctl recover prodmq"), "{status}");
+    let install = world.run(&["install", "prodmq"]).ended(78);
+    install.changed_nothing();
+    assert_snapshot!(install.stderr, @"
+    error: a recovery (together) of `prodmq` was interrupted; nothing was changed
+    hint: mqctl recover prodmq   # finishes it
+    hint: mqctl recover prodmq --abandon   # cancels it, if brokers cannot start with the old profile
+    see: mqctl explain RECOVERY
+    ");
+    assert_eq!(world.run(&["plan", "prodmq"]).ended(78).stderr, install.stderr);
+}
+
+const FORCE: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
+
+fn forced(via: &str) -> (World, Transcript) {
+    let world = trap();
+    let run = world.run(&[&FORCE[..], &["--via", via]].concat()).ended(0);
+    (world, run)
+}
+
+#[test]
+fn force_boots_a_running_container() {
+    let (world, run) = forced("live");
+    nothing_is_left(&world);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+        kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s   recommended
+      2   force boot of prodmq-2, then the others              what only other brokers knew       about 60 s
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
+       0.0s folders copied
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0, prodmq-1 held back
+       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
+       0.0s prodmq-2 released
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-2
+       0.0s no force_load left in prodmq-2
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn counts_the_attempts_of_a_force_boot_by_file() {
+    let world = trap();
+    let gone = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
+    world.fails("kubectl * exec * <*touch*force_load*", 2, gone);
+    let run = world.run(&[&FORCE[..], &["--via", "file"]].concat()).ended(0);
+    nothing_is_left(&world);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+        kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s   recommended
+      2   force boot of prodmq-2, then the others              what only other brokers knew       about 60 s
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
+       0.0s folders copied
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0, prodmq-1 held back
+       0.0s prodmq-2 waiting for tables of its peers (9 tries left)
+       0.0s succeeded after 3 tries
+       0.0s force_load written in prodmq-2, container restarted
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-2
+       0.0s no force_load left in prodmq-2
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi [ -e "$dir/schema.DAT" ] && touch "$dir/force_load"
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi [ -e "$dir/schema.DAT" ] && touch "$dir/force_load"
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi [ -e "$dir/schema.DAT" ] && touch "$dir/force_load"
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s kill -TERM 1
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+}
+
+#[test]
+fn removes_the_force_boot_command_from_the_statefulset() {
+    let (world, run) = forced("statefulset");
+    nothing_is_left(&world);
+    assert_snapshot!(story(&run), @r#"
+    prodmq is back.   mqctl status prodmq
+    copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
+        kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
+    recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s   recommended
+      2   force boot of prodmq-2, then the others              what only other brokers knew       about 60 s
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
+
+       0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
+    test/rabbitmq/prodmq: force-boot: 7 to change, 1 to destroy
+       0.0s folders copied
+       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s prodmq-0, prodmq-1 held back
+       0.0s prodmq-2 starts with a force boot
+       0.0s prodmq-2 ready
+       0.0s clients are served by prodmq-2
+       0.0s no force_load left in prodmq-2
+       0.0s the start gate is open
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s all pods ready
+       0.0s StatefulSet prodmq is as it was
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-0 on data-prodmq-0) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
+    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
+    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
+    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-2
+    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
+    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    "#);
+    let calls = ["kubectl * apply * <*OnDelete*", "kubectl * delete * pod/prodmq-2*"];
+    calls.iter().for_each(|call| killed_at(call, trap, &[&FORCE[..], &["--via", "statefulset"]].concat()));
+}
+
+#[track_caller]
+fn refusal(world: &World, args: &[&str]) -> String {
+    let run = world.run(&[&["force-boot", "prodmq"], args].concat()).ended(78);
+    assert!(run.changing_verbs().iter().all(|verb| *verb == "apply"), "more than the evidence was kept: {run}");
+    run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn rejects_a_force_boot_that_cannot_help() {
+    let mut refusals = vec![refusal(&trap(), &[])];
+    let world = trap();
+    PODS.iter().for_each(|pod| khepri(&world, pod));
+    refusals.push(refusal(&world, &["--node", "prodmq-2"]));
+    let world = trap();
+    blank(&world, "prodmq-1");
+    refusals.push(refusal(&world, &["--node", "prodmq-1"]));
+    refusals.push(refusal(&world, &["--node", "prodmq-2"]));
+    refusals.push(refusal(&deadlock_with_all_pods(), &["--node", "prodmq-0"]));
+    let world = World::installed();
+    serves(&world);
+    refusals.push(refusal(&world, &[]));
+    assert_snapshot!(refusals.join("\n"), @"
+    error: force-boot is refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node; nothing was changed
+    hint: mqctl recover prodmq --strategy newest-first   # start prodmq-1 and prodmq-2 first, then the others: loses nothing that prodmq-1 knew
+    error: force-boot is refused: on Khepri a force boot has no effect: use `together`; nothing was changed
+    hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
+    error: force-boot is refused: the volume of prodmq-1 is blank, and it would boot as an empty broker: use `forget`; nothing was changed
+    hint: mqctl recover prodmq --strategy forget   # start prodmq-2, forget prodmq-1, then let it rejoin: classic queues of prodmq-1 with their messages; and what only they knew
+    error: force-boot is refused: the lost member must be forgotten first: use `forget`; nothing was changed
+    hint: mqctl recover prodmq --strategy forget   # start prodmq-2, forget prodmq-1, then let it rejoin: classic queues of prodmq-1 with their messages; and what only they knew
+    error: force-boot is refused: starting all together loses nothing: use `together`; nothing was changed
+    hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
+    error: force-boot is refused: all brokers run: there is nothing to recover; nothing was changed
+    ");
+}
+
+/// The user wants a running cluster and has confirmed a more dangerous operation.
+#[test]
+fn force_boot_uses_a_safer_strategy_if_possible() {
+    let world = deadlock_with_all_pods();
+    let run = world.run(&["force-boot", "prodmq", "--node", "prodmq-0", "--yes"]).ended(0);
+    assert!(run.stderr.contains("\ninstead: start all together (loses nothing)\n"), "{run}");
+    assert!(!run.calls.iter().any(|call| call.stdin.contains("rabbit_table:force_load")), "no force boot: {run}");
+    nothing_is_left(&world);
+    let world = trap();
+    blank(&world, "prodmq-1");
+    let run = world.run(&["force-boot", "prodmq", "--yes"]).ended(64);
+    assert!(run.stderr.contains("confirm with --confirm prodmq"), "forgetting a member destroys data: {run}");
+}
+
+/// All brokers stopped at the same time, so starting them together is enough.
+fn deadlock_with_all_pods() -> World {
+    let world = deadlock();
+    for pod in PODS {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+    }
+    world
+}
+
+#[test]
+fn built_in_chart_does_not_support_force_boot_by_chart() {
+    let run = trap().run(&[&FORCE[..], &["--via", "chart"]].concat()).ended(64);
+    assert!(run.calls.is_empty(), "{run}");
+    assert_snapshot!(run.words(), @"
+    $ mqctl force-boot prodmq --node prodmq-2 --confirm prodmq --via chart   [exit 64]
+    error: the built-in chart has no value for a force boot; nothing was changed
+    hint: mqctl force-boot prodmq --via live
+    ");
+}
+
+#[test]
+fn force_boot_requires_the_release_name() {
+    let run = trap().run(&["force-boot", "prodmq", "--node", "prodmq-2", "--yes"]).ended(64);
+    assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
+    assert!(run.stderr.contains("confirm with --confirm prodmq"), "{run}");
+}
+
+/// `prodmq-0` was released and serves clients. Kubernetes has created the next pod.
+fn released() -> World {
+    let world = deadlock();
+    world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
+    world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
+    speak(&world, "bitnami", "");
+    world
+}
+
+#[test]
+fn keeps_pods_that_the_user_released() {
+    let world = released();
+    let mut set = stateful_set("OrderedReady", false);
+    set["status"]["readyReplicas"] = 3.into();
+    world.object("statefulset.prodmq", &set);
+    let run = world.run(&AUTO).ended(0);
+    let work: Vec<String> = run.work().iter().map(ToString::to_string).collect();
+    assert!(work.iter().any(|call| call.contains("delete statefulset prodmq '--cascade=orphan'")), "{run}");
+    assert!(!work.iter().any(|call| call.contains("--grace-period")), "no pod is made anew: {run}");
+}

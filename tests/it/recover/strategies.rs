@@ -1,0 +1,390 @@
+//! The strategies for each recorded outage: recommended, possible, and rejected with a reason.
+
+use std::fmt::Write as _;
+
+use insta::assert_snapshot;
+use mqctl::recovery::evidence::{Evidence, NodeEvidence};
+use mqctl::recovery::node_reading::{MetadataStore, NodeReading, VmReport};
+use mqctl::recovery::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
+use mqctl::recovery::strategy_table::last_resort;
+use mqctl::tools::timestamp::Timestamp;
+
+use crate::doctor::scenarios::recorded;
+use crate::recover::stop_order::{nodes, scenarios};
+
+fn weighed(nodes: Vec<NodeEvidence>) -> Evidence {
+    Evidence::assess(Timestamp::default(), nodes)
+}
+
+fn blank(nodes: &mut [NodeEvidence], lost: &[usize]) {
+    for &n in lost {
+        nodes[n].reading = Some(NodeReading::blank(&format!("rmq-{n}"), Timestamp::default()));
+    }
+}
+
+/// Returns one line per strategy.
+fn told(evidence: &Evidence, node: Option<&str>) -> String {
+    let rungs = evaluate_all(evidence, node);
+    let best = recommended(&rungs).map(|rung| rung.strategy);
+    let mut text = String::new();
+    for rung in &rungs {
+        let mark = if Some(rung.strategy) == best { "->" } else { "" };
+        let words = rung
+            .details
+            .as_ref()
+            .err()
+            .map_or_else(|| format!("{}: {}", rung.title(), rung.risk), |why| format!("refused: {why}"));
+        writeln!(text, "{mark:<2} {:<17} {words}", rung.strategy.word()).unwrap();
+    }
+    text
+}
+
+fn rung(evidence: &Evidence, strategy: Strategy, node: Option<&str>) -> StrategyOption {
+    evaluate_all(evidence, node).into_iter().find(|rung| rung.strategy == strategy).unwrap()
+}
+
+#[test]
+fn recommends_a_strategy_for_each_recorded_outage() {
+    let mut table = String::new();
+    for name in scenarios() {
+        let evidence = weighed(nodes(&name));
+        let rungs = evaluate_all(&evidence, None);
+        let best = recommended(&rungs).unwrap();
+        assert!(!best.strategy.destroys(), "nothing is lost after a stop of whole volumes: {name}");
+        writeln!(table, "{name:<34} {}", best.title()).unwrap();
+    }
+    assert_snapshot!(table, @"
+    3.10-clean-ordered-012             start all together
+    3.10-kill9-all                     start all together
+    3.10-kill9-staggered-012           start all together
+    3.10-loss-all9                     start all together
+    3.10-loss-ord                      start all together
+    3.10-loss-stale9                   start rmq-1 and rmq-2 first, then the others
+    3.10-loss-stale9w                  start rmq-1 and rmq-2 first, then the others
+    3.10-parallel-term                 start all together
+    3.10-while-running                 start all together
+    4.0-clean-ordered-012              start all together
+    4.0-khepri-clean-ordered-012       start all together
+    4.0-khepri-kill9-all               start all together
+    4.0-khepri-kill9-staggered-012     start all together
+    4.0-khepri-loss-ord                start all together
+    4.0-khepri-parallel-term           start all together
+    4.0-khepri-while-running           start all together
+    4.0-kill9-all                      start rmq-1 and rmq-2 first, then the others
+    4.0-kill9-staggered-012            start all together
+    4.0-kubernetes-drained-then-cut    start rmq-1 and rmq-2 first, then the others
+    4.0-loss-ord                       start all together
+    4.0-loss-stale9                    start rmq-1 and rmq-2 first, then the others
+    4.0-parallel-term                  start all together
+    4.0-while-running                  start all together
+    4.3-clean-ordered-012              start all together
+    4.3-kill9-all                      start all together
+    4.3-kill9-staggered-012            start all together
+    4.3-kubernetes-waiting             start all together
+    4.3-loss-ord                       start all together
+    4.3-parallel-term                  start all together
+    4.3-while-running                  start all together
+    decay-0                            start rmq-1 and rmq-2 first, then the others
+    decay-1                            start rmq-1 and rmq-2 first, then the others
+    decay-2                            start rmq-2 and rmq-1 first, then the others
+    decay-3                            start rmq-1 and rmq-2 first, then the others
+    decay-4                            start all together
+    decay-5                            start all together
+    decay-6                            start all together
+    ");
+}
+
+#[test]
+fn recommends_a_strategy_for_a_tie() {
+    assert_snapshot!(told(&weighed(nodes("4.0-kubernetes-drained-then-cut")), None), @"
+       together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
+    -> newest-first      start rmq-1 and rmq-2 first, then the others: loses nothing that rmq-1 knew
+       forget            refused: no volume is lost
+       force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --node
+       khepri-standalone refused: the metadata is in Mnesia
+       repair            refused: no broker runs without its metadata
+    ");
+}
+
+#[test]
+fn accepts_a_named_broker() {
+    let trap = weighed(nodes("4.0-kubernetes-drained-then-cut"));
+    assert_snapshot!(told(&trap, Some("rmq-2")), @"
+       together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
+    -> newest-first      start rmq-2 and rmq-1 first, then the others: loses nothing that rmq-2 knew
+       forget            refused: no volume is lost
+       force-boot        force boot of rmq-2, then the others: what only other brokers knew
+       khepri-standalone refused: the metadata is in Mnesia
+       repair            refused: no broker runs without its metadata
+    ");
+    assert_snapshot!(told(&trap, Some("rmq-0")), @"
+    together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
+    newest-first      refused: rmq-0 stopped before rmq-1, rmq-2
+    forget            refused: no volume is lost
+    force-boot        force boot of rmq-0, then the others: queues and users declared after rmq-0 stopped, with their messages
+    khepri-standalone refused: the metadata is in Mnesia
+    repair            refused: no broker runs without its metadata
+    ");
+    assert!(rung(&trap, Strategy::Together, Some("rmq-7")).details.unwrap_err().contains("no pod `rmq-7`"));
+}
+
+#[test]
+fn handles_one_lost_volume() {
+    let mut mnesia = nodes("4.0-clean-ordered-012");
+    blank(&mut mnesia, &[1]);
+    assert_snapshot!(told(&weighed(mnesia), None), @"
+       together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
+       newest-first      refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
+    -> forget            start rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+       force-boot        refused: the lost member must be forgotten first: use `forget`
+       khepri-standalone refused: the metadata is in Mnesia
+       repair            refused: no broker runs without its metadata
+    ");
+    let mut khepri = nodes("4.3-kill9-all");
+    blank(&mut khepri, &[1]);
+    assert_snapshot!(told(&weighed(khepri), None), @"
+    -> together          start rmq-0 and rmq-2 together, then the others: classic queues of rmq-1 come back empty
+       newest-first      refused: on Khepri the order does not matter
+       forget            refused: on Khepri a blank member rejoins by itself
+       force-boot        refused: on Khepri a force boot has no effect: use `together`
+       khepri-standalone refused: a majority of volumes is left and boots by itself: use `together`
+       repair            refused: no broker runs without its metadata
+    ");
+}
+
+#[test]
+fn handles_the_loss_of_the_newest_volume() {
+    let mut mnesia = nodes("4.0-clean-ordered-012");
+    blank(&mut mnesia, &[2]);
+    assert_snapshot!(told(&weighed(mnesia), None), @"
+       together          refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
+       newest-first      refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
+    -> forget            start rmq-1, forget rmq-2, then let it rejoin: classic queues of rmq-2 with their messages; and what only they knew
+       force-boot        refused: the lost member must be forgotten first: use `forget`
+       khepri-standalone refused: the metadata is in Mnesia
+       repair            refused: no broker runs without its metadata
+    ");
+}
+
+#[test]
+fn handles_a_lost_khepri_majority() {
+    let mut khepri = nodes("4.3-kill9-all");
+    blank(&mut khepri, &[0, 1]);
+    assert_snapshot!(told(&weighed(khepri), None), @"
+       together          refused: no majority of volumes is left: blank brokers would form a new, empty cluster
+       newest-first      refused: on Khepri the order does not matter
+       forget            refused: on Khepri a blank member rejoins by itself
+       force-boot        refused: on Khepri a force boot has no effect: use `khepri-standalone`
+    -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues of rmq-0, rmq-1 come back empty; what only they knew is lost
+       repair            refused: no broker runs without its metadata
+    ");
+}
+
+#[test]
+fn handles_an_unread_broker_that_may_be_the_newest() {
+    let mut unread = nodes("4.0-clean-ordered-012");
+    unread[2].reading = None;
+    assert_snapshot!(told(&weighed(unread), None), @"
+    together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
+    newest-first      refused: rmq-2 may be the newest and could not be read
+    forget            refused: no volume is lost
+    force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --node
+    khepri-standalone refused: the metadata is in Mnesia
+    repair            refused: no broker runs without its metadata
+    ");
+}
+
+/// The broker serves clients and knows these members.
+fn serves(node: &mut NodeEvidence, members: &[&str]) {
+    node.runs = true;
+    let members: Vec<String> = members.iter().map(|&pod| pod.to_owned()).collect();
+    let vm = VmReport { running: Some(true), ..VmReport::default() };
+    node.reading = Some(NodeReading {
+        pod: node.pod.clone(),
+        store: MetadataStore::Mnesia,
+        members,
+        vm: Some(vm),
+        ..NodeReading::default()
+    });
+}
+
+#[test]
+fn handles_an_empty_broker_that_started_alone() {
+    let mut split = nodes("4.0-clean-ordered-012");
+    for n in [0, 2] {
+        serves(&mut split[n], &["rmq-0", "rmq-1", "rmq-2"]);
+    }
+    serves(&mut split[1], &["rmq-1"]);
+    let evidence = weighed(split);
+    assert!(!evidence.healthy(), "three nodes run, and they are two brokers");
+    assert_eq!(evidence.nodes[1].standing, "runs as a separate broker");
+    assert_snapshot!(told(&evidence, None), @"
+       together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
+       newest-first      refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
+    -> forget            start rmq-0 and rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+       force-boot        refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
+       khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
+       repair            refused: no broker runs without its metadata
+    ");
+    let way = rung(&evidence, Strategy::Forget, None).details.unwrap();
+    assert_eq!(way.separate_brokers, ["rmq-1"], "what is on its volume now is none of the cluster");
+}
+
+#[test]
+fn recommends_joining_the_running_brokers() {
+    let mut part = nodes("4.0-clean-ordered-012");
+    serves(&mut part[0], &["rmq-0", "rmq-1", "rmq-2"]);
+    assert_snapshot!(told(&weighed(part.clone()), None), @"
+    -> together          start all together: loses nothing
+       newest-first      refused: not needed: the stopped brokers copy their data from rmq-0
+       forget            refused: no volume is lost
+       force-boot        refused: not needed: the stopped brokers copy their data from rmq-0
+       khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0
+       repair            refused: no broker runs without its metadata
+    ");
+    for n in [1, 2] {
+        serves(&mut part[n], &["rmq-0", "rmq-1", "rmq-2"]);
+    }
+    assert!(rung(&weighed(part), Strategy::ForceBoot, None).details.unwrap_err().contains("nothing to recover"));
+}
+
+#[test]
+fn recommends_nothing_without_evidence() {
+    let all_blank = ["4.0-kill9-all", "4.3-kill9-all"].map(nodes).map(|mut nodes| {
+        blank(&mut nodes, &[0, 1, 2]);
+        nodes
+    });
+    for nodes in all_blank {
+        assert_eq!(recommended(&evaluate_all(&weighed(nodes), None)), None);
+    }
+    let mut mixed = nodes("4.0-kill9-all");
+    mixed[2] = nodes("4.3-kill9-all").remove(2);
+    assert_eq!(recommended(&evaluate_all(&weighed(mixed), None)), None, "a migration was cut short");
+}
+
+/// The brokers know members beyond the replicas of the profile, and one of those may be the newest.
+#[test]
+fn suggests_a_purge_only_if_all_volumes_are_empty() {
+    let suggested = |nodes| last_resort("prodmq", &weighed(nodes));
+    let mut lost = nodes("4.0-kill9-all");
+    blank(&mut lost, &[0, 1, 2]);
+    assert!(suggested(lost).unwrap().contains("--purge"));
+    for count in [1, 2] {
+        let known = nodes("4.0-kill9-all").into_iter().take(count).collect();
+        assert_eq!(suggested(known), None, "{count} of 3 members");
+    }
+}
+
+#[test]
+fn waits_with_an_empty_broker_that_khepri_does_not_know() {
+    let mut scaled = nodes("4.3-kill9-all");
+    let vm = VmReport { members: Some((0..3).map(|n| format!("rmq-{n}")).collect()), ..VmReport::default() };
+    scaled[0].reading.as_mut().unwrap().vm = Some(vm);
+    let mut new = scaled[2].clone();
+    new.pod = "rmq-3".to_owned();
+    new.reading = Some(NodeReading::blank("rmq-3", Timestamp::default()));
+    scaled.push(new);
+    let together = rung(&weighed(scaled), Strategy::Together, None);
+    assert_eq!(together.title(), "start rmq-0 and rmq-1 and rmq-2 together, then the others");
+    assert_eq!(together.risk, "loses nothing");
+}
+
+/// All brokers stopped after a failed upgrade to 4.3. The volumes of the old brokers have this many tables left.
+fn stopped_after_a_refused_step(tables: Option<u64>) -> Evidence {
+    let mut mixed = nodes("4.0-kill9-all");
+    mixed[2] = nodes("4.3-kill9-all").remove(2);
+    for node in &mut mixed[..2] {
+        node.reading.as_mut().unwrap().tables = tables;
+    }
+    weighed(mixed)
+}
+
+#[test]
+fn repairs_a_failed_upgrade_after_a_full_shutdown() {
+    let evidence = stopped_after_a_refused_step(Some(0));
+    let told = told(&evidence, None);
+    assert!(told.contains("-> repair            boot all brokers on Khepri"), "{told}");
+    assert_eq!(told.matches("belong to different metadata stores: use `repair`").count(), 5, "{told}");
+    let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
+    assert!(repair.flags.contains(&"khepri_db".to_owned()) && !repair.flags.iter().any(|flag| flag.contains("4.3")));
+    assert_eq!((repair.damaged.len(), repair.refused.len()), (2, 1));
+}
+
+#[test]
+fn keeps_tables_that_exist_or_were_not_read() {
+    let why = |evidence: &Evidence| rung(evidence, Strategy::Repair, None).details.unwrap_err();
+    let mut half = stopped_after_a_refused_step(Some(0)).nodes;
+    half[1].reading.as_mut().unwrap().tables = Some(8);
+    let whys =
+        [why(&stopped_after_a_refused_step(Some(8))), why(&stopped_after_a_refused_step(None)), why(&weighed(half))];
+    assert_snapshot!(whys.join("\n"), @"
+    no broker has lost its Mnesia tables
+    no broker has lost its Mnesia tables
+    rmq-1 has no Khepri files and may still start
+    ");
+}
+
+/// Two brokers of version 4.0 run without their tables. The volume of the third one has these files.
+fn refused_step(flags: &str, file: &str) -> Evidence {
+    let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
+    let probe = scenario.probes[2].replace("[quorum_queue,", flags).replace("1795358244 schema.DAT\n", file);
+    scenario.probes[2] = probe;
+    scenario.picture().evidence
+}
+
+#[test]
+fn recommends_only_the_repair_after_a_failed_upgrade_to_4_3() {
+    let evidence = refused_step("[khepri_db,'rabbitmq_4.1.0',", "");
+    assert!(!evidence.healthy());
+    assert_snapshot!(told(&evidence, None), @"
+       together          refused: would make the damage worse: use `repair`
+       newest-first      refused: would make the damage worse: use `repair`
+       forget            refused: would make the damage worse: use `repair`
+       force-boot        refused: would make the damage worse: use `repair`
+       khepri-standalone refused: would make the damage worse: use `repair`
+    -> repair            boot all brokers on Khepri, which has the metadata now: loses nothing
+    ");
+    let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
+    assert_snapshot!(repair.file(), @"
+    [khepri_db,
+     quorum_queue,
+     stream_queue].
+    ");
+    let nodes: Vec<&str> = repair.nodes().map(|node| node.split('.').next().unwrap()).collect();
+    assert_eq!(nodes, ["rabbit@rmq-0", "rabbit@rmq-1", "rabbit@rmq-2"]);
+}
+
+#[test]
+fn recognizes_brokers_without_a_failed_upgrade() {
+    let why = |evidence: &Evidence| rung(evidence, Strategy::Repair, None).details.unwrap_err();
+    let mut whys = vec![
+        why(&refused_step("[quorum_queue,", "1795358244 schema.DAT\n")),
+        why(&refused_step("[]", "")),
+        why(&weighed(nodes("4.0-kill9-all"))),
+        why(&weighed(nodes("4.3-kill9-all"))),
+    ];
+    let changed = |change: fn(&mut Vec<NodeEvidence>)| {
+        let mut nodes = refused_step("[khepri_db,", "").nodes;
+        change(&mut nodes);
+        why(&weighed(nodes))
+    };
+    whys.push(changed(|nodes| nodes[2].reading = None));
+    whys.push(changed(|nodes| nodes[2].runs = true));
+    whys.push(changed(|nodes| drop(nodes.pop())));
+    whys.push(changed(|nodes| nodes[1].reading.as_mut().unwrap().flags.clear()));
+    whys.push(changed(|nodes| nodes[0].reading.as_mut().unwrap().flags.clear()));
+    assert_snapshot!(whys.join("\n"), @"
+    rmq-2 has no Khepri files and may still start
+    the volume of rmq-2 is blank: the metadata is not on it
+    no broker runs without its metadata
+    no broker runs without its metadata
+    rmq-2 could not be read
+    rmq-2 serves clients and has its metadata
+    4.3 has refused no broker, so mqctl cannot tell where the metadata is
+    the feature flags of rmq-0, rmq-1 differ
+    the feature flags of rmq-0 could not be read
+    ");
+    let mut crashes = refused_step("[quorum_queue,", "1795358244 schema.DAT\n").nodes;
+    crashes[2].crashes = true;
+    assert!(rung(&weighed(crashes), Strategy::Repair, None).details.is_ok(), "it has failed already");
+}

@@ -1,0 +1,394 @@
+//! `doctor`, `status` and `recover` report "healthy" only if all reads succeed. Each test makes one read of a healthy
+//! run fail.
+
+use insta::assert_snapshot;
+
+use crate::doctor::probed;
+use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::world::World;
+
+const VERBS: [&[&str]; 4] = [
+    &["doctor", "prodmq"],
+    &["status", "prodmq"],
+    &["recover", "prodmq", "--yes"],
+    &["recover", "prodmq", "--evidence-only"],
+];
+
+/// Makes commands that match the pattern fail.
+type Fault = fn(&World, &str);
+
+const FAULTS: [(&str, Fault); 6] = [
+    ("refused", |world, call| {
+        let words = "pods \"prodmq-0\" is forbidden: User \"ci\" cannot get resource \"pods\" in API group \"\"";
+        world.rule(call, 1, "", &format!("Error from server (Forbidden): {words} in the namespace \"rabbitmq\""));
+    }),
+    ("not logged in", |world, call| {
+        world.rule(call, 1, "", "error: You must be logged in to the server (Unauthorized)");
+    }),
+    ("timed out", |world, call| world.rule(call, 1, "", "Unable to connect to the server: net/http: request canceled")),
+    ("empty", |world, call| world.rule(call, 0, "", "")),
+    ("garbage", |world, call| world.rule(call, 0, "<html>502 Bad Gateway</html>", "")),
+    ("cut in the middle", |world, call| world.cuts(call)),
+];
+
+fn healthy() -> World {
+    probed(World::installed())
+}
+
+/// Returns false for permission checks and the Lease, which do not affect the health.
+fn is_about_the_release(call: &Recorded) -> bool {
+    call.reads() && ["get", "exec", "logs", "list"].contains(&call.verb())
+}
+
+fn assert_unknown(what: &str, run: &Transcript) {
+    assert_eq!(run.code, Some(69), "{what}: {run}");
+    let json = run.json();
+    assert_eq!(json["verdict"], "unknown", "{what}: {run}");
+    assert_ne!(json["healthy"], true, "{what}: {run}");
+    assert!(json["failedReads"][0]["reason"].as_str().is_some_and(|reason| !reason.is_empty()), "{what}: {run}");
+}
+
+#[test]
+fn reports_unknown_after_any_failed_read() {
+    for verb in VERBS {
+        let line = [verb, &["-o", "json"]].concat();
+        let run = healthy().run(&line).ended(0);
+        assert_eq!(run.json()["verdict"], "healthy", "{run}");
+        let reads: Vec<&Recorded> = run.calls.iter().filter(|call| is_about_the_release(call)).collect();
+        assert!(reads.len() > 4, "{run}");
+        for read in reads {
+            let call = format!("{} {}", read.program, read.args.join(" "));
+            for (fault, fail) in FAULTS {
+                let world = healthy();
+                fail(&world, &call);
+                // Before it may change anything, `recover` has exit codes of its own, such as 77 for a missing permission.
+                if verb.contains(&"--yes") && read.verb() == "get" {
+                    assert_ne!(world.run(&line).code, Some(0), "{fault}: {call}");
+                    continue;
+                }
+                assert_unknown(&format!("{fault}: {call}"), &world.run(&line));
+            }
+        }
+    }
+}
+
+/// Errors of kubectl if the API server cannot reach a kubelet.
+const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
+    ("remote error: tls: internal error", "kubectl get csr"),
+    ("dial tcp 192.0.2.1:10250: i/o timeout", "port 10250"),
+    ("x509: certificate signed by unknown authority", "kubectl get csr"),
+];
+
+#[test]
+fn explains_an_unreachable_kubelet() {
+    for (error, cure) in UNREACHABLE_KUBELETS {
+        let world = healthy();
+        world.rule("kubectl * exec *", 1, "", &format!("Error from server: error dialing backend: {error}"));
+        let url = "https://192.0.2.1:10250/containerLogs/rabbitmq/prodmq-0/rabbitmq";
+        // With `--ignore-errors` the error is among the lines, and the exit code is 0.
+        world.rule("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
+        for verb in VERBS {
+            let run = world.run(verb).ended(69);
+            assert!(run.work().is_empty(), "{run}");
+            for words in ["unknown", "the API server cannot reach the kubelet", cure] {
+                assert!(run.stdout.contains(words), "{words}: {run}");
+            }
+        }
+    }
+}
+
+#[test]
+fn certain_failures_outweigh_failed_reads() {
+    let world = healthy();
+    world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::without_image()));
+    world.rule("helm list *", 1, "", "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"");
+    for (verb, code) in [("doctor", 4), ("status", 1)] {
+        let run = world.run(&[verb, "prodmq"]).ended(code);
+        assert!(run.stdout.contains("unhealthy") && run.stdout.contains("not read: helm list"), "{run}");
+        assert!(run.stdout.contains("`list secrets`"), "the missing permission is named: {run}");
+    }
+}
+
+#[test]
+fn reports_endless_waiting_as_unhealthy() {
+    let world = healthy();
+    world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::running(false)));
+    let probe = crate::doctor::probe("prodmq-2", false);
+    world.write("cluster/probe.prodmq-2", &probe);
+    let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).ended(4);
+    assert!(run.stdout.contains("unhealthy") && run.stdout.contains("2 of 3 brokers run"), "{run}");
+}
+
+/// The StatefulSet was scaled to zero manually.
+fn scaled_to_zero(managers: &serde_json::Value) -> World {
+    let world = healthy();
+    let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    let mut set: serde_json::Value = serde_json::from_str(&text).unwrap();
+    set["spec"]["replicas"] = 0.into();
+    set["status"]["readyReplicas"] = 0.into();
+    set["metadata"]["managedFields"] = managers.clone();
+    world.object("statefulset.prodmq", &set);
+    for pod in crate::harness::objects::PODS {
+        world.remove(&format!("cluster/pod.{pod}"));
+        world.write(&format!("cluster/probe.{pod}"), "");
+        world.remove(&format!("cluster/log.{pod}"));
+    }
+    world
+}
+
+#[test]
+fn recognizes_an_intentional_stop() {
+    let replicas = serde_json::json!({"f:spec": {"f:replicas": {}}});
+    let managers = serde_json::json!([{"manager": "kubectl", "operation": "Update", "subresource": "scale",
+        "time": "2026-03-02T20:00:00Z", "fieldsV1": replicas}]);
+    let cases = [
+        (managers, "`kubectl` scaled the StatefulSet to zero replicas at 2026-03-02T20:00:00Z"),
+        (serde_json::Value::Null, "the StatefulSet was scaled to zero replicas"),
+    ];
+    for (managers, words) in cases {
+        let world = scaled_to_zero(&managers);
+        for (verb, code) in [("doctor", 4), ("status", 1)] {
+            let run = world.run(&[verb, "prodmq"]).ended(code);
+            run.changed_nothing();
+            assert!(run.stdout.contains(words) && run.stdout.contains("unhealthy"), "{run}");
+            assert!(run.stdout.contains("mqctl start prodmq"), "{run}");
+        }
+    }
+}
+
+#[test]
+fn counts_only_completed_checks() {
+    let stopped = scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).ended(4);
+    assert_snapshot!(stopped.stdout, @"
+    test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers run
+
+    client and helm        √ 5 checks
+    release
+      i SCALED-TO-ZERO  the cluster was stopped on purpose: it has zero replicas
+          the StatefulSet was scaled to zero replicas; Kubernetes did not record by whom
+          fix:   mqctl start prodmq
+          risk:  none
+          see:   mqctl explain SCALED-TO-ZERO
+    deletion               √ 3 checks
+    not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
+    ");
+    let missing = World::with_secrets().run(&["doctor", "prodmq"]).ended(4);
+    assert!(missing.stdout.ends_with("cluster, broker, access (the release is not installed)\n"), "{missing}");
+    let world = healthy();
+    world.rule("helm list *", 1, "", "Error: timed out");
+    world.rule("kubectl * exec --stdin prodmq-1 *", 1, "", "error: timed out");
+    let unread = world.run(&["doctor", "prodmq"]).ended(69);
+    assert_snapshot!(unread.stdout, @"
+    test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
+
+    release                √ 7 checks
+    admission              √ 1 check
+    scheduling, volumes    √ 4 checks
+    image                  √ 2 checks
+    deletion               √ 3 checks
+    unknown: client and helm (`helm list` failed)
+    unknown: container start, boot, cluster, broker, access (`kubectl exec prodmq-1` failed)
+    not read: helm list, kubectl exec prodmq-1: timed out
+    ");
+}
+
+/// All brokers use only these authentication backends.
+fn with_backends(world: &World, folder: &str, backends: &[&str]) {
+    for pod in crate::harness::objects::PODS {
+        let mut answer = crate::harness::objects::answer(pod);
+        answer["authBackends"] = serde_json::json!(backends);
+        answer["login"] = serde_json::Value::Null;
+        world.write(&format!("{folder}/answer.{pod}"), &answer.to_string());
+        let probe = crate::doctor::probe(pod, true);
+        let probe = probe
+            .replace("\"login\":true", &format!("\"login\":null,\"authBackends\":{}", serde_json::json!(backends)));
+        world.write(&format!("cluster/probe.{pod}"), &probe);
+    }
+}
+
+#[test]
+fn accepts_external_authentication_backends() {
+    const WORDS: &str =
+        "no login was tested: the brokers use other authentication backends (rabbit_auth_backend_oauth2)";
+    let world = healthy();
+    with_backends(&world, "cluster", &["rabbit_auth_backend_oauth2"]);
+    for verb in ["doctor", "status"] {
+        let run = world.run(&[verb, "prodmq"]).ended(0);
+        assert!(run.stdout.contains(WORDS), "{run}");
+    }
+    let world = World::with_secrets();
+    with_backends(&world, "chart", &["rabbit_auth_backend_oauth2"]);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    assert!(run.stderr.contains(WORDS), "{run}");
+}
+
+#[test]
+fn checks_the_password_if_one_backend_is_internal() {
+    let world = World::with_secrets();
+    with_backends(&world, "chart", &["rabbit_auth_backend_internal", "rabbit_auth_backend_ldap"]);
+    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    assert!(run.stderr.contains("refuses the login"), "{run}");
+}
+
+#[test]
+fn shows_unknown_message_counts_while_a_leader_changes() {
+    let world = healthy();
+    for pod in crate::harness::objects::PODS {
+        let mut answer = crate::harness::objects::answer(pod);
+        for (field, count) in [("ready", 0), ("unacked", 0), ("counted", 0), ("countable", 1)] {
+            answer[field] = count.into();
+        }
+        world.object(&format!("answer.{pod}"), &answer);
+    }
+    let run = world.run(&["status", "prodmq"]).ended(0);
+    assert!(run.stdout.contains("at least 0   ready 0   unacked 0   (not counted: 1 queue)"), "{run}");
+    assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["messages"]["ready"].is_null());
+}
+
+#[test]
+fn long_errors_do_not_widen_the_table() {
+    let world = healthy();
+    let mut status = crate::harness::objects::without_image();
+    status["containerStatuses"][0]["state"]["waiting"]["message"] = "x".repeat(500).into();
+    world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &status));
+    world.remove("cluster/answer.prodmq-2");
+    let run = world.run(&["status", "prodmq"]).ended(1);
+    assert!(run.stdout.lines().all(|line| line.chars().count() < 140), "{run}");
+}
+
+#[test]
+fn missing_pods_are_no_failure_while_pods_start_in_order() {
+    let world = healthy();
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    world.write("cluster/statefulset.prodmq", &set.replace("Parallel", "OrderedReady"));
+    let mut status = crate::harness::objects::running(false);
+    status["containerStatuses"][0]["state"]["running"]["startedAt"] = now_as_rfc3339().into();
+    world.object("pod.prodmq-0", &crate::harness::objects::pod("prodmq-0", &status));
+    let queues = "\"login\":true,\"trouble\":{\"minority\":[\"orders\"],\"down\":{\"mail\":\"rabbit@prodmq-1.h\"}}";
+    world.write("cluster/probe.prodmq-0", &crate::doctor::probe("prodmq-0", true).replace("\"login\":true", queues));
+    for pod in ["prodmq-1", "prodmq-2"] {
+        world.remove(&format!("cluster/pod.{pod}"));
+        world.write(&format!("cluster/probe.{pod}"), "");
+    }
+    let run = world.run(&["doctor", "prodmq"]).ended(4);
+    assert!(!run.stdout.contains('×'), "{run}");
+    assert!(run.stdout.contains("Kubernetes creates the next pod when prodmq-0 is ready"), "{run}");
+}
+
+fn now_as_rfc3339() -> String {
+    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
+    mqctl::tools::timestamp::Timestamp(i64::try_from(since.as_secs()).unwrap()).to_string()
+}
+
+#[test]
+fn explains_a_silent_broker_with_ipv6() {
+    const WORDS: &str = "unable to connect to epmd (port 4369) on prodmq-0: nxdomain (non-existing domain)";
+    for ready in [true, false] {
+        let world = healthy();
+        let mut status = crate::harness::objects::running(ready);
+        status["podIPs"] = serde_json::json!([{"ip": "fd00::12"}]);
+        for pod in crate::harness::objects::PODS {
+            world.object(&format!("pod.{pod}"), &crate::harness::objects::pod(pod, &status));
+            let probe = format!("@@ id\npod={pod} node= now=1795345200\n@@ times\n@@ vm\nsilent {WORDS}\n@@ end\n");
+            world.write(&format!("cluster/probe.{pod}"), &probe);
+        }
+        world.rule("kubectl * rabbitmqctl eval", 69, "", &format!("Error: {WORDS}"));
+        for (verb, down) in [("doctor", 4), ("status", 1)] {
+            let run = world.run(&[verb, "prodmq"]).ended(if ready { 69 } else { down });
+            for words in ["nxdomain", "IPv6 addresses only (fd00::12)", "-proto_dist inet6_tcp"] {
+                assert!(run.stdout.contains(words), "{words}: {run}");
+            }
+        }
+    }
+}
+
+#[test]
+fn reports_unknown_if_helm_does_not_list_the_release() {
+    let world = healthy();
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    let marked = set.replace("\"annotations\":{", "\"annotations\":{\"meta.helm.sh/release-name\":\"prodmq\",");
+    assert_ne!(marked, set);
+    world.write("cluster/statefulset.prodmq", &marked);
+    world.rule("helm list *", 0, "[]", "");
+    for verb in ["doctor", "status"] {
+        let run = world.run(&[verb, "prodmq"]).ended(69);
+        assert!(run.stdout.contains("helm lists no release") && run.stdout.contains("HELM_DRIVER"), "{run}");
+    }
+}
+
+#[test]
+fn names_brokers_removed_by_manual_scaling() {
+    for brokers in [1, 2] {
+        let world = healthy();
+        let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+        world.write("cluster/statefulset.prodmq", &set.replace("\"replicas\":3", &format!("\"replicas\":{brokers}")));
+        for pod in &crate::harness::objects::PODS[brokers..] {
+            world.remove(&format!("cluster/pod.{pod}"));
+            world.write(&format!("cluster/probe.{pod}"), "");
+        }
+        let run = world.run(&["doctor", "prodmq"]).ended(4);
+        assert!(run.stdout.contains(&format!("× FEWER-NODES  the StatefulSet was scaled to {brokers} of 3")), "{run}");
+        assert!(run.stdout.contains("scale statefulset prodmq --replicas 3"), "{run}");
+    }
+}
+
+/// One broker has a new volume, and the others have old ones.
+fn with_new_volume(pod: &str) -> World {
+    let world = healthy();
+    for other in crate::harness::objects::PODS {
+        let mut claim = crate::harness::objects::claim(&format!("data-{other}"));
+        let time = if other == pod { now_as_rfc3339() } else { "2026-01-01T00:00:00Z".to_owned() };
+        claim["metadata"]["creationTimestamp"] = time.into();
+        world.object(&format!("persistentvolumeclaim.data-{other}"), &claim);
+    }
+    world
+}
+
+/// The broker has joined again, so everything else looks healthy.
+#[test]
+fn reports_a_replaced_volume() {
+    const LOST: &str = "was replaced: the messages in its classic queues are lost";
+    let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).ended(0).stdout;
+    assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-1 {LOST}")), "{told}");
+    let world = with_new_volume("prodmq-2");
+    let log =
+        "[pod/prodmq-0/rabbitmq] 2026-03-02 08:00:00.1+00:00 [info] <0.1.0> rabbit on node 'rabbit@prodmq-2.h' up\n";
+    world.write("cluster/log.prodmq-0", &format!("{log}[pod/prodmq-0/rabbitmq] Server startup complete\n"));
+    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-2 {LOST}")), "{told}");
+    assert!(told.contains("prodmq-0 was in a cluster with it before"), "{told}");
+}
+
+#[test]
+fn recognizes_a_newly_added_broker() {
+    let world = with_new_volume("prodmq-2");
+    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    assert!(
+        told.contains(
+            "i STOPPED-Q  prodmq-2 has a newer volume than the others: either the broker is new in the cluster, or"
+        ),
+        "{told}"
+    );
+    let mut release = crate::harness::objects::release("deployed", "2");
+    release["updated"] = now_as_rfc3339().replace('T', " ").replace('Z', ".5 +0000 UTC").into();
+    world.object("release", &release);
+    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    assert!(!told.contains("STOPPED-Q"), "an upgrade has added it: {told}");
+}
+
+#[test]
+fn suggested_commands_name_their_cluster() {
+    let world = healthy();
+    let headless =
+        serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}});
+    world.object("service.prodmq-headless", &headless);
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    let mut set: serde_json::Value = serde_json::from_str(&set).unwrap();
+    let probe = serde_json::json!({"exec": {"command": ["rabbitmq-diagnostics", "check_running"]}});
+    set["spec"]["serviceName"] = "prodmq-headless".into();
+    set["spec"]["template"]["spec"]["containers"] =
+        serde_json::json!([{"name": "rabbitmq", "image": "rabbitmq:4.3.6", "readinessProbe": probe}]);
+    world.object("statefulset.prodmq", &set);
+    let run = world.run(&["doctor", "prodmq"]).ended(0);
+    assert!(run.stdout.contains("kubectl --context test --namespace rabbitmq patch service prodmq-headless"), "{run}");
+}

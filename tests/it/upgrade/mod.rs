@@ -1,0 +1,367 @@
+//! `mqctl upgrade` and the plan of a change: comparisons, early errors, and the order of steps.
+
+pub mod helm_records;
+mod imported_release;
+mod pending;
+mod pod_management_policy;
+mod recreate_statefulset;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
+
+/// The deployed manifest.
+pub const DEPLOYED: &str = "---
+kind: ConfigMap
+metadata: {name: prodmq-config}
+data: {20-cluster.conf: cluster_formation.target_cluster_size_hint = 3, 90-configuration.conf: \"heartbeat = 60\\nauth_ldap.dn_lookup_bind.password = old\\n\"}
+---
+kind: StatefulSet
+metadata: {name: prodmq}
+spec:
+  replicas: 3
+  template:
+    spec:
+      terminationGracePeriodSeconds: 600
+      containers:
+        - {name: rabbitmq, resources: {limits: {memory: 512Mi}}, volumeMounts: [{name: data, mountPath: /var/lib/rabbitmq}]}
+  volumeClaimTemplates: [{metadata: {name: data}, spec: {resources: {requests: {storage: 8Gi}}}}]
+---
+kind: PodDisruptionBudget
+metadata: {name: prodmq}
+spec: {maxUnavailable: 1}
+";
+
+/// An installed, healthy release. The profile has changed, and Helm would render this manifest.
+pub fn changed(new: &str) -> World {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
+    world.write("cluster/manifest", DEPLOYED);
+    world.object("next", &json!({"manifest": new}));
+    world
+}
+
+pub fn more_memory() -> World {
+    changed(&DEPLOYED.replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30").replace("= old", "= new"))
+}
+
+#[test]
+fn plan_explains_changes_of_objects_and_pods() {
+    let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).ended(2);
+    run.changed_nothing();
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+
+      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  changes   helm upgrade          2 objects changed
+                   ~ ConfigMap/prodmq-config
+                       data.90-configuration.conf: - heartbeat = 60
+                       data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
+                       data.90-configuration.conf: + heartbeat = 30
+                       data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
+                   ~ StatefulSet/prodmq
+                       spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+      3  waits     3 nodes restarted     prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
+      4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+    ");
+    assert_eq!(
+        run.calls.len(),
+        3 + 2 + PODS.len() + 2,
+        "list, get, review; both manifests and a broker each; two opinions\n{run}"
+    );
+}
+
+#[test]
+fn saves_definitions_before_running_helm() {
+    let world = more_memory();
+    let run = world.run(&UPGRADE).ended(0);
+    assert_snapshot!(run.stderr, @"
+    test/rabbitmq/prodmq: upgrade: 1 to change, 0 to destroy
+       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s helm release upgraded
+       0.0s prodmq-0 ready
+       0.0s prodmq-1 ready
+       0.0s prodmq-2 ready
+       0.0s 3 nodes ready
+       0.0s one cluster, no alarm, logged in as user
+    ");
+    let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();
+    assert!(saved.ends_with("Z.json (600)"), "{saved}");
+    world.run(&UPGRADE).ended(0).changed_nothing();
+}
+
+#[test]
+fn enables_feature_flags_last_and_only_on_request() {
+    let run = more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["upgrade", "exec"], "{run}");
+    assert!(run.work().last().unwrap().args.ends_with(&["enable_feature_flag".into(), "all".into()]), "{run}");
+    // Without a change: where there are any.
+    let world = World::installed();
+    brokers_say(&world, &json!({"flagsOff": []}));
+    world.run(&["upgrade", "prodmq", "--enable-feature-flags"]).ended(0).changed_nothing();
+    brokers_say(&world, &json!({"flagsOff": ["khepri_db"]}));
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).ended(0);
+    assert_eq!(run.changing_verbs(), ["exec"], "{run}");
+}
+
+#[test]
+fn reverts_changes_of_other_programs() {
+    let world = more_memory();
+    world.write(
+        "cluster/conflicts",
+        "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
+    );
+    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
+    1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+    2  changes   reset 1 field         changed outside Helm; the profile's values are restored
+                 .spec.replicas  (changed by kubectl-patch)
+    3  changes   helm upgrade          2 objects changed
+                 ~ ConfigMap/prodmq-config
+    ");
+    let run = world.run(&UPGRADE).ended(0);
+    assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{run}");
+    assert!(run.work()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
+    let list: Value = serde_json::from_str(&run.work()[0].stdin).unwrap();
+    let owner = &list["items"][1]["metadata"]["annotations"]["meta.helm.sh/release-name"];
+    assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
+}
+
+#[track_caller]
+fn refused(run: &Transcript, code: i32) -> String {
+    assert_eq!(run.code, Some(code), "{run}");
+    run.changed_nothing();
+    run.words()
+}
+
+#[test]
+fn rejects_immutable_changes_before_running_helm() {
+    let storage = changed(&DEPLOYED.replace("8Gi", "16Gi"));
+    for verb in ["upgrade", "install"] {
+        assert!(refused(&storage.run(&[verb, "prodmq", "--yes"]), 78).contains("spec.volumeClaimTemplates"));
+    }
+    assert_snapshot!(refused(&storage.run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: StatefulSet `prodmq`: cannot change spec.volumeClaimTemplates[data].spec.resources.requests.storage from 8Gi to 16Gi, because the field is immutable; nothing was changed
+    hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
+    hint: or restore the old value in the profile
+    see: mqctl explain IMMUTABLE
+    ");
+    let invalid = more_memory();
+    invalid.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: \"2Gi\": must be less than or equal to memory limit of 1Gi\n");
+    assert_snapshot!(refused(&invalid.run(&UPGRADE), 65), @r#"
+    $ mqctl upgrade prodmq --yes   [exit 65]
+    error: the API server rejects an object: The StatefulSet "prodmq" is invalid: spec.template.spec.containers[0].resources.requests: Invalid value: "2Gi": must be less than or equal to memory limit of 1Gi; nothing was changed
+    "#);
+}
+
+#[test]
+fn quotes_the_chart_if_it_does_not_render() {
+    let world = more_memory();
+    world.rule(
+        "helm upgrade *--dry-run*",
+        1,
+        "",
+        "Error: values don't meet the specifications of the schema(s)\n- at '/podLabels': got string, want object",
+    );
+    assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
+    $ mqctl upgrade prodmq --yes   [exit 65]
+    error: `helm upgrade --dry-run`: - at '/podLabels': got string, want object; nothing was changed
+    ");
+}
+
+/// Changes the answers of all brokers.
+fn brokers_say(world: &World, change: &Value) {
+    PODS.iter().for_each(|pod| broker_says(world, pod, change));
+}
+
+fn broker_says(world: &World, pod: &str, change: &Value) {
+    let mut answer = objects::answer(pod);
+    answer.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    world.object(&format!("answer.{pod}"), &answer);
+}
+
+/// A release with one image whose profile has another one.
+fn from_to(from: &str, to: &str, said: &Value) -> World {
+    let world = changed(DEPLOYED);
+    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, from));
+    world.profile("prodmq", &format!("{PROFILE}image: {{tag: {to}}}\n"));
+    brokers_say(&world, said);
+    world
+}
+
+#[test]
+fn rejects_unsupported_version_steps() {
+    let mnesia = json!({"version": "4.0.5", "khepri": false, "flagsOff": []});
+    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &mnesia).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
+    see: mqctl explain VERSION-STEP
+    ");
+    let khepri = json!({"version": "4.0.5", "khepri": true, "flagsOff": []});
+    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &khepri).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this needs several steps: 4.2, then 4.3; nothing was changed
+    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
+    see: mqctl explain VERSION-STEP
+    ");
+    let flags = json!({"version": "4.0.5", "khepri": false, "flagsOff": ["rabbitmq_4.0.0"]});
+    assert_snapshot!(refused(&from_to("4.0.5", "4.2.1", &flags).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl enable_feature_flag all
+    see: mqctl explain VERSION-STEP
+    ");
+    assert_snapshot!(refused(&from_to("4.0.5", "3.13.7", &khepri).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5 to 3.13.7: RabbitMQ does not support downgrades to an older series; nothing was changed
+    hint: image: {tag: 4.0.5}   # in the profile
+    see: mqctl explain VERSION-STEP
+    ");
+    assert!(
+        refused(&from_to("4.0.5", "latest", &khepri).run(&UPGRADE), 78)
+            .contains("mqctl cannot tell the RabbitMQ version")
+    );
+}
+
+/// An upgrade from 4.0 was interrupted after the pod with the highest ordinal had started with 4.1.
+fn half_way(wished: &str) -> World {
+    let world = from_to("4.0.5-management", wished, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let intended = secret.replace(r#"image-tag":"4.0.5"#, r#"image-tag":"4.1.2"#);
+    world.write("cluster/secret.prodmq-mqctl-credentials", &intended);
+    broker_says(&world, "prodmq-2", &json!({"version": "4.1.2", "khepri": false, "flagsOff": ["rabbitmq_4.1.0"]}));
+    world
+}
+
+#[test]
+fn rejects_a_downgrade_after_a_partial_upgrade() {
+    let world = half_way("4.0.5-management");
+    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @r"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: to 4.0.5-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: RabbitMQ does not support downgrades to an older series; nothing was changed
+    hint: image: {tag: 4.1.2-management}   # in the profile
+    see: mqctl explain VERSION-STEP
+    ");
+    for verb in ["install", "plan"] {
+        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"), "{verb}");
+    }
+    // Helm itself was cut short in it: what the brokers run decides all the same.
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    assert!(refused(&world.run(&UPGRADE), 78).contains("does not support downgrades"));
+    let page = half_way("4.1.2-management").run(&["status", "prodmq"]).ended(0).stdout;
+    assert!(page.contains("RabbitMQ 4.0.5 and 4.1.2 (Mnesia)"), "{page}");
+    // The newer pod has never booted: its volume is as the older version left it.
+    let world = half_way("4.0.5-management");
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
+    assert_eq!(world.run(&UPGRADE).ended(0).changing_verbs()[..2], ["apply", "upgrade"]);
+}
+
+#[test]
+fn completes_a_partial_upgrade_before_the_next() {
+    for status in ["deployed", "pending-upgrade"] {
+        let world = half_way("4.1.2-management");
+        world.object("release", &objects::release(status, "2"));
+        let run = world.run(&UPGRADE).ended(0);
+        assert!(run.changing_verbs().contains(&"upgrade"), "{status}: {run}");
+    }
+    assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: to 4.3.6-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
+    see: mqctl explain VERSION-STEP
+    ");
+    let world = half_way("4.3.6-management");
+    brokers_say(&world, &json!({"version": "4.2.1", "khepri": true, "flagsOff": []}));
+    broker_says(&world, "prodmq-1", &json!({"version": "4.2.1", "khepri": false}));
+    assert!(refused(&world.run(&UPGRADE), 78).contains("stores its metadata in Mnesia"));
+}
+
+#[test]
+fn accepts_a_supported_version_step() {
+    let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
+    let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).ended(0);
+    assert_eq!(run.changing_verbs(), ["apply", "upgrade", "annotate"], "{run}");
+    let install = from_to("4.2.1", "4.3.6", &ready).run(&["install", "prodmq", "--yes"]);
+    assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
+}
+
+#[test]
+fn new_image_tag_keeps_the_credentials() {
+    let ready = json!({"version": "4.3.6", "khepri": true, "flagsOff": []});
+    let world = from_to("4.3.6-management", "4.3.7-management", &ready);
+    let detail = |world: &World| {
+        let run = world.run(&["plan", "prodmq"]).ended(0);
+        let step = run.stdout.lines().find_map(|line| Some(line.split_once("Secret prodmq-mqctl-credentials  ")?.1));
+        step.unwrap_or_else(|| panic!("{run}")).trim().to_owned()
+    };
+    assert_eq!(detail(&world), "records the image tag 4.3.7-management; cookie and password unchanged");
+    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace("\"password\":", "\"lost\":"));
+    world.object("runs-with", &objects::runs_with(None, objects::PASSWORD, objects::PASSWORD));
+    assert_eq!(detail(&world), "password from prodmq.secrets.yaml");
+}
+
+#[test]
+fn does_not_restart_an_incomplete_cluster() {
+    let world = more_memory();
+    brokers_say(&world, &json!({"up": ["rabbit@a", "rabbit@b"]}));
+    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `prodmq-0` sees 2 of 3 members: the brokers are not one cluster; a rolling upgrade needs all other brokers; nothing was changed
+    hint: mqctl status prodmq
+    see: mqctl explain NOT-WHOLE
+    ");
+    brokers_say(&world, &json!({"alarms": ["memory"]}));
+    assert!(refused(&world.run(&UPGRADE), 78).contains("`prodmq-0` has an alarm: memory"));
+    // A step to another version needs every node's word.
+    let silent = from_to("4.2.1", "4.3.6", &json!({"version": "4.2.1", "khepri": true}));
+    silent.remove("cluster/answer.prodmq-1");
+    assert!(refused(&silent.run(&UPGRADE), 78).contains("not every broker answers"));
+}
+
+#[test]
+fn rejects_an_upgrade_of_a_missing_release() {
+    assert_snapshot!(refused(&World::with_secrets().run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: release `prodmq` not found in namespace `rabbitmq`; nothing was changed
+    hint: mqctl install prodmq
+    ");
+}
+
+#[test]
+fn shows_the_upgrade_path() {
+    let world = from_to("3.10.8-management", "3.10.8-management", &json!({}));
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--to", "4.3"]).ended(0).stdout, @"
+    now RabbitMQ 3.10
+      -> 3.11   first enable all stable feature flags
+      -> 3.12   first enable all stable feature flags
+      -> 3.13   first enable all stable feature flags
+      -> 4.2   first enable all stable feature flags
+      -> 4.3   first enable all stable feature flags and khepri_db
+    for each step, change `image.tag` in the profile, then run: mqctl upgrade prodmq --enable-feature-flags
+    ");
+    let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).ended(0).json();
+    assert_eq!(json["path"], json!(["3.11", "3.12", "3.13", "4.0"]));
+    refused(&world.run(&["upgrade", "prodmq", "--to", "3.9"]), 78);
+    refused(&world.run(&["upgrade", "prodmq", "--to", "latest"]), 64);
+}
+
+#[test]
+fn estimates_restarts_from_previous_startup_times() {
+    let world = more_memory();
+    for pod in PODS {
+        let mut status = objects::running(true);
+        status["conditions"] =
+            json!([{"type": "Ready", "status": "True", "lastTransitionTime": "2026-11-22T08:58:45Z"}]);
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
+    }
+    let run = world.run(&["plan", "prodmq"]).ended(0);
+    assert!(run.stdout.contains("about 4m45s"), "85 s and a stop each: {run}");
+}
