@@ -31,18 +31,22 @@ pub struct Page<'a> {
     target: &'a Target,
     snapshot: &'a Snapshot,
     groups: Vec<FindingGroup>,
+    /// The layer of each finding that the filter hides.
+    hidden: Vec<Layer>,
     verdict: Verdict,
 }
 
 impl<'a> Page<'a> {
     pub fn of(target: &'a Target, snapshot: &'a Snapshot, filter: &CodeFilter) -> Self {
-        let selected = findings(snapshot).into_iter().filter(|(_, finding)| filter.selects(finding.code)).collect();
+        let (selected, hidden): (Vec<_>, Vec<_>) =
+            findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
+        let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();
         let groups = group_by_cause(selected);
         let least = if filter.strict { Severity::Warning } else { Severity::Error };
         // A starting broker is not a finding, but the release is not healthy until the broker serves clients.
         let is_down = filter.selects(ErrorCode::NotReady) && !snapshot.brokers.iter().all(BrokerSnapshot::runs);
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= least);
-        Self { target, snapshot, groups, verdict: Verdict::new(is_faulty, &snapshot.failed_reads) }
+        Self { target, snapshot, groups, hidden, verdict: Verdict::new(is_faulty, &snapshot.failed_reads) }
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -125,6 +129,10 @@ impl<'a> Page<'a> {
         let findings: Vec<String> = self.findings_of(layer).flat_map(render).collect();
         if !findings.is_empty() {
             return std::iter::once(layer.word().to_owned()).chain(findings).collect();
+        }
+        let hidden = self.hidden.iter().filter(|other| **other == layer).count();
+        if hidden > 0 {
+            return vec![format!("{:<22} - {hidden} {} hidden", layer.word(), plural(hidden, "finding", "findings"))];
         }
         let rules = RULES.iter().filter(|(of, _)| *of == layer).count();
         vec![format!("{:<22} √ {rules} {}", layer.word(), plural(rules, "check", "checks"))]

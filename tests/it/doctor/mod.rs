@@ -234,6 +234,16 @@ fn hides_codes_that_were_not_requested() {
 }
 
 #[test]
+fn does_not_tick_a_layer_with_hidden_findings() {
+    let world = without_image();
+    for filter in [["--suppress", "IMG"], ["--only", "SPLIT"]] {
+        let run = world.run(&[&DOCTOR[..], &filter].concat());
+        assert!(run.stdout.contains("\nimage                  - 1 finding hidden\n"), "{run}");
+        assert!(run.stdout.contains("\nadmission              √"), "{run}");
+    }
+}
+
+#[test]
 fn warnings_fail_only_with_strict() {
     let world = healthy();
     let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
