@@ -24,8 +24,6 @@ fn list() -> String {
 }
 
 fn list_as_json() -> Value {
-    let one = |code: &ErrorCode| json!({"code": code.as_str(), "title": code.title()});
-    json!({
-        "apiVersion": "mqctl/v1", "kind": "Codes", "codes": ErrorCode::all().iter().map(one).collect::<Vec<_>>(),
-    })
+    let codes: Value = ErrorCode::all().iter().map(|code| json!({"code": code, "title": code.title()})).collect();
+    json!({"apiVersion": "mqctl/v1", "kind": "Codes", "codes": codes})
 }

@@ -78,8 +78,8 @@ pub(crate) fn decide(input: &AdoptionInput<'_>, mut checked: CheckResult) -> Res
     let cookie = choose_cookie(input, &checked)?;
     let password = if next == Next::Resumed && checked.booted { None } else { choose_password(input, &checked)? };
     let adopted = compare(input, &checked, cookie, password, next);
-    if let Some(source) = adopted.external_sources.first().filter(|_| adopted.changes_nothing()) {
-        return Err(input.wrong_source(source));
+    if let Some((name, source, right)) = adopted.external_sources.first().filter(|_| adopted.changes_nothing()) {
+        return Err(input.wrong_source(*name, source, right));
     }
     Ok((adopted, take_secrets(&mut checked, cookie, password)))
 }
@@ -175,15 +175,11 @@ impl AdoptionInput<'_> {
         }
     }
 
-    fn wrong_source(&self, (name, source, print): &(SecretKind, String, Fingerprint)) -> Failure {
-        let print = print.long();
-        let text = format!("the {name} from {source} is wrong, and mqctl cannot change it there: {print} is right");
-        Failure::before_changes(ExitCode::Mismatch, text)
-            .hint(format!(
-                "mqctl credentials show {} --reveal   # prints the right one from the Secret",
-                self.profile.name
-            ))
-            .code(ErrorCode::CredMismatch)
+    fn wrong_source(&self, name: SecretKind, source: &str, right: &Fingerprint) -> Failure {
+        let (right, profile) = (right.long(), &self.profile.name);
+        let text = format!("the {name} from {source} is wrong, and mqctl cannot change it there: {right} is right");
+        let hint = format!("mqctl credentials show {profile} --reveal   # prints the right one from the Secret");
+        Failure::before_changes(ExitCode::Mismatch, text).hint(hint).code(ErrorCode::CredMismatch)
     }
 }
 

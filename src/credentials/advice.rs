@@ -21,17 +21,14 @@ impl AdviceInput<'_> {
     /// differ.
     pub(super) fn advise(&self, failure: Failure, wrong: &[SecretKind]) -> Failure {
         let name = &self.profile.name;
+        let adopt = format!("adopt the cookie and set a new password: mqctl credentials adopt {name} --new-password");
         match wrong {
             [SecretKind::Password] => self.on_the_password(failure),
             [_] => self.on_the_cookie(failure),
             _ if self.source_of_password().is_some() => {
-                failure.hint("remove `credentials.password` from the profile").hint(format!(
-                    "then adopt the cookie and set a new password: mqctl credentials adopt {name} --new-password"
-                ))
+                failure.hint("remove `credentials.password` from the profile").hint(format!("then {adopt}"))
             }
-            _ => failure.hint(format!(
-                "adopt the cookie and set a new password: mqctl credentials adopt {name} --new-password"
-            )),
+            _ => failure.hint(adopt),
         }
     }
 
@@ -42,18 +39,16 @@ impl AdviceInput<'_> {
         }
     }
 
-    fn on_the_password(&self, failure: Failure) -> Failure {
+    fn on_the_password(&self, mut failure: Failure) -> Failure {
         let name = &self.profile.name;
         let (place, new) = match self.source_of_password() {
             Some(source) => (source.to_owned(), format!("write a new password to {source}, then: ")),
             None => (format!("{} (key password)", self.found.file_name()), "set a new password: ".to_owned()),
         };
         // A chart that takes the password as a value keeps it in its own objects, which a rotation does not change.
-        let failure = if self.profile.chart.plain_secrets().is_empty() {
-            failure.hint(format!("{new}mqctl credentials rotate {name}"))
-        } else {
-            failure
-        };
+        if self.profile.chart.plain_secrets().is_empty() {
+            failure = failure.hint(format!("{new}mqctl credentials rotate {name}"));
+        }
         failure.hint(format!("or write the brokers' password to {place}, then: mqctl credentials adopt {name}"))
     }
 

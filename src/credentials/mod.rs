@@ -19,7 +19,7 @@ use crate::tools::target::Target;
 use broker_check::BrokerAnswer;
 use source::{resolve, source_of};
 
-pub(crate) use source::{SourceCheck, in_words, try_sources};
+pub(crate) use source::{SourceCheck, try_sources};
 
 pub mod adoption;
 mod advice;
@@ -58,7 +58,7 @@ impl ResolvedCredentials {
         found.map_or(&CredentialOrigin::Generated, |(_, origin)| origin)
     }
 
-    fn from(&self, origin: &CredentialOrigin) -> Vec<SecretKind> {
+    fn with_origin(&self, origin: &CredentialOrigin) -> Vec<SecretKind> {
         SecretKind::BOTH.into_iter().filter(|&name| self.origin(name) == origin).collect()
     }
 
@@ -85,12 +85,12 @@ impl ResolvedCredentials {
 
     /// Returns the secrets that were not found, so that mqctl has to generate them.
     pub fn to_generate(&self) -> Vec<SecretKind> {
-        self.from(&CredentialOrigin::Generated)
+        self.with_origin(&CredentialOrigin::Generated)
     }
 
     /// Returns the secrets that only the cluster has, because the secrets file was lost.
     pub fn missing_in_file(&self) -> Vec<SecretKind> {
-        self.from(&CredentialOrigin::Cluster)
+        self.with_origin(&CredentialOrigin::Cluster)
     }
 
     pub fn file_name(&self) -> String {
@@ -98,7 +98,7 @@ impl ResolvedCredentials {
     }
 
     /// Returns where these secrets come from, as text for the plan.
-    pub fn in_words(&self, names: &[SecretKind]) -> String {
+    pub fn describe_sources(&self, names: &[SecretKind]) -> String {
         let source = |name: SecretKind| match self.origin(name) {
             CredentialOrigin::Profile(source) => source.clone(),
             // An earlier step of the plan writes the secrets from other places to this file.
@@ -153,8 +153,7 @@ pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<R
             Some(source @ SecretSource::Command(_)) if !approved => {
                 kept.remove(name);
                 output::print_status(&format!(
-                    "warning: the {name} is not compared: its {} is not approved on this computer (--allow-commands runs it)",
-                    in_words(source)
+                    "warning: the {name} is not compared: its {source} is not approved on this computer (--allow-commands runs it)"
                 ));
             }
             _ => wanted.push(name),
@@ -174,7 +173,7 @@ fn gather(
     for &name in wanted {
         if let Some(source) = source_of(profile, name) {
             let secret = resolve(context, profile, name, source)?;
-            found.insert(name, secret, CredentialOrigin::Profile(in_words(source)));
+            found.insert(name, secret, CredentialOrigin::Profile(source.to_string()));
         }
     }
     found.add_missing(kept, &CredentialOrigin::File);

@@ -39,7 +39,7 @@ pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceChe
             SecretSource::Command(_) if !approved => Err("not run (--allow-commands runs it)"),
             _ => Ok(resolve(context, profile, name, source).map(drop)),
         };
-        Some(SourceCheck { name, source: in_words(source), usable })
+        Some(SourceCheck { name, source: source.to_string(), usable })
     };
     SecretKind::BOTH.into_iter().filter_map(check).collect()
 }
@@ -74,7 +74,7 @@ fn require_usable(secret: Secret, name: SecretKind, source: &SecretSource) -> Re
         problem = Some("it is a reference or a variable that was not replaced");
     }
     match problem {
-        Some(problem) => Err(anyhow!("{} contains no usable value: {problem}", in_words(source))),
+        Some(problem) => Err(anyhow!("{source} contains no usable value: {problem}")),
         None => Ok(secret),
     }
 }
@@ -103,15 +103,6 @@ fn read_source(context: &Context, profile: &Profile, source: &SecretSource) -> R
             let data = object["data"][key].as_str().and_then(Secret::from_base64);
             data.with_context(|| format!("Secret `{name}` has no key `{key}`"))
         }
-    }
-}
-
-pub(crate) fn in_words(source: &SecretSource) -> String {
-    match source {
-        SecretSource::Env(name) => format!("${name}"),
-        SecretSource::File(path) => path.display().to_string(),
-        SecretSource::Command(words) => format!("command `{}`", words.first().map_or("", String::as_str)),
-        SecretSource::Secret { name, .. } => format!("Secret {name}"),
     }
 }
 

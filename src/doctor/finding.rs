@@ -1,6 +1,6 @@
 //! The findings of `mqctl doctor`, and how they are grouped by their cause. Pure.
 
-use serde_json::{Value, json};
+use serde::{Serialize, Serializer};
 
 use crate::error::code::ErrorCode;
 
@@ -67,7 +67,14 @@ impl Layer {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+impl Serialize for Layer {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.word())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Severity {
     Information,
     Warning,
@@ -75,14 +82,6 @@ pub enum Severity {
 }
 
 impl Severity {
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Information => "information",
-            Self::Warning => "warning",
-            Self::Error => "error",
-        }
-    }
-
     pub fn mark(self) -> &'static str {
         match self {
             Self::Information => "i",
@@ -93,7 +92,7 @@ impl Severity {
 }
 
 /// A problem that exists or is expected.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub code: ErrorCode,
     pub severity: Severity,
@@ -102,8 +101,10 @@ pub struct Finding {
     /// The pods, volume claims or queues that have the problem.
     pub subjects: Vec<String>,
     /// One sentence.
+    #[serde(rename = "message")]
     pub title: String,
     /// The observations that prove the problem.
+    #[serde(rename = "proof")]
     pub evidence: Vec<String>,
     /// A command to paste, or a line of the profile to change.
     pub fix: String,
@@ -220,9 +221,10 @@ pub(super) fn pods_do(pods: &[&str], one: &'static str, many: &'static str) -> S
 }
 
 /// A finding with its layer and its consequences.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FindingGroup {
     pub layer: Layer,
+    #[serde(flatten)]
     pub finding: Finding,
     pub consequences: Vec<Finding>,
 }
@@ -248,24 +250,6 @@ pub fn group_by_cause(mut found: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
         cause.consequences = consequences;
     }
     groups
-}
-
-impl FindingGroup {
-    pub fn to_json(&self) -> Value {
-        let mut json = self.finding.to_json();
-        json["layer"] = json!(self.layer.word());
-        json["consequences"] = self.consequences.iter().map(Finding::to_json).collect();
-        json
-    }
-}
-
-impl Finding {
-    fn to_json(&self) -> Value {
-        json!({
-            "code": self.code.as_str(), "severity": self.severity.word(), "forecast": self.forecast,
-            "subjects": self.subjects, "message": self.title, "proof": self.evidence, "fix": self.fix, "risk": self.risk,
-        })
-    }
 }
 
 #[cfg(test)]

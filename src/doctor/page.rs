@@ -169,7 +169,7 @@ impl<'a> Page<'a> {
             "verdict": self.verdict.word(), "healthy": self.verdict == Verdict::Healthy,
             "failedReads": self.snapshot.failed_reads,
             "checks": RULES.len(), "notReached": unchecked, "notes": self.notes(),
-            "findings": self.groups.iter().map(FindingGroup::to_json).collect::<Vec<_>>(),
+            "findings": self.groups,
             "nodes": self.snapshot.brokers.iter().map(node).collect::<Vec<_>>(),
         })
     }

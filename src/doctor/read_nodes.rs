@@ -214,10 +214,6 @@ impl PartialReading {
         }
     }
 
-    fn last_run(&self) -> Option<LastRun> {
-        self.logs.iter().find_map(|log| LastRun::of(log))
-    }
-
     /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to. If the container
     /// runs, it has a volume, even if the claim has an unexpected name.
     pub(super) fn mark_empty_volume(&mut self, taken: Timestamp, observed: &ClusterState) {
@@ -234,7 +230,7 @@ impl PartialReading {
     }
 
     pub(super) fn attach_last_run(&mut self) {
-        let last_run = self.last_run().filter(|_| !self.runs());
+        let last_run = self.logs.iter().find_map(|log| LastRun::of(log)).filter(|_| !self.runs());
         // If the container runs and its log does not report the lock, the upgrade may still be in progress.
         let says_locked = self.logs.iter().any(|log| log.contains("previous_upgrade_failed"));
         let is_stale = says_locked || !self.pod.is_running();
@@ -250,14 +246,9 @@ impl PartialReading {
         self.pod.started.as_deref().filter(|_| !serves).and_then(Timestamp::read)
     }
 
-    /// Returns how far the broker has booted, if it is booting.
-    fn phase(&self) -> Option<BootPhase> {
-        let boots = matches!(self.pod.state, PodState::Booting(_));
-        boots.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name))
-    }
-
     pub(super) fn into_evidence(self, kept: &SavedReadings) -> NodeEvidence {
-        let phase = self.phase();
+        let is_booting = matches!(self.pod.state, PodState::Booting(_));
+        let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
         let runs = self.runs();
         let started = self.started().filter(|_| !runs);
         let unread = self.reading.as_ref().err().cloned();

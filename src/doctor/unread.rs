@@ -25,10 +25,10 @@ pub(super) fn of_logs(reply: &CommandOutput, pods: &[Pod], container: &str) -> O
     }
     // With `--ignore-errors`, kubectl prints the error of a pod among the log lines and exits with 0.
     let error = reply.stdout.lines().find(|line| line.starts_with("error: "));
-    Some(error.map_or_else(
-        || FailedRead::from_reply(LOGS, reply),
-        |line| FailedRead::from_failure(LOGS, kubectl::failure_in_words(LOGS, line)),
-    ))
+    Some(match error {
+        Some(line) => FailedRead::from_failure(LOGS, kubectl::failure_in_words(LOGS, line)),
+        None => FailedRead::from_reply(LOGS, reply),
+    })
 }
 
 impl ProbeOutput {

@@ -4,15 +4,16 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 /// Defines the codes in the order in which `mqctl explain` lists them. Each code has a page of the same name in `pages`.
 macro_rules! error_codes {
     ($($variant:ident = $name:literal,)+) => {
         /// The stable code of an error or a finding that has a page in `mqctl explain`.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
         pub enum ErrorCode {
-            $(#[value(name = $name)] $variant,)+
+            $(#[value(name = $name)] #[serde(rename = $name)] $variant,)+
         }
 
         impl ErrorCode {

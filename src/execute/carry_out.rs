@@ -8,7 +8,8 @@ use super::run;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::outcome_of;
-use crate::execute::execution::{Execution, ExecutionReport, MessageCounts, TransferResult};
+use crate::execute::execution::{Execution, ExecutionReport};
+use crate::plan::lint::LintWarning;
 use crate::plan::{Impact, Plan};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt::Interactivity;
@@ -28,8 +29,7 @@ impl Context {
             return Ok(ExitCode::Success);
         }
         self.show(plan);
-        require_consent(self.interactivity, plan, self.globals.yes, self.globals.confirm.as_deref())?;
-        self.stop_if_interrupted()?;
+        require_consent(self, plan)?;
         let report = self.execute(plan, vault)?;
         Ok(self.print_report(plan, report))
     }
@@ -46,8 +46,7 @@ impl Context {
         if plan.impact() > Impact::Additive {
             self.show(plan);
         }
-        require_consent(self.interactivity, plan, self.globals.yes, self.globals.confirm.as_deref())?;
-        self.stop_if_interrupted()?;
+        require_consent(self, plan)?;
         let report = self.execute(plan, vault)?;
         Ok(self.print_failure(plan, report))
     }
@@ -66,11 +65,10 @@ impl Context {
         if self.globals.dry_run {
             return Ok(None);
         }
-        match require_consent(self.interactivity, plan, self.globals.yes, self.globals.confirm.as_deref()) {
+        match require_consent(self, plan) {
             Err(error) if is_optional && outcome_of(&error) == ExitCode::Failed => return Ok(None),
             consent => consent?,
         }
-        self.stop_if_interrupted()?;
         let report = self.execute(plan, &mut SecretStore::default())?;
         self.stop_if_interrupted()?;
         report.failed.map_or(Ok(Some(report.volumes)), |(_, error)| Err(error))
@@ -82,6 +80,7 @@ impl Context {
     }
 
     fn execute(&self, plan: &Plan, vault: &mut SecretStore) -> Result<ExecutionReport> {
+        self.stop_if_interrupted()?;
         run::require_writable(plan)?;
         if let Some(error) = self.known.get().and_then(|known| known.remember().err()) {
             output::print_status(&format!(
@@ -92,19 +91,16 @@ impl Context {
         lock.take()?;
         let progress =
             Progress::new(self.interactivity == Interactivity::Interactive && !self.globals.quiet, self.globals.quiet);
-        let mut run = Execution {
+        let run = Execution {
             context: self,
             plan,
             vault,
             progress: &progress,
             lock: &lock,
-            exposed: None,
-            counted: MessageCounts::default(),
-            moved: TransferResult::default(),
-            volumes: Vec::new(),
+            report: ExecutionReport::default(),
             instead: None,
         };
-        let report = lock.with_renewal(|| run::execute(&mut run));
+        let report = lock.with_renewal(|| run::execute(run));
         lock.release();
         lease::remove_abandoned(self, plan);
         Ok(report)
@@ -113,30 +109,21 @@ impl Context {
     fn show(&self, plan: &Plan) {
         if self.interactivity == Interactivity::Interactive || self.globals.verbose > 0 {
             output::print_status(&plan.to_text());
-        } else {
-            let (changes, destroys) = (plan.count(Impact::Modifying), plan.count(Impact::Destructive));
-            output::print_status(&format!(
-                "{}: {}: {changes} to change, {destroys} to destroy",
-                plan.target.path(),
-                plan.verb
-            ));
-            for diff in plan.diffs() {
-                output::print_status(diff);
-            }
-            for line in plan.notes.to_log_lines() {
-                output::print_status(&line);
-            }
-            for warning in &plan.warnings {
-                output::print_status(&format!("warning: {warning}"));
-            }
+            return;
         }
+        let (changes, destroys) = (plan.count(Impact::Modifying), plan.count(Impact::Destructive));
+        let (path, verb) = (plan.target.path(), plan.verb);
+        let mut lines = vec![format!("{path}: {verb}: {changes} to change, {destroys} to destroy")];
+        lines.extend(plan.diffs().map(str::to_owned));
+        lines.extend(plan.notes.forecast.iter().map(LintWarning::in_one_line));
+        lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+        output::print_status(&lines.join("\n"));
     }
 
     fn print_report(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
         if self.json() {
             output::print_result(&output::to_json_text(&report.to_json(plan)));
-        }
-        if report.failed.is_none() && !self.json() {
+        } else if report.failed.is_none() {
             if let Some(exposed) = &report.exposed {
                 output::print_result(&exposed.to_string());
             }

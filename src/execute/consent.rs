@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use crate::context::Context;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -13,14 +14,15 @@ use crate::terminal::prompt::{self, Interactivity};
 /// # Errors
 /// The required confirmation is missing and mqctl runs non-interactively (exit 64), or the user declines (exit 1).
 /// Nothing was changed.
-pub(crate) fn require_consent(person: Interactivity, plan: &Plan, yes: bool, confirm: Option<&str>) -> Result<()> {
+pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<()> {
+    let confirm = context.globals.confirm.as_deref();
     match plan.impact() {
         Impact::ReadOnly | Impact::Additive => Ok(()),
         // `--confirm RELEASE` includes changes that delete nothing: the rest of an interrupted plan may delete no more
         // data.
-        Impact::Modifying if yes || confirm == Some(plan.target.release.as_str()) => Ok(()),
-        Impact::Modifying => confirm_changes(person, plan),
-        Impact::Destructive => confirm_by_name(person, plan, confirm),
+        Impact::Modifying if context.globals.yes || confirm == Some(plan.target.release.as_str()) => Ok(()),
+        Impact::Modifying => confirm_changes(context.interactivity, plan),
+        Impact::Destructive => confirm_by_name(context.interactivity, plan, confirm),
     }
 }
 

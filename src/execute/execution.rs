@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::cluster::external_service::ExternalAddress;
 use crate::context::Context;
-use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
 use crate::execute::lease::ReleaseLease;
@@ -30,14 +29,6 @@ pub(crate) struct ReachableAddress {
 impl Display for ReachableAddress {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "external address: {}", self.way.urls(&self.username).join("   "))
-    }
-}
-
-impl ReachableAddress {
-    pub(crate) fn to_json(&self) -> Value {
-        let mut json = self.way.to_json(&self.username);
-        json["answers"] = json!(self.answers);
-        json
     }
 }
 
@@ -157,11 +148,16 @@ impl TransferResult {
     }
 }
 
+#[derive(Serialize)]
+pub(crate) struct CompletedStep {
+    pub(crate) title: String,
+    pub(crate) seconds: f64,
+}
+
 /// The result of a run: the steps that are done, failed or not reached, and what they found.
 #[derive(Default)]
 pub(crate) struct ExecutionReport {
-    /// The title and the duration in seconds of each completed step.
-    pub(crate) done: Vec<(String, f64)>,
+    pub(crate) done: Vec<CompletedStep>,
     /// Titles of the steps that were not reached.
     pub(crate) not_reached: Vec<String>,
     /// The address for clients outside the cluster, if a step waited for it.
@@ -184,22 +180,18 @@ impl ExecutionReport {
     }
 
     pub(crate) fn to_json(&self, plan: &Plan) -> Value {
-        let done: Vec<Value> = self
-            .done
-            .iter()
-            .map(|(title, seconds)| json!({"title": title, "seconds": (seconds * 10.0).round() / 10.0}))
-            .collect();
         let failed = self.failed.as_ref().map(|(title, error)| {
-            let code = error::error_code_of(error).map(ErrorCode::as_str);
+            let code = error::error_code_of(error);
             json!({"title": title, "message": format!("{error:#}"), "code": code})
         });
         let mut report = json!({
             "apiVersion": "mqctl/v1", "kind": "Report", "target": plan.target, "verb": plan.verb,
             "outcome": self.outcome().meaning(), "exitCode": self.outcome().code(),
-            "done": done, "failed": failed, "notReached": self.not_reached,
+            "done": self.done, "failed": failed, "notReached": self.not_reached,
         });
         if let Some(exposed) = &self.exposed {
-            report["exposed"] = exposed.to_json();
+            report["exposed"] = exposed.way.to_json(&exposed.username);
+            report["exposed"]["answers"] = json!(exposed.answers);
         }
         if let Some(counted) = self.counted.to_json() {
             report["counted"] = counted;
@@ -218,11 +210,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) vault: &'a mut SecretStore,
     pub(crate) progress: &'a Progress,
     pub(crate) lock: &'a ReleaseLease<'a>,
-    /// The address for clients outside the cluster, for the report.
-    pub(crate) exposed: Option<ReachableAddress>,
-    pub(crate) counted: MessageCounts,
-    pub(crate) moved: TransferResult,
-    pub(crate) volumes: Vec<Result<String, String>>,
+    pub(crate) report: ExecutionReport,
     /// Replaces the completion message of the current step if the step could not do everything that was planned.
     pub(crate) instead: Option<String>,
 }

@@ -102,8 +102,7 @@ impl<'a> ReleaseLease<'a> {
     /// Another mqctl process holds the Lease (exit 75), or kubectl reports another error.
     pub(crate) fn create(&self, with_namespace: bool, secret: &[StdinPart], vault: &SecretStore) -> Result<bool> {
         let target = self.target;
-        let mine = if self.holds() { None } else { Some(self.mine()) };
-        let object = mine.map(|lease| lease.manifest(target, self.name));
+        let object = self.lease().is_none().then(|| self.mine().manifest(target, self.name));
         let asked = object.is_some();
         let namespace = with_namespace.then(|| kubectl::namespace(target));
         let reply = self.context.tools.run(&lease::create_with(target, namespace, object, secret), vault)?;
@@ -258,10 +257,6 @@ impl ReleaseLease<'_> {
             let (name, profile) = (self.name, self.profile());
             output::print_status(&format!("warning: cannot delete the Lease {name}; run mqctl unlock {profile}"));
         }
-    }
-
-    fn holds(&self) -> bool {
-        self.lease().is_some()
     }
 
     fn lease(&self) -> Option<Lease> {

@@ -20,8 +20,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// continues without the numbers.
 pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
     let reply = run.run(&queues::question(&run.plan.target, pod))?;
-    run.counted.before = queues::read(&reply);
-    let words = match &run.counted.before {
+    run.report.counted.before = queues::read(&reply);
+    let words = match &run.report.counted.before {
         Some(queues) => format!("{}, {}", show_queues(queues.queues.len()), show_messages(queues.messages)),
         None => format!("{pod} did not report its queues"),
     };
@@ -39,18 +39,18 @@ pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()>
     let led = wait::poll(run, LIMIT.min(run.plan.limit), || {
         let reply = run.run(&question)?;
         let Some(answer) = queues::read(&reply) else { return Ok(Some(false)) };
-        let all = answer.leaderless.is_empty();
         seen = answer;
-        Ok(Some(all))
+        Ok(Some(seen.leaderless.is_empty()))
     })?;
     if !led {
         return Err(leaderless(pod, &seen).into());
     }
-    let before = run.counted.before.as_ref().map(|before| format!("; before: {}", show_messages(before.messages)));
+    let before =
+        run.report.counted.before.as_ref().map(|before| format!("; before: {}", show_messages(before.messages)));
     let (queues, messages) = (show_queues(seen.queues.len()), show_messages(seen.messages));
     run.progress.message(&format!("{queues}, each with a leader, {messages}{}", before.unwrap_or_default()));
-    run.counted.agreed = run.plan.impact() == Impact::Destructive;
-    run.counted.after = Some(seen);
+    run.report.counted.agreed = run.plan.impact() == Impact::Destructive;
+    run.report.counted.after = Some(seen);
     Ok(())
 }
 
@@ -78,11 +78,7 @@ mod tests {
                 messages,
             })
         };
-        let counted = |before: Option<QueueOverview>, after: Option<QueueOverview>| MessageCounts {
-            before,
-            after,
-            agreed: false,
-        };
+        let counted = |before, after| MessageCounts { before, after, agreed: false };
         let all = || queues(&["/ a", "/ b"], 9);
         let lacks = counted(all(), queues(&["/ a", "/ new"], 9));
         assert!(lacks.has_unconfirmed_loss(), "a new queue does not replace it");

@@ -33,8 +33,8 @@ pub(super) fn read(run: &mut Execution<'_>, create: &CommandSpec, helpers: &[Str
         Ok(helpers.iter().map(|_| Err(why.clone())).collect())
     };
     delete_helper_pods(context, target, helpers)?;
-    run.volumes = read?;
-    let count = run.volumes.iter().filter(|volume| volume.is_ok()).count();
+    run.report.volumes = read?;
+    let count = run.report.volumes.iter().filter(|volume| volume.is_ok()).count();
     run.instead = Some(format!("{count} of {} volumes read", helpers.len()));
     Ok(())
 }

@@ -9,7 +9,7 @@ use super::{backup, create_secret, external_address, health, queue_check, read_b
 use crate::chart;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::execute::execution::{Execution, ExecutionReport};
+use crate::execute::execution::{CompletedStep, Execution, ExecutionReport};
 use crate::plan::{Action, Plan, Step};
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::secret::Secret;
@@ -42,30 +42,25 @@ fn written(action: &Action) -> Option<(&Path, &'static str)> {
 }
 
 /// Runs the steps in order until one fails. The steps after it are reported as not reached.
-#[expect(clippy::disallowed_methods, reason = "door: the account says how long each step took")]
-pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
-    let mut report = ExecutionReport::default();
+#[expect(clippy::disallowed_methods, reason = "door: the report says how long each step took")]
+pub(crate) fn execute(mut run: Execution<'_>) -> ExecutionReport {
     for step in &run.plan.steps {
-        if report.failed.is_some() {
-            report.not_reached.push(step.title.clone());
+        if run.report.failed.is_some() {
+            run.report.not_reached.push(step.title.clone());
             continue;
         }
         let begun = Instant::now();
-        match run_step(run, step) {
+        match run_step(&mut run, step) {
             Ok(()) => {
                 let seconds = begun.elapsed().as_secs_f64();
                 let done = run.instead.take().unwrap_or_else(|| step.done.clone());
                 run.progress.finish_step(&done, seconds);
-                report.done.push((done, seconds));
+                run.report.done.push(CompletedStep { title: done, seconds: (seconds * 10.0).round() / 10.0 });
             }
-            Err(error) => report.failed = Some((step.title.clone(), error)),
+            Err(error) => run.report.failed = Some((step.title.clone(), error)),
         }
     }
-    report.exposed = run.exposed.take();
-    report.counted = std::mem::take(&mut run.counted);
-    report.volumes = std::mem::take(&mut run.volumes);
-    report.moved = std::mem::take(&mut run.moved);
-    report
+    run.report
 }
 
 fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
@@ -88,46 +83,35 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
             if let Err(error) = secrets_file::write_secrets(file, run.vault, write) {
                 run.instead = Some(format!("{error:#}; the credentials are only in the Secret in the cluster"));
             }
-            Ok(())
         }
         Action::CreateSecret { with_namespace, secret, generate } => {
-            create_secret::create(run, *with_namespace, secret, generate)
+            create_secret::create(run, *with_namespace, secret, generate)?;
         }
-        Action::Generate(name) => {
-            run.vault.insert(*name, Secret::generate()?);
-            Ok(())
-        }
-        Action::UseNextIfUnset(name) => {
-            run.vault.use_next_if_unset(*name);
-            Ok(())
-        }
-        Action::BackUpSecretsFile { file, copy } => secrets_file::back_up(file, copy),
-        Action::ReplaceSecrets { file, names } => secrets_file::write_secrets(file, run.vault, names),
+        Action::Generate(name) => run.vault.insert(*name, Secret::generate()?),
+        Action::UseNextIfUnset(name) => run.vault.use_next_if_unset(*name),
+        Action::BackUpSecretsFile { file, copy } => secrets_file::back_up(file, copy)?,
+        Action::ReplaceSecrets { file, names } => secrets_file::write_secrets(file, run.vault, names)?,
         Action::ActivateNextSecret { name, file } => {
             run.vault.activate_next(*name);
-            match file {
-                Some(file) => secrets_file::write_secrets(file, run.vault, &[*name]),
-                None => Ok(()),
+            if let Some(file) = file {
+                secrets_file::write_secrets(file, run.vault, &[*name])?;
             }
         }
-        Action::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask),
-        Action::ExtractChart(folder) => chart::extract(folder).context("cannot extract the built-in chart"),
-        Action::Run(call) => run.require(call).map(drop),
-        Action::RunAndSave { call, file } => {
-            let reply = run.require(call)?;
-            backup::save(file, &reply.stdout)
-        }
-        Action::RunIgnoringErrors(call) => run.run(call).map(drop),
-        Action::ReadVolumes { create, helpers } => read_volumes::read(run, create, helpers),
-        Action::Wait(condition) => wait::wait_for(run, condition),
-        Action::CountMessages(pod) => queue_check::count(run, pod),
-        Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod),
-        Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod),
-        Action::CheckTransfer(it) => transfer::check(run, it),
-        Action::VerifyHealth(expected) => health::until_healthy(run, expected),
+        Action::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,
+        Action::ExtractChart(folder) => chart::extract(folder).context("cannot extract the built-in chart")?,
+        Action::Run(call) => drop(run.require(call)?),
+        Action::RunAndSave { call, file } => backup::save(file, &run.require(call)?.stdout)?,
+        Action::RunIgnoringErrors(call) => drop(run.run(call)?),
+        Action::ReadVolumes { create, helpers } => read_volumes::read(run, create, helpers)?,
+        Action::Wait(condition) => wait::wait_for(run, condition)?,
+        Action::CountMessages(pod) => queue_check::count(run, pod)?,
+        Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
+        Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod)?,
+        Action::CheckTransfer(it) => transfer::check(run, it)?,
+        Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
         Action::WaitForAddress(reach) => {
-            run.exposed = Some(external_address::find_reachable_address(run, reach)?);
-            Ok(())
+            run.report.exposed = Some(external_address::find_reachable_address(run, reach)?);
         }
     }
+    Ok(())
 }

@@ -78,7 +78,7 @@ fn count(run: &mut Execution<'_>, it: &TransferCheck, both: bool) -> Result<()> 
     let certain = before.new.messages + if is_moving { old.ready() } else { old.messages() };
     run.progress.message(&format!("before: {}", describe(it, before)));
     let served = is_served(&old) || new.as_ref().is_some_and(is_served);
-    run.moved = TransferResult { before: Some(before), certain, served, ..TransferResult::default() };
+    run.report.moved = TransferResult { before: Some(before), certain, served, ..TransferResult::default() };
     Ok(())
 }
 
@@ -95,7 +95,7 @@ fn describe(it: &TransferCheck, BothTotals { old, new }: BothTotals) -> String {
 
 fn until_empty(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
     let limit = run.plan.limit;
-    let all = run.moved.before.map_or(0, |before| before.old.messages);
+    let all = run.report.moved.before.map_or(0, |before| before.old.messages);
     let (mut last_count, mut last) = (None, None);
     let is_empty = wait::poll(run, limit, || {
         let Some(inventory) = read_inventory(run, &it.old)? else { return Ok(Some(false)) };
@@ -107,7 +107,7 @@ fn until_empty(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
         last = Some(inventory);
         Ok(Some(is_empty))
     })?;
-    run.moved.served |= last.as_ref().is_none_or(is_served);
+    run.report.moved.served |= last.as_ref().is_none_or(is_served);
     if is_empty { Ok(()) } else { Err(not_empty(it, last.as_ref(), limit).into()) }
 }
 
@@ -130,9 +130,9 @@ fn compare(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
     let old = complete_inventory(run, &it.old)?;
     let after = totals(&old, Some(&new));
     run.progress.message(&format!("now: {}", describe(it, after)));
-    run.moved.after = Some(after);
-    run.moved.missing = missing(&old, &new);
-    run.moved.served |= is_served(&old) || is_served(&new);
+    run.report.moved.after = Some(after);
+    run.report.moved.missing = missing(&old, &new);
+    run.report.moved.served |= is_served(&old) || is_served(&new);
     Ok(())
 }
 
@@ -165,8 +165,8 @@ fn require_ready_to_retire(run: &mut Execution<'_>, it: &TransferCheck) -> Resul
     let old = complete_inventory(run, &it.old)?;
     let both = totals(&old, Some(&new));
     run.progress.message(&format!("now: {}", describe(it, both)));
-    run.moved.before = Some(both);
-    run.moved.after = Some(both);
+    run.report.moved.before = Some(both);
+    run.report.moved.after = Some(both);
     still_in_use(it, &old, &new).map_or(Ok(()), |failure| Err(failure.into()))
 }
 

@@ -53,7 +53,7 @@ pub(crate) mod unlock;
 pub(crate) mod upgrade;
 pub(crate) mod version_check;
 
-/// `1 volume`, `3 volumes`
+/// Returns a number with its noun: `1 volume`, `3 volumes`.
 fn count(number: usize, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
@@ -147,20 +147,22 @@ impl Plan {
             }
             steps.push(json);
         }
+        let notes = &self.notes;
+        let explanations: Value =
+            notes.explanations.iter().map(|(label, text)| json!({"about": label, "text": text})).collect();
         json!({
             "apiVersion": "mqctl/v1", "kind": "Plan", "target": self.target, "verb": self.verb, "steps": steps,
             "changes": self.changes(), "objects": self.changes, "warnings": self.warnings,
-            "told": self.notes.explanations_to_json(),
-            "drift": self.notes.drift_to_json(), "forecast": lint::to_json(&self.notes.forecast),
+            "told": explanations, "forecast": lint::to_json(&notes.forecast),
+            "drift": drift::to_json(notes.fixed_by_steps.iter().chain(&notes.drift)),
         })
     }
 
     /// Returns the plan as text, without a line break at the end.
     pub fn to_text(&self) -> String {
-        let mut lines = vec![format!("{}     {}", self.target.headline(), self.summary)];
-        if self.steps.is_empty() {
-            lines = vec![format!("{}     {}", self.target.headline(), self.no_change_message)];
-        } else {
+        let summary = if self.steps.is_empty() { &self.no_change_message } else { &self.summary };
+        let mut lines = vec![format!("{}     {summary}", self.target.headline())];
+        if !self.steps.is_empty() {
             lines.extend(self.steps_in_text());
         }
         lines.extend(self.notes.lines());

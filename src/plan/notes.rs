@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
 use super::drift::{self, Difference, DriftKind};
 use super::lint::{self, LintWarning};
 use super::recreate_statefulset;
@@ -48,23 +46,10 @@ impl Outlook {
         }
     }
 
-    pub(super) fn explanations_to_json(&self) -> Value {
-        self.explanations.iter().map(|(word, line)| json!({"about": word, "text": line})).collect()
-    }
-
-    pub(super) fn drift_to_json(&self) -> Value {
-        drift::to_json(self.fixed_by_steps.iter().chain(&self.drift))
-    }
-
     /// Returns the sections that are printed below the steps.
     pub(super) fn lines(&self) -> Vec<String> {
         let explanations = self.explanations.iter().map(|(word, line)| format!("{word:<14}{line}"));
         explanations.chain(drift::lines(&self.drift)).chain(lint::lines(&self.forecast)).collect()
-    }
-
-    /// Returns one line for each lint warning, for the log of a pipeline.
-    pub(crate) fn to_log_lines(&self) -> Vec<String> {
-        self.forecast.iter().map(LintWarning::in_one_line).collect()
     }
 }
 

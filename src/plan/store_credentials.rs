@@ -52,7 +52,7 @@ fn create_secret(change: &ReleaseChange<'_>, names: &ResourceNames) -> Step {
     let with_namespace = change.observed.namespace == Existence::Missing;
     let generate = change.credentials.to_generate();
     let mut detail = match generate.as_slice() {
-        [] => change.credentials.in_words(&SecretKind::BOTH),
+        [] => change.credentials.describe_sources(&SecretKind::BOTH),
         new => format!("{}: generated, 32 characters", list(new)),
     };
     if with_namespace {
@@ -70,7 +70,7 @@ fn difference(change: &ReleaseChange<'_>) -> String {
     let is_missing = |name: &SecretKind| !noted.keys.iter().any(|key| key == name.secret_key());
     let missing: Vec<SecretKind> = SecretKind::BOTH.into_iter().filter(is_missing).collect();
     if !missing.is_empty() {
-        return change.credentials.in_words(&missing);
+        return change.credentials.describe_sources(&missing);
     }
     let what = if noted.tag.as_ref() == Some(tag) {
         "adds the keys that the chart reads".to_owned()

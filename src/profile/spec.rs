@@ -99,6 +99,17 @@ pub enum SecretSource {
     Secret { name: String, key: String },
 }
 
+impl std::fmt::Display for SecretSource {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Env(name) => write!(f, "${name}"),
+            Self::File(path) => write!(f, "{}", path.display()),
+            Self::Command(words) => write!(f, "command `{}`", words.first().map_or("", String::as_str)),
+            Self::Secret { name, .. } => write!(f, "Secret {name}"),
+        }
+    }
+}
+
 /// The time limits for Helm and for the brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeouts {

@@ -1,10 +1,11 @@
 //! What is known of each broker of a release after an outage, and what follows for its metadata store. Pure.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::node_reading::{MetadataStore, NodeReading, RaftPosition};
+use super::node_reading::{MetadataStore, NodeReading};
 use super::shutdown_order::{Confidence, ShutdownOrder};
 use crate::tools::rabbitmq::BootPhase;
 use crate::tools::timestamp::Timestamp;
@@ -51,6 +52,11 @@ impl NodeEvidence {
     /// Returns `None` if the broker could not be read.
     pub fn store(&self) -> Option<MetadataStore> {
         self.reading.as_ref().map(|reading| reading.store)
+    }
+
+    /// Returns whether the volume was read and contains no data.
+    pub fn is_blank(&self) -> bool {
+        self.store() == Some(MetadataStore::Blank)
     }
 
     /// Returns whether the broker waits for the Mnesia tables of its peers.
@@ -103,15 +109,14 @@ impl Quorum {
         let readings = || nodes.iter().filter_map(|node| node.reading.as_ref());
         let members = |reading: &NodeReading| reading.vm.as_ref()?.members.clone();
         let known: BTreeSet<String> = readings().filter_map(members).flatten().collect();
-        let mut copies: Vec<(&NodeReading, Option<RaftPosition>)> =
-            readings().filter(|reading| reading.store == MetadataStore::Khepri).map(|r| (r, r.raft())).collect();
+        let mut copies: Vec<&NodeReading> =
+            readings().filter(|reading| reading.store == MetadataStore::Khepri).collect();
         // The last index counts, not the commit index: a majority decides what is committed.
-        let reach = |raft: Option<RaftPosition>| raft.map(|raft| (raft.term, raft.last_index));
-        copies.sort_by(|(a, a_raft), (b, b_raft)| reach(*b_raft).cmp(&reach(*a_raft)).then(a.pod.cmp(&b.pod)));
+        copies.sort_by_key(|copy| (Reverse(copy.raft().map(|raft| (raft.term, raft.last_index))), &copy.pod));
         Self {
             members: if known.is_empty() { nodes.iter().map(|node| node.pod.clone()).collect() } else { known },
-            ranked: copies.iter().all(|(_, raft)| raft.is_some()),
-            with_data: copies.into_iter().map(|(reading, _)| reading.pod.clone()).collect(),
+            ranked: copies.iter().all(|copy| copy.raft().is_some()),
+            with_data: copies.into_iter().map(|copy| copy.pod.clone()).collect(),
         }
     }
 
@@ -145,6 +150,16 @@ impl Evidence {
         Self { taken, nodes, verdict }
     }
 
+    /// Returns the readings of the brokers that could be read.
+    pub fn readings(&self) -> impl Iterator<Item = &NodeReading> {
+        self.nodes.iter().filter_map(|node| node.reading.as_ref())
+    }
+
+    /// Returns the pods of the brokers that meet a condition.
+    pub fn pods_where(&self, condition: impl Fn(&NodeEvidence) -> bool) -> Vec<String> {
+        self.nodes.iter().filter(|node| condition(node)).map(|node| node.pod.clone()).collect()
+    }
+
     /// Returns whether every broker serves clients and has its metadata.
     pub fn healthy(&self) -> bool {
         self.nodes.iter().all(|node| node.runs && !node.runs_without_metadata())
@@ -162,19 +177,18 @@ impl Evidence {
 
     /// Returns the name by which its peers know this pod's broker, such as `rabbit@q-1.q-headless…`.
     pub fn name_of(&self, pod: &str) -> String {
-        let readings = self.nodes.iter().filter_map(|node| node.reading.as_ref());
-        let mut known = readings.filter(|reading| !reading.node.is_empty());
-        let renamed = known.next().map(|r| r.node.replacen(&format!("@{}", r.pod), &format!("@{pod}"), 1));
-        renamed.unwrap_or_else(|| format!("rabbit@{pod}"))
+        match self.readings().find(|reading| !reading.node.is_empty()) {
+            Some(reading) => reading.node.replacen(&format!("@{}", reading.pod), &format!("@{pod}"), 1),
+            None => format!("rabbit@{pod}"),
+        }
     }
 
     /// Returns the other pods whose brokers list this pod's broker as a member of their cluster. Returns `None` if no
     /// member list is known: Khepri's files, for example, do not contain one.
     pub fn known_as_member_by(&self, pod: &str) -> Option<Vec<&str>> {
-        let known = self.nodes.iter().filter(|node| node.pod != pod).map(|node| (node.pod.as_str(), peers(node)));
-        let known: Vec<(&str, Vec<String>)> = known.filter(|(_, peers)| !peers.is_empty()).collect();
-        let counts = |(_, peers): &&(&str, Vec<String>)| peers.iter().any(|peer| peer == pod);
-        (!known.is_empty()).then(|| known.iter().filter(counts).map(|(by, _)| *by).collect())
+        let mut others = self.nodes.iter().filter(|node| node.pod != pod && !peers(node).is_empty()).peekable();
+        others.peek()?;
+        Some(others.filter(|node| peers(node).iter().any(|peer| peer == pod)).map(|node| node.pod.as_str()).collect())
     }
 
     /// Returns the brokers that do not serve clients and could not be read.
@@ -184,14 +198,12 @@ impl Evidence {
 }
 
 fn mark_strangers(taken: Timestamp, nodes: &mut [NodeEvidence]) {
-    let peers: Vec<(String, Vec<String>)> = nodes.iter().map(|node| (node.pod.clone(), peers(node))).collect();
-    let counts = |of: &[String], pod: &String| of.contains(pod);
+    let lists: Vec<(String, Vec<String>)> = nodes.iter().map(|node| (node.pod.clone(), peers(node))).collect();
     // A broker that has booted on this volume may only have an old member list, as after a power failure.
     let never_joined = |node: &NodeEvidence| node.reading.as_ref().is_some_and(|reading| reading.last_boot().is_none());
     for node in nodes.iter_mut().filter(|node| node.runs || never_joined(node)) {
-        let own = peers.iter().find(|(pod, _)| *pod == node.pod).map(|(_, own)| own.clone()).unwrap_or_default();
-        let missed = |(pod, of): &(String, Vec<String>)| counts(of, &node.pod) && !counts(&own, pod);
-        if own == [node.pod.clone()] && peers.iter().any(missed) {
+        let is_listed_by_others = lists.iter().any(|(pod, members)| *pod != node.pod && members.contains(&node.pod));
+        if is_listed_by_others && peers(node) == [node.pod.as_str()] {
             node.is_separate_broker = true;
             if node.runs {
                 node.runs = false;

@@ -33,9 +33,7 @@ impl RecoveryInProgress {
 
     /// Returns the part of the ConfigMap that belongs to the note. The evidence in it has another field manager.
     pub fn object(&self, name: &str, release: &str) -> Value {
-        let mut object = clear_note(name, release);
-        object["data"] = json!({KEY: serde_json::to_string(self).unwrap_or_default()});
-        object
+        with_note(name, release, KEY, self)
     }
 }
 
@@ -49,8 +47,13 @@ pub fn saved_statefulset(object: &Value) -> Option<Value> {
 
 /// Returns the part of the ConfigMap that saves this StatefulSet.
 pub fn save_statefulset(name: &str, release: &str, set: &Value) -> Value {
+    with_note(name, release, SET, set)
+}
+
+/// Returns the ConfigMap with one note, as JSON under this key.
+pub(super) fn with_note(name: &str, release: &str, key: &str, note: &impl Serialize) -> Value {
     let mut object = clear_note(name, release);
-    object["data"] = json!({SET: set.to_string()});
+    object["data"] = json!({key: serde_json::to_string(note).unwrap_or_default()});
     object
 }
 

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::evidence::{Evidence, NodeEvidence, Quorum, ReadingSource, Verdict};
-use super::node_reading::{MetadataStore, NodeReading};
+use super::node_reading::MetadataStore;
 use super::reason::reason;
 use super::shutdown_order::{Confidence, ShutdownOrder};
 use crate::terminal::output::table;
 use crate::tools::target::Target;
-use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::{self, FailedRead, Verdict as Health};
 
 /// The input of the page.
@@ -61,7 +60,7 @@ impl Page<'_> {
         let nodes = &self.evidence.nodes;
         let stores = nodes.iter().filter_map(NodeEvidence::store).filter(|store| *store != MetadataStore::Blank);
         let store = stores.map(MetadataStore::word).next().map(|word| format!(" · {word}")).unwrap_or_default();
-        let read = nodes.iter().filter(|node| node.reading.is_some()).count();
+        let read = self.evidence.readings().count();
         let state = match &self.evidence.verdict {
             Verdict::Running(running) => format!("{} of {} brokers run", running.len(), nodes.len()),
             _ => "down".to_owned(),
@@ -92,7 +91,10 @@ impl Page<'_> {
         let damaged: Vec<&str> = self.evidence.without_metadata().map(|node| node.pod.as_str()).collect();
         let (_, why) = reason(self.evidence);
         let verdict = match &self.evidence.verdict {
-            Verdict::Running(_) | Verdict::Mixed if !damaged.is_empty() => of_damaged(&damaged, &why),
+            Verdict::Running(_) | Verdict::Mixed if !damaged.is_empty() => vec![
+                ("no metadata", format!("{}: {why}", damaged.join(", "))),
+                ("moved to", "the Khepri stores on the volumes".to_owned()),
+            ],
             Verdict::Running(running) => vec![("newest", format!("{}: {why}", running.join(", ")))],
             Verdict::Mnesia(order) => of_order(order, why, &self.evidence.nodes),
             Verdict::Khepri(quorum) => of_quorum(quorum, why),
@@ -103,52 +105,42 @@ impl Page<'_> {
     }
 
     fn warnings(&self) -> Vec<(&'static str, String)> {
-        let readings = || self.evidence.nodes.iter().filter_map(|node| node.reading.as_ref());
-        let pods = |has: fn(&NodeReading) -> bool| {
-            let pods: Vec<&str> = readings().filter(|r| has(r)).map(|reading| reading.pod.as_str()).collect();
-            (!pods.is_empty()).then(|| pods.join(", "))
-        };
+        let evidence = self.evidence;
         let mut warnings = Vec::new();
-        let known = readings().any(|reading| reading.store != MetadataStore::Blank);
-        let blank = self.evidence.nodes.iter().filter(|node| known && node.store() == Some(MetadataStore::Blank));
-        warnings.extend(
-            blank.map(|node| ("blank", blank_words(&node.pod, self.evidence.known_as_member_by(&node.pod).as_deref()))),
-        );
-        if let Some(pods) = pods(|reading| reading.force_load) {
-            warnings
-                .push(("force boot", format!("{pods}: the file force_load makes the next start load its own copy")));
+        if evidence.readings().any(|reading| reading.store != MetadataStore::Blank) {
+            for pod in evidence.pods_where(NodeEvidence::is_blank) {
+                warnings.push(("blank", blank_words(&pod, evidence.known_as_member_by(&pod).as_deref())));
+            }
         }
-        if let Some(pods) = pods(|reading| reading.upgrade_lock) {
-            let words =
-                "a schema upgrade was interrupted, and its lock file prevents each start; a recovery removes it";
-            warnings.push(("lock file", format!("{pods}: {words}")));
+        let forced = evidence.pods_where(|node| node.reading.as_ref().is_some_and(|r| r.force_load)).join(", ");
+        if !forced.is_empty() {
+            let text = format!("{forced}: the file force_load makes the next start load its own copy");
+            warnings.push(("force boot", text));
         }
-        let mut cookies: Vec<&String> = readings().filter_map(|reading| reading.cookie.as_ref()).collect();
-        cookies.sort();
-        cookies.dedup();
+        let locked = evidence.pods_where(|node| node.reading.as_ref().is_some_and(|r| r.upgrade_lock)).join(", ");
+        if !locked.is_empty() {
+            let text = "a schema upgrade was interrupted, and its lock file prevents each start; a recovery removes it";
+            warnings.push(("lock file", format!("{locked}: {text}")));
+        }
+        let cookies: BTreeSet<&String> = evidence.readings().filter_map(|reading| reading.cookie.as_ref()).collect();
         if cookies.len() > 1 {
-            warnings.push((
-                "cookies",
-                "the brokers' Erlang cookies differ, so they cannot connect to each other".to_owned(),
-            ));
+            let text = "the brokers' Erlang cookies differ, so they cannot connect to each other";
+            warnings.push(("cookies", text.to_owned()));
         }
         if !self.readers.is_empty() {
-            warnings
-                .push(("helper pods", format!("{}: created to read volumes, deleted again", self.readers.join(", "))));
+            let text = format!("{}: created to read volumes, deleted again", self.readers.join(", "));
+            warnings.push(("helper pods", text));
         }
-        let unread = self.evidence.nodes.iter().filter_map(|node| Some((node, node.unread.as_ref()?)));
-        warnings.extend(unread.map(|(node, why)| ("not read", format!("{}: {why}", node.pod))));
-        // The broker's own line already names the failures of its volume.
-        let has_line = |failed: &&FailedRead| {
-            self.evidence
-                .nodes
-                .iter()
-                .any(|node| node.unread.is_some() && failed.read.ends_with(&format!(" {}", node.pod)))
-        };
-        let others = self.failed.iter().filter(|failed| !has_line(failed));
-        warnings.extend(others.map(|failed| ("not read", format!("{}: {}", failed.read, failed.reason))));
-        let cures: BTreeSet<&String> = self.failed.iter().flat_map(|failed| &failed.hints).collect();
-        warnings.extend(cures.into_iter().map(|cure| ("fix", cure.clone())));
+        let mut failed: Vec<&FailedRead> = self.failed.iter().collect();
+        for node in &evidence.nodes {
+            let Some(why) = &node.unread else { continue };
+            warnings.push(("not read", format!("{}: {why}", node.pod)));
+            // That line already names the failed reads of this broker.
+            failed.retain(|failed| !failed.read.ends_with(&format!(" {}", node.pod)));
+        }
+        warnings.extend(failed.iter().map(|failed| ("not read", format!("{}: {}", failed.read, failed.reason))));
+        let hints: BTreeSet<&String> = self.failed.iter().flat_map(|failed| &failed.hints).collect();
+        warnings.extend(hints.into_iter().map(|hint| ("fix", hint.clone())));
         warnings
     }
 
@@ -207,26 +199,21 @@ fn drawing(order: &ShutdownOrder) -> Vec<String> {
 }
 
 fn row(node: &NodeEvidence) -> Vec<String> {
-    let dash = || "-".to_owned();
-    let (store, changed, seen) = node.reading.as_ref().map_or_else(
-        || (dash(), None, None),
-        |reading| (reading.store.word().to_owned(), reading.changed().or(reading.last_boot()), seen(reading)),
-    );
-    let first = node.reading.as_ref().map(|reading| reading.taken).unwrap_or_default();
-    let origin = match node.origin {
-        ReadingSource::Now if node.reading.is_none() => "no".to_owned(),
-        ReadingSource::Now => "now".to_owned(),
-        ReadingSource::Kept => format!("first at {first}"),
-        ReadingSource::Rewritten => format!("first at {first}; rewritten since"),
+    let Some(reading) = &node.reading else {
+        return [&node.pod, &node.standing, "-", "-", "-", "no"].map(str::to_owned).to_vec();
     };
-    let changed = changed.map_or_else(dash, |at: Timestamp| at.to_string());
-    vec![node.pod.clone(), node.standing.clone(), store, changed, seen.unwrap_or_else(dash), origin]
-}
-
-/// Returns what decides the order: on Mnesia the list of running members, on Khepri the end of the log.
-fn seen(reading: &NodeReading) -> Option<String> {
-    let list = || reading.running_at_shutdown.as_ref().map(|pods| pods.join(", "));
-    reading.raft().map(|raft| format!("term {}, index {}", raft.term, raft.last_index)).or_else(list)
+    let changed = reading.changed().or(reading.last_boot()).map_or("-".to_owned(), |at| at.to_string());
+    // What decides the order: on Khepri the end of the log, on Mnesia the list of running members.
+    let position = match reading.raft() {
+        Some(raft) => format!("term {}, index {}", raft.term, raft.last_index),
+        None => reading.running_at_shutdown.as_ref().map_or("-".to_owned(), |pods| pods.join(", ")),
+    };
+    let origin = match node.origin {
+        ReadingSource::Now => "now".to_owned(),
+        ReadingSource::Kept => format!("first at {}", reading.taken),
+        ReadingSource::Rewritten => format!("first at {}; rewritten since", reading.taken),
+    };
+    vec![node.pod.clone(), node.standing.clone(), reading.store.word().to_owned(), changed, position, origin]
 }
 
 fn of_order(order: &ShutdownOrder, why: String, nodes: &[NodeEvidence]) -> Vec<(&'static str, String)> {
@@ -247,8 +234,7 @@ fn of_order(order: &ShutdownOrder, why: String, nodes: &[NodeEvidence]) -> Vec<(
 /// Describes what happens if all brokers start together.
 fn together(order: &ShutdownOrder, nodes: &[NodeEvidence]) -> String {
     let lowest = &order.lowest;
-    let lost = |node: &&NodeEvidence| node.store() == Some(MetadataStore::Blank) && order.rank.contains(&node.pod);
-    if nodes.iter().any(|node| lost(&node)) {
+    if nodes.iter().any(|node| node.is_blank() && order.rank.contains(&node.pod)) {
         return "not before the lost member is forgotten: it may start as a separate, empty broker".to_owned();
     }
     if order.together_is_safe() {
@@ -258,13 +244,6 @@ fn together(order: &ShutdownOrder, nodes: &[NodeEvidence]) -> String {
     format!(
         "starting all brokers together loads the copy of {lowest}: queues and users declared after it stopped would be lost"
     )
-}
-
-fn of_damaged(damaged: &[&str], why: &str) -> Vec<(&'static str, String)> {
-    vec![
-        ("no metadata", format!("{}: {why}", damaged.join(", "))),
-        ("moved to", "the Khepri stores on the volumes".to_owned()),
-    ]
 }
 
 fn of_quorum(quorum: &Quorum, why: String) -> Vec<(&'static str, String)> {

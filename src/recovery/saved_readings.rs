@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::evidence::ReadingSource;
+use super::in_progress::with_note;
 use super::node_reading::{MetadataStore, NodeReading};
 use crate::tools::timestamp::Timestamp;
 
@@ -99,18 +100,14 @@ impl SavedReadings {
 
     /// Returns the ConfigMap, without any secret.
     pub fn object(&self, name: &str, release: &str) -> Value {
-        let mut metadata = json!({
-            "name": name,
-            "labels": {"app.kubernetes.io/instance": release, "app.kubernetes.io/managed-by": "mqctl"},
-        });
-        if let Some(version) = &self.version {
-            metadata["resourceVersion"] = json!(version);
-        }
         // More users may read ConfigMaps than Secrets, and a fingerprint confirms a guessed cookie.
         let mut kept = self.clone();
         kept.readings.values_mut().for_each(|reading| reading.cookie = None);
-        let text = serde_json::to_string(&kept).unwrap_or_default();
-        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {KEY: text}})
+        let mut object = with_note(name, release, KEY, &kept);
+        if let Some(version) = &self.version {
+            object["metadata"]["resourceVersion"] = json!(version);
+        }
+        object
     }
 }
 

@@ -59,23 +59,18 @@ impl ShutdownOrder {
         let both = |(a, b): &&(String, String)| before.contains(&(b.clone(), a.clone()));
         let contradictions: BTreeSet<_> = before.iter().filter(both).cloned().collect();
         let before: BTreeSet<_> = before.difference(&contradictions).cloned().collect();
-        let has_data =
-            |pod: &&String| !nodes.iter().any(|node| node.pod == **pod && node.store() == Some(MetadataStore::Blank));
+        let has_data = |pod: &&String| !nodes.iter().any(|node| node.pod == **pod && node.is_blank());
         let outlived = |pod: &String| before.iter().filter(|(first, _)| first == pod).count();
         let newest: Vec<&String> = members.iter().filter(|pod| outlived(pod) == 0).collect();
         let with_data: Vec<String> = newest.iter().copied().filter(has_data).cloned().collect();
         let mut rank: Vec<String> = members.iter().cloned().collect();
-        let key = |pod: &String| rank_of(pod, outlived(pod), &read, earliest_start(nodes));
-        rank.sort_by_cached_key(key);
+        rank.sort_by_cached_key(|pod| rank_of(pod, outlived(pod), &read, earliest_start(nodes)));
+        let is_read = |pod: &str| nodes.iter().any(|node| node.pod == pod && node.reading.is_some());
         Self {
             confidence: confidence(&newest, &with_data, &before, members.len()),
             lowest: members.first().cloned().unwrap_or_default(),
             newest: rank.iter().filter(|pod| with_data.contains(pod)).cloned().collect(),
-            unread: members
-                .iter()
-                .filter(|pod| !nodes.iter().any(|n| n.pod == **pod && n.reading.is_some()))
-                .cloned()
-                .collect(),
+            unread: members.iter().filter(|pod| !is_read(pod)).cloned().collect(),
             rank,
             contradictions,
             before,
@@ -150,9 +145,8 @@ fn outlived_by(
         && !reading.is_missing_from_own_list()
         && (alone || untouched(reading.member_list_time()))
     {
-        gone.extend(
-            members.iter().filter(|pod| !list.contains(pod)).map(|pod| (pod.clone(), reading.member_list_time())),
-        );
+        let at = reading.member_list_time();
+        gone.extend(members.iter().filter(|pod| !list.contains(pod)).map(|pod| (pod.clone(), at)));
     }
     let logged = reading.last_run.iter().flat_map(|run| &run.sights);
     let mut sights: Vec<&PeerEvent> = reading.sights.iter().chain(logged).filter(|s| untouched(Some(s.at))).collect();

@@ -1,25 +1,24 @@
 //! The table of recovery strategies, each with its risk and duration, or with the reason for its refusal. Pure.
 
-use super::evidence::{Evidence, Verdict};
-use super::node_reading::MetadataStore;
+use super::evidence::{Evidence, NodeEvidence, Verdict};
 use super::strategy::{StrategyOption, evaluate_all, recommended};
 use crate::terminal::output::table;
 
 /// Renders the allowed strategies with numbers, then the refused ones.
 pub(crate) fn render(options: &[StrategyOption]) -> Vec<String> {
     let best = recommended(options).map(|option| option.strategy);
-    let allowed = options.iter().filter(|option| option.details.is_ok()).enumerate().map(|(n, option)| {
-        let mark = if Some(option.strategy) == best { "recommended" } else { "" };
-        vec![(n + 1).to_string(), option.title(), option.risk.clone(), option.time(), mark.to_owned()]
-    });
-    let refused = options.iter().filter_map(|option| {
-        let why = option.details.as_ref().err()?;
-        Some(vec!["-".to_owned(), option.title(), format!("refused: {why}")])
-    });
-    let mut lines = vec!["recovery strategies".to_owned()];
-    for rows in [table(&allowed.collect::<Vec<_>>()), table(&refused.collect::<Vec<_>>())] {
-        lines.extend(rows.into_iter().map(|line| format!("  {line}").trim_end().to_owned()));
+    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    for option in options {
+        if let Err(why) = &option.details {
+            refused.push(vec!["-".to_owned(), option.title(), format!("refused: {why}")]);
+        } else {
+            let number = (allowed.len() + 1).to_string();
+            let mark = if Some(option.strategy) == best { "recommended" } else { "" };
+            allowed.push(vec![number, option.title(), option.risk.clone(), option.time(), mark.to_owned()]);
+        }
     }
+    let mut lines = vec!["recovery strategies".to_owned()];
+    lines.extend([table(&allowed), table(&refused)].concat().iter().map(|line| format!("  {line}")));
     lines
 }
 
@@ -36,7 +35,7 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<String> {
         );
     }
     let loses = "loses all messages, and all queues and users except those in the profile's `definitions:`";
-    let is_all_lost = evidence.nodes.iter().all(|node| node.store() == Some(MetadataStore::Blank));
+    let is_all_lost = evidence.nodes.iter().all(NodeEvidence::is_blank);
     is_all_lost.then(|| format!("mqctl delete {name} --purge && mqctl install {name}   # the last resort: {loses}"))
 }
 

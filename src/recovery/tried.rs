@@ -1,10 +1,10 @@
 //! The last strategy that timed out. It is not recommended again as long as a broker fails to start. Pure.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::evidence::{Evidence, NodeEvidence};
-use super::in_progress::clear_note;
+use super::in_progress::with_note;
 use super::node_reading::NodeReading;
 use super::strategy::{Strategy, StrategyOption};
 use crate::tools::rabbitmq::BootPhase;
@@ -28,20 +28,18 @@ impl Tried {
 
     /// Returns the part of the ConfigMap that belongs to the note.
     pub fn object(self, name: &str, release: &str) -> Value {
-        let mut object = clear_note(name, release);
-        object["data"] = json!({KEY: serde_json::to_string(&self).unwrap_or_default()});
-        object
+        with_note(name, release, KEY, &self)
     }
 
     /// Returns why the strategy does not help, if the brokers that it started fail instead of waiting or booting.
     /// `restarting` contains pods with more than one restart, because their containers run for a while between two
     /// crashes.
     pub fn refusal(self, evidence: &Evidence, restarting: &[&str]) -> Option<String> {
-        let ended = |node: &NodeEvidence| restarting.contains(&node.pod.as_str());
-        let ends = |node: &NodeEvidence| node.crashes || node.phase == Some(BootPhase::BootFailed) || ended(node);
-        let fails = |node: &&NodeEvidence| !node.runs && !node.waits_for_tables() && ends(node);
-        let booted = |node: &NodeEvidence| node.reading.as_ref().and_then(NodeReading::last_boot);
-        let is_past = evidence.nodes.iter().filter_map(booted).any(|booted| booted > self.at);
+        let crashes = |node: &NodeEvidence| {
+            node.crashes || node.phase == Some(BootPhase::BootFailed) || restarting.contains(&node.pod.as_str())
+        };
+        let fails = |node: &&NodeEvidence| !node.runs && !node.waits_for_tables() && crashes(node);
+        let is_past = evidence.readings().filter_map(NodeReading::last_boot).any(|booted| booted > self.at);
         // This recovery removes the lock file that makes the broker fail.
         let is_curable = |node: &&NodeEvidence| node.reading.as_ref().is_some_and(|reading| reading.upgrade_lock);
         let failing: Vec<&NodeEvidence> = evidence.nodes.iter().filter(fails).collect();

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::page::Page;
 use crate::chart::{self, ChartRef};
-use crate::credentials;
 use crate::profile::SecretSource;
 use crate::tools::secret::{self, SecretKind};
 use crate::tools::secrets_file;
@@ -173,7 +172,7 @@ impl Page<'_> {
     fn secret(&self, name: SecretKind, source: Option<&SecretSource>) -> Field {
         let mut value = Value::Null;
         let source = if let Some(source) = source {
-            credentials::in_words(source)
+            source.to_string()
         } else if let Some(secret) = self.kept.get(name) {
             value = secret.fingerprint().long().into();
             let file = secrets_file::secrets_file_path(&self.profile.path, &self.profile.name);

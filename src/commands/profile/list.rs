@@ -11,7 +11,8 @@ use crate::terminal::{command_name, output};
 
 pub(crate) fn run(context: &Context) -> ExitCode {
     let places = context.search_path();
-    let found: Vec<Row> = profile::list(&places).into_iter().map(|entry| (profile::load(&entry.path), entry)).collect();
+    let found: Vec<Row> =
+        profile::list(&places).into_iter().map(|entry| Row { profile: profile::load(&entry.path), entry }).collect();
     if context.json() {
         output::print_result(&output::to_json_text(&to_json(&found, &places.folders().collect::<Vec<_>>())));
     } else if !found.is_empty() {
@@ -24,7 +25,10 @@ pub(crate) fn run(context: &Context) -> ExitCode {
     ExitCode::Success
 }
 
-type Row = (Result<Profile, LoadError>, ProfileEntry);
+struct Row {
+    profile: Result<Profile, LoadError>,
+    entry: ProfileEntry,
+}
 
 fn to_text(found: &[Row]) -> String {
     let head = ["profile", "namespace", "release", "chart", "file", ""].map(str::to_owned).to_vec();
@@ -32,7 +36,7 @@ fn to_text(found: &[Row]) -> String {
     output::table(&rows).join("\n")
 }
 
-fn row((profile, entry): &Row) -> Vec<String> {
+fn row(Row { profile, entry }: &Row) -> Vec<String> {
     let [namespace, release, chart] = match profile {
         Ok(profile) => [profile.namespace.to_string(), profile.release.to_string(), profile.chart.reference()],
         Err(_) => ["-"; 3].map(str::to_owned),
@@ -53,7 +57,7 @@ fn note(profile: &Result<Profile, LoadError>, entry: &ProfileEntry) -> String {
 }
 
 fn to_json(found: &[Row], places: &[&Path]) -> Value {
-    let one = |(profile, entry): &Row| {
+    let one = |Row { profile, entry }: &Row| {
         let profile = profile.as_ref().ok();
         json!({
             "name": entry.name, "path": entry.path, "place": entry.path.parent(), "hiddenBy": entry.hidden_by,

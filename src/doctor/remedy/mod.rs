@@ -90,14 +90,16 @@ const TOKENS: [(&str, Token); 16] = [
 
 impl Case<'_> {
     fn filled(&self, words: &Regex, text: &str) -> String {
-        let group = |text: String, name| {
-            let group = self.found.name(name).map_or("", |group| group.as_str());
-            text.replace(&format!("{{{name}}}"), group)
-        };
-        let value = |text: String, (token, value): &(&str, Token)| {
-            if text.contains(token) { text.replace(token, &value(self)) } else { text }
-        };
-        words.capture_names().flatten().fold(TOKENS.iter().fold(text.to_owned(), value), group)
+        let mut text = text.to_owned();
+        for (token, value) in TOKENS {
+            if text.contains(token) {
+                text = text.replace(token, &value(self));
+            }
+        }
+        for name in words.capture_names().flatten() {
+            text = text.replace(&format!("{{{name}}}"), self.found.name(name).map_or("", |group| group.as_str()));
+        }
+        text
     }
 
     fn value(&self, place: Place, below: &[&str], value: impl Into<Value>) -> String {

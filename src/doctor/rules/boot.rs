@@ -159,8 +159,7 @@ fn without_data(snapshot: &Snapshot) -> Vec<&BrokerSnapshot> {
     if !snapshot.brokers.iter().any(has_data) {
         return Vec::new();
     }
-    let is_blank = |broker: &&BrokerSnapshot| broker.evidence.store() == Some(MetadataStore::Blank);
-    snapshot.brokers.iter().filter(|broker| !broker.runs()).filter(is_blank).collect()
+    snapshot.brokers.iter().filter(|broker| !broker.runs() && broker.evidence.is_blank()).collect()
 }
 
 /// Returns what the brokers wait for, as the end of the title, and the evidence.

@@ -1,9 +1,6 @@
 //! Rules for brokers that run, but block publishers, lack memory or have unusable queues.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::LazyLock;
-
-use regex::Regex;
 
 use super::disk::larger_volume;
 use crate::chart::source_order::{Place, Setting, lines};
@@ -12,11 +9,8 @@ use crate::doctor::probe_script::Process;
 use crate::doctor::remedy;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::recovery::evidence::NodeEvidence;
-use crate::recovery::node_reading::MetadataStore;
 use crate::terminal::output::{format_age, format_bytes};
-use crate::tools::pattern::pattern;
-use crate::tools::rabbitmq::pod_of;
+use crate::tools::rabbitmq::{alarm, pod_of};
 use crate::tools::timestamp::Timestamp;
 
 /// Seconds for which a container that was killed is a finding.
@@ -26,23 +20,20 @@ const HANGS: u64 = 120;
 /// The maximum number of queues that a finding names. The others are only counted.
 const NAMED_QUEUES: usize = 5;
 
-static ALARM: LazyLock<Regex> = LazyLock::new(|| pattern(r"resource_limit,(?<what>memory|disk),'?(?<node>[^'}]+)"));
-
 /// Symptom: publishers hang in the whole cluster.
 /// Cause: one broker has too little memory or free disk space left.
 /// Source: RabbitMQ documentation, Memory and Disk Alarms.
 pub(super) fn alarms(snapshot: &Snapshot) -> Vec<Finding> {
     let mut pods: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     // Each broker reports the alarms of the whole cluster.
-    for alarm in snapshot.running().filter_map(|broker| broker.probe.answer.as_ref()?.alarms.as_ref()).flatten() {
-        if let Some(found) = ALARM.captures(alarm) {
-            pods.entry(found["what"].to_owned()).or_default().insert(pod_of(&found["node"]));
-        }
+    let terms = snapshot.running().filter_map(|broker| broker.probe.answer.as_ref()?.alarms.as_ref()).flatten();
+    for (resource, pod) in terms.filter_map(|term| alarm::parse(term)) {
+        pods.entry(resource).or_default().insert(pod);
     }
-    pods.iter().map(|(what, pods)| alarm(snapshot, what, pods)).collect()
+    pods.iter().map(|(what, pods)| alarm_finding(snapshot, what, pods)).collect()
 }
 
-fn alarm(snapshot: &Snapshot, what: &str, pods: &BTreeSet<String>) -> Finding {
+fn alarm_finding(snapshot: &Snapshot, what: &str, pods: &BTreeSet<String>) -> Finding {
     let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
     let brokers: Vec<&BrokerSnapshot> =
         snapshot.brokers.iter().filter(|broker| pods.contains(&broker.name())).collect();
@@ -212,9 +203,7 @@ fn stopped(snapshot: &Snapshot) -> Option<Finding> {
     };
     let finding = about_queues(snapshot, ErrorCode::StoppedQ, &queues, title);
     // Only the evidence of all brokers shows which broker started with an empty volume, as a separate cluster.
-    let is_lost =
-        |broker: &&NodeEvidence| pods.contains(broker.pod.as_str()) && broker.store() == Some(MetadataStore::Blank);
-    let lost: Vec<&str> = snapshot.evidence.nodes.iter().filter(is_lost).map(|broker| broker.pod.as_str()).collect();
+    let lost = snapshot.evidence.pods_where(|broker| pods.contains(broker.pod.as_str()) && broker.is_blank());
     let (lost, name) = (lost.join(", "), &snapshot.profile.name);
     Some(if lost.is_empty() {
         finding

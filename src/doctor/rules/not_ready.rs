@@ -51,7 +51,7 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
     if findings.iter().any(|(_, finding)| matches!(finding.code, ErrorCode::NotInstalled | ErrorCode::Namespace)) {
         return Vec::new();
     }
-    let mut groups: BTreeMap<String, Vec<(&BrokerSnapshot, Option<Remedy>)>> = BTreeMap::new();
+    let mut groups: BTreeMap<String, (Vec<&BrokerSnapshot>, Option<Remedy>)> = BTreeMap::new();
     for broker in snapshot.brokers.iter().filter(|broker| !broker.runs() && !broker.is_young(snapshot)) {
         // A warning about a broker does not say why it is down.
         let explains = |finding: &Finding| finding.severity == Severity::Error && finding.is_about(broker.name());
@@ -60,9 +60,9 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
         }
         let remedy = remedy(snapshot, broker);
         let reason = remedy.as_ref().map_or_else(|| broker.state(), |remedy| remedy.what.clone());
-        groups.entry(reason).or_default().push((broker, remedy));
+        groups.entry(reason).or_insert((Vec::new(), remedy)).0.push(broker);
     }
-    groups.iter().map(|(reason, brokers)| not_ready(snapshot, reason, brokers)).collect()
+    groups.iter().map(|(reason, (brokers, remedy))| not_ready(snapshot, reason, brokers, remedy.as_ref())).collect()
 }
 
 /// Returns the remedy for a known message in the log of a failed start, or of Kubernetes about the pod.
@@ -79,10 +79,7 @@ fn kubernetes_messages(broker: &BrokerSnapshot) -> Vec<String> {
     broker.failed_init_container().into_iter().chain(broker.warning.clone()).chain(state).collect()
 }
 
-fn not_ready(snapshot: &Snapshot, reason: &str, brokers: &[(&BrokerSnapshot, Option<Remedy>)]) -> Finding {
-    let (brokers, remedies): (Vec<&BrokerSnapshot>, Vec<&Option<Remedy>>) =
-        brokers.iter().map(|(broker, remedy)| (*broker, remedy)).unzip();
-    let remedy = remedies.into_iter().flatten().next();
+fn not_ready(snapshot: &Snapshot, reason: &str, brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Finding {
     let mut log = brokers.iter().map(|broker| last_words(broker)).find(|lines| !lines.is_empty()).unwrap_or_default();
     let mut warning = brokers.iter().find_map(|broker| broker.warning.clone());
     if let Some(Remedy { line, .. }) = remedy {
@@ -102,7 +99,7 @@ fn not_ready(snapshot: &Snapshot, reason: &str, brokers: &[(&BrokerSnapshot, Opt
         Some(remedy) => ("start", remedy.fix.clone()),
         None => ("become ready", format!("mqctl logs {} --tail 100", snapshot.profile.name)),
     };
-    let pods = names(&brokers);
+    let pods = names(brokers);
     Finding::error(ErrorCode::NotReady, format!("{} not {what}: {reason}", pods_do(&pods, "does", "do")))
         .subjects(pods)
         .evidence_lines(log.iter().map(|line| format!("log: {line}")))

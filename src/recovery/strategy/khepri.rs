@@ -1,21 +1,20 @@
 //! The strategies for stopped brokers on Khepri: any majority of the volumes boots by itself. Pure.
 
-use super::{Judged, NOTHING, Strategy, StrategyDetails, nothing_damaged, way};
+use super::{Judged, NOTHING, NOTHING_DAMAGED, Strategy, StrategyDetails, way};
 use crate::recovery::evidence::{Evidence, NodeEvidence, Quorum};
 use crate::recovery::node_reading::MetadataStore;
 
 /// Returns the members of a Khepri cluster that have blank volumes. They rejoin by themselves.
 pub(super) fn blank_on_khepri(evidence: &Evidence) -> Vec<String> {
-    let readings = evidence.nodes.iter().filter_map(|node| node.reading.as_ref());
-    let members: Vec<&String> = readings.filter_map(|r| r.vm.as_ref()?.members.as_ref()).flatten().collect();
-    let counted = |pod: &String| members.is_empty() || members.contains(&pod);
-    let on_khepri = evidence.nodes.iter().any(|node| node.store() == Some(MetadataStore::Khepri));
-    let blank = |node: &&NodeEvidence| on_khepri && is_blank(node) && counted(&node.pod);
-    evidence.nodes.iter().filter(blank).map(|node| node.pod.clone()).collect()
+    let members: Vec<&String> = evidence.readings().filter_map(|r| r.vm.as_ref()?.members.as_ref()).flatten().collect();
+    let on_khepri = evidence.readings().any(|reading| reading.store == MetadataStore::Khepri);
+    evidence.pods_where(|node| {
+        on_khepri && is_stopped_and_blank(node) && (members.is_empty() || members.contains(&&node.pod))
+    })
 }
 
-fn is_blank(node: &NodeEvidence) -> bool {
-    !node.runs && node.store() == Some(MetadataStore::Blank)
+fn is_stopped_and_blank(node: &NodeEvidence) -> bool {
+    !node.runs && node.is_blank()
 }
 
 /// Returns what is lost if members rejoin with blank volumes. The other members know all queues, but not the messages
@@ -46,7 +45,7 @@ pub(super) fn on_khepri(strategy: Strategy, evidence: &Evidence, quorum: &Quorum
             Err(format!("on Khepri a force boot has no effect{instead}"))
         }
         Strategy::KhepriStandalone => standalone(evidence, quorum, node),
-        Strategy::Repair => Err(nothing_damaged()),
+        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
 
@@ -54,11 +53,11 @@ pub(super) fn on_khepri(strategy: Strategy, evidence: &Evidence, quorum: &Quorum
 /// like the first broker of a new release. If the majority already serves clients, it joins that cluster, even if no
 /// member lists it. Seen with 4.3.6, where the first pod's volume was blank.
 fn majority(evidence: &Evidence, quorum: &Quorum) -> (StrategyDetails, String) {
-    let first = if evidence.nodes.iter().any(is_blank) { quorum.with_data.clone() } else { Vec::new() };
+    let first = if evidence.nodes.iter().any(is_stopped_and_blank) { quorum.with_data.clone() } else { Vec::new() };
     (StrategyDetails { first, ..StrategyDetails::default() }, rejoin_warning(&blank_on_khepri(evidence)))
 }
 
-pub(super) fn standalone(evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Judged {
+fn standalone(evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Judged {
     if quorum.majority() {
         return Err("a majority of volumes is left and boots by itself: use `together`".to_owned());
     }

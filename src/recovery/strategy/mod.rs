@@ -92,13 +92,6 @@ pub struct StrategyOption {
 }
 
 impl StrategyOption {
-    fn new(strategy: Strategy, judged: Result<(StrategyDetails, String), String>) -> Self {
-        match judged {
-            Ok((way, risk)) => Self { strategy, details: Ok(way), risk },
-            Err(why) => Self { strategy, details: Err(why), risk: String::new() },
-        }
-    }
-
     /// Describes the strategy for the user.
     pub fn title(&self) -> String {
         let Ok(StrategyDetails { first, lost, .. }) = &self.details else { return self.strategy.word().to_owned() };
@@ -134,7 +127,10 @@ pub fn evaluate_all(evidence: &Evidence, node: Option<&str>) -> Vec<StrategyOpti
 }
 
 pub fn evaluate(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> StrategyOption {
-    StrategyOption::new(strategy, judge(strategy, evidence, node))
+    match judge(strategy, evidence, node) {
+        Ok((details, risk)) => StrategyOption { strategy, details: Ok(details), risk },
+        Err(why) => StrategyOption { strategy, details: Err(why), risk: String::new() },
+    }
 }
 
 /// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user has to request it.
@@ -142,9 +138,12 @@ pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
     options.iter().find(|option| option.details.is_ok() && option.strategy != Strategy::ForceBoot)
 }
 
+/// How a strategy is carried out and what it loses, or why it is refused.
 type Judged = Result<(StrategyDetails, String), String>;
 
 const NOTHING: &str = "loses nothing";
+const NOTHING_DAMAGED: &str = "no broker runs without its metadata";
+const NOTHING_LOST: &str = "no volume is lost";
 
 fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged {
     if let Some(node) = node
@@ -158,7 +157,7 @@ fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged 
     match &evidence.verdict {
         _ if evidence.healthy() => Err("all brokers run: there is nothing to recover".to_owned()),
         Verdict::Running(running) => beside_running(strategy, evidence, running),
-        Verdict::Mnesia(order) => on_mnesia(strategy, &Mnesia { evidence, order, node }),
+        Verdict::Mnesia(order) => on_mnesia(strategy, evidence, order, node),
         Verdict::Khepri(quorum) => on_khepri(strategy, evidence, quorum, node),
         Verdict::Blank if evidence.unknown().next().is_some() => {
             Err("no volume that could be read contains data".to_owned())
@@ -172,8 +171,7 @@ fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged 
 
 /// Allows only the repair. Any start or stop that leaves the brokers' files unchanged makes the damage worse.
 fn only_repair(strategy: Strategy, evidence: &Evidence, against: &str) -> Judged {
-    let judged = MetadataRepair::of(evidence);
-    match (strategy, judged) {
+    match (strategy, MetadataRepair::of(evidence)) {
         (Strategy::Repair, Ok(repair)) => {
             Ok((StrategyDetails { repair: Some(repair), ..StrategyDetails::default() }, NOTHING.to_owned()))
         }
@@ -183,24 +181,21 @@ fn only_repair(strategy: Strategy, evidence: &Evidence, against: &str) -> Judged
     }
 }
 
-fn nothing_damaged() -> String {
-    "no broker runs without its metadata".to_owned()
-}
-
 /// Evaluates a strategy while some brokers serve clients. The others copy the data from them when they start. Only a
 /// lost volume needs more than a start.
 fn beside_running(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Judged {
-    let lost = lost_beside(evidence);
-    let serve = || format!("not needed: the stopped brokers copy their data from {}", running.join(", "));
+    // On Khepri, members with blank volumes rejoin by themselves.
+    let members = members_of_mnesia(evidence);
+    let lost = evidence.pods_where(|node| !node.runs && node.is_blank() && members.contains(&&node.pod));
     match strategy {
         Strategy::Together if lost.is_empty() => {
             Ok((StrategyDetails::default(), as_far_as_read(evidence, rejoin_warning(&blank_on_khepri(evidence)))))
         }
         Strategy::Together => Err(blank(&lost)),
-        Strategy::Forget if lost.is_empty() => Err(nothing_lost()),
+        Strategy::Forget if lost.is_empty() => Err(NOTHING_LOST.to_owned()),
         Strategy::Forget => Ok((way(evidence, running.to_vec(), &lost), gone_with(&lost))),
-        Strategy::Repair => Err(nothing_damaged()),
-        _ => Err(serve()),
+        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+        _ => Err(format!("not needed: the stopped brokers copy their data from {}", running.join(", "))),
     }
 }
 
@@ -210,17 +205,8 @@ fn as_far_as_read(evidence: &Evidence, risk: String) -> String {
     if unread.is_empty() { risk } else { format!("{risk}, unless the volume of {} was replaced", unread.join(", ")) }
 }
 
-/// Returns the stopped brokers with blank volumes that Mnesia lists as members. On Khepri they rejoin by themselves.
-fn lost_beside(evidence: &Evidence) -> Vec<String> {
-    let members = members_of_mnesia(evidence);
-    let lost =
-        |node: &&NodeEvidence| !node.runs && node.store() == Some(MetadataStore::Blank) && members.contains(&&node.pod);
-    evidence.nodes.iter().filter(lost).map(|node| node.pod.clone()).collect()
-}
-
 fn members_of_mnesia(evidence: &Evidence) -> Vec<&String> {
-    let readings = evidence.nodes.iter().filter_map(|node| node.reading.as_ref());
-    readings.filter(|reading| reading.store == MetadataStore::Mnesia).flat_map(|reading| &reading.members).collect()
+    evidence.readings().filter(|r| r.store == MetadataStore::Mnesia).flat_map(|r| &r.members).collect()
 }
 
 /// Returns whether a member that was lost when the recovery began has rejoined, with data from the cluster.
@@ -240,21 +226,12 @@ pub fn still_missing(evidence: &Evidence, lost: &[String]) -> Vec<String> {
 
 /// Returns the details of a strategy that gives up the `lost` members, including data in separate brokers.
 fn way(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> StrategyDetails {
-    let strangers = evidence.nodes.iter().filter(|node| node.is_separate_broker && lost.contains(&node.pod));
-    StrategyDetails {
-        first,
-        lost: lost.to_vec(),
-        separate_brokers: strangers.map(|node| node.pod.clone()).collect(),
-        repair: None,
-    }
+    let separate_brokers = evidence.pods_where(|node| node.is_separate_broker && lost.contains(&node.pod));
+    StrategyDetails { first, lost: lost.to_vec(), separate_brokers, repair: None }
 }
 
 fn blank(lost: &[String]) -> String {
     format!("the volume of {} is blank: it would start as a separate, empty broker", lost.join(", "))
-}
-
-fn nothing_lost() -> String {
-    "no volume is lost".to_owned()
 }
 
 fn gone_with(lost: &[String]) -> String {
@@ -265,32 +242,29 @@ fn gone_with(lost: &[String]) -> String {
 struct Mnesia<'a> {
     evidence: &'a Evidence,
     order: &'a ShutdownOrder,
+    /// The pod that the user wants to start first.
     node: Option<&'a str>,
+    /// The members whose volumes are blank.
+    lost: &'a [String],
 }
 
-fn on_mnesia(strategy: Strategy, stop: &Mnesia<'_>) -> Judged {
+fn on_mnesia(strategy: Strategy, evidence: &Evidence, order: &ShutdownOrder, node: Option<&str>) -> Judged {
+    let lost = evidence.pods_where(|node| node.is_blank() && order.rank.contains(&node.pod));
+    let stop = Mnesia { evidence, order, node, lost: &lost };
     match strategy {
+        Strategy::Together | Strategy::NewestFirst if !lost.is_empty() => Err(blank(&lost)),
         Strategy::Together => stop.together(),
         Strategy::NewestFirst => stop.newest_first(),
         Strategy::Forget => stop.forget(),
         Strategy::ForceBoot => stop.force_boot(),
         Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
-        Strategy::Repair => Err(nothing_damaged()),
+        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
 
 impl Mnesia<'_> {
-    fn lost(&self) -> Vec<String> {
-        let lost =
-            |node: &&NodeEvidence| node.store() == Some(MetadataStore::Blank) && self.order.rank.contains(&node.pod);
-        self.evidence.nodes.iter().filter(lost).map(|node| node.pod.clone()).collect()
-    }
-
     fn together(&self) -> Judged {
-        let (order, lost) = (self.order, self.lost());
-        if !lost.is_empty() {
-            return Err(blank(&lost));
-        }
+        let order = self.order;
         if order.together_is_safe() {
             return Ok((StrategyDetails::default(), NOTHING.to_owned()));
         }
@@ -315,9 +289,6 @@ impl Mnesia<'_> {
     }
 
     fn newest_first(&self) -> Judged {
-        if !self.lost().is_empty() {
-            return Err(blank(&self.lost()));
-        }
         let first = self.first()?;
         if first.len() == self.order.rank.len() {
             return Err("no broker is known to have stopped earlier".to_owned());
@@ -327,21 +298,20 @@ impl Mnesia<'_> {
     }
 
     fn forget(&self) -> Judged {
-        let lost = self.lost();
-        if lost.is_empty() {
-            return Err(nothing_lost());
+        if self.lost.is_empty() {
+            return Err(NOTHING_LOST.to_owned());
         }
         let first = self.first()?;
         let more = if self.order.confidence == Confidence::Certain { "" } else { "; and what only they knew" };
-        let risk = format!("{}{more}", gone_with(&lost));
-        Ok((way(self.evidence, first, &lost), risk))
+        let risk = format!("{}{more}", gone_with(self.lost));
+        Ok((way(self.evidence, first, self.lost), risk))
     }
 
     fn force_boot(&self) -> Judged {
-        if self.together().is_ok() {
+        if self.lost.is_empty() && self.order.together_is_safe() {
             return Err("starting all together loses nothing: use `together`".to_owned());
         }
-        if !self.lost().is_empty() && self.node.is_none_or(|node| !self.lost().iter().any(|lost| lost == node)) {
+        if !self.lost.is_empty() && self.node.is_none_or(|node| !self.lost.iter().any(|lost| lost == node)) {
             return Err("the lost member must be forgotten first: use `forget`".to_owned());
         }
         let order = self.order;

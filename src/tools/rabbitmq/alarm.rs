@@ -9,13 +9,19 @@ use crate::tools::pattern::pattern;
 
 static ALARM: LazyLock<Regex> = LazyLock::new(|| pattern(r"resource_limit,(?<what>memory|disk),'?(?<node>[^'}]+)"));
 
+/// Returns the resource (`memory` or `disk`) and the pod of a resource alarm.
+pub fn parse(term: &str) -> Option<(String, String)> {
+    let found = ALARM.captures(term)?;
+    Some((found["what"].to_owned(), pod_of(&found["node"])))
+}
+
 /// Describes an alarm such as `{{resource_limit,memory,'rabbit@q-1'},[]}` for people. Other alarms are returned
 /// unchanged.
 pub fn in_words(term: &str) -> String {
-    let words = |found: regex::Captures<'_>| {
-        format!("{} alarm on {}: publishers are blocked", &found["what"], pod_of(&found["node"]))
-    };
-    ALARM.captures(term).map_or_else(|| term.to_owned(), words)
+    match parse(term) {
+        Some((resource, pod)) => format!("{resource} alarm on {pod}: publishers are blocked"),
+        None => term.to_owned(),
+    }
 }
 
 #[cfg(test)]
