@@ -16,7 +16,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::profile::known_cluster::KnownCluster;
-use crate::profile::{self, LoadError, Namesake, Profile, SearchPath, secret_variables};
+use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
 use crate::terminal::prompt::{self, Interactivity};
 use crate::terminal::{command_name, output};
 use crate::tools::atomic_file::TemporaryFile;
@@ -76,12 +76,12 @@ impl Context {
     }
 
     /// Finds and reads the profile, and determines the target.
-    pub(crate) fn load(&self, name: Option<&str>) -> Result<(Profile, Target)> {
+    pub(crate) fn load(&self, name: Option<&str>) -> Result<Release> {
         self.load_with_policy(name, LookupPolicy::IfNeeded)
     }
 
     /// Loads the profile like `load`, but `asking` determines when mqctl asks Helm about the chart.
-    pub(crate) fn load_with_policy(&self, name: Option<&str>, asking: LookupPolicy) -> Result<(Profile, Target)> {
+    pub(crate) fn load_with_policy(&self, name: Option<&str>, asking: LookupPolicy) -> Result<Release> {
         let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
         let (context, namespace) = (self.globals.context.as_deref(), self.globals.namespace.as_deref());
         command_name::set_target_flags([
@@ -103,7 +103,13 @@ impl Context {
         }
         self.loaded.set((profile.chart_family(), profile.replicas as usize, target.clone())).ok();
         self.require_known_cluster(&profile)?;
-        Ok((profile, target))
+        Ok(Release::new(profile, target))
+    }
+
+    /// Returns the release of a profile that was drafted, or loaded from another file.
+    pub(crate) fn release(&self, profile: Profile) -> Result<Release> {
+        let target = self.target(&profile)?;
+        Ok(Release::new(profile, target))
     }
 
     /// Renders a custom chart to find out the names of its objects. If the chart is unavailable, the manifest of the

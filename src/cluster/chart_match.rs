@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 
 /// A name in the StatefulSet that differs from the expected one.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,12 +25,8 @@ struct Mismatch {
 ///
 /// # Errors
 /// The first name that differs, with its field.
-pub(crate) fn require_match(
-    profile: &Profile,
-    names: &ResourceNames,
-    live: &Value,
-    rendered: &Value,
-) -> Result<(), Failure> {
+pub(crate) fn require_match(release: &Release, live: &Value, rendered: &Value) -> Result<(), Failure> {
+    let Release { profile, names, .. } = release;
     let (set, next) = (or(live, rendered), or(rendered, live));
     let misfit = container(names, next)
         .or_else(|| named(names, set))

@@ -7,8 +7,8 @@ use anyhow::Result;
 
 use super::Target;
 use crate::chart::ChartRef;
-use crate::profile::Profile;
-use crate::tools::helm::Release;
+use crate::profile::Release;
+use crate::tools::helm::HelmRelease;
 use crate::tools::helm::record::ReleaseRecord;
 use crate::tools::helm::removed_apis::{self, RemovedApi, ServedApis};
 use crate::tools::kubectl;
@@ -29,7 +29,7 @@ pub struct UnusableRecord {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct HelmRecords {
     /// The release as `helm list` would print it.
-    pub(crate) release: Option<Release>,
+    pub(crate) release: Option<HelmRelease>,
     pub(crate) unusable: Vec<UnusableRecord>,
     pub(crate) served: ServedApis,
 }
@@ -38,17 +38,17 @@ pub(crate) struct HelmRecords {
 ///
 /// # Errors
 /// The user may not read the records, or the API server does not answer which APIs it serves.
-pub(crate) fn fetch(tools: &CommandRunner, profile: &Profile, target: &Target) -> Result<HelmRecords> {
-    match call(profile, target) {
-        Some(call) => read(tools, target, &tools.run(&call, &SecretStore::default())?),
+pub(crate) fn fetch(tools: &CommandRunner, release: &Release) -> Result<HelmRecords> {
+    match call(release) {
+        Some(call) => read(tools, &release.target, &tools.run(&call, &SecretStore::default())?),
         None => Ok(HelmRecords::default()),
     }
 }
 
 /// Returns the call that lists the records. The built-in chart needs none, because it has never used an API that was
 /// removed.
-pub(crate) fn call(profile: &Profile, target: &Target) -> Option<CommandSpec> {
-    (profile.chart != ChartRef::Builtin).then(|| kubectl::helm_records::list(target))
+pub(crate) fn call(release: &Release) -> Option<CommandSpec> {
+    (release.profile.chart != ChartRef::Builtin).then(|| kubectl::helm_records::list(&release.target))
 }
 
 /// Reads the records from the reply to `call`. The API server is asked about each API in them that not every cluster

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::chart::{ResourceNames, SecretField, VALUES_DIGEST};
 use crate::recovery::in_progress::RecoveryInProgress;
-use crate::tools::helm::{Release, record};
+use crate::tools::helm::{HelmRelease, record};
 use crate::tools::kubectl::annotations::{BOOTED_TAG, MIGRATION, Migration, RECOVERY_ANNOTATION};
 use crate::tools::secret::{Secret, SecretKind, SecretStore};
 
@@ -197,7 +197,7 @@ impl SecretAnnotations {
 /// Everything that `observe` fetched about one release.
 #[derive(Debug, Default)]
 pub struct ClusterState {
-    pub release: Option<Release>,
+    pub release: Option<HelmRelease>,
     pub stateful_set: Option<StatefulSet>,
     pub pods: Vec<Pod>,
     pub claims: Vec<VolumeClaim>,

@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::permissions::{INSTALL_PERMISSIONS, LEASE_RIGHTS, RECREATE_PERMISSIONS, RESTART_RIGHTS};
 use super::readable::{empty_answer, require_whole};
 use super::{ClusterState, Existence, Target, read_secret};
-use crate::chart::ResourceNames;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
+use crate::profile::Release;
 use crate::tools::kubectl::{self, Permission, permissions};
 use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
@@ -17,37 +17,40 @@ use crate::tools::{helm, machine};
 
 /// The release whose state is fetched, and the permissions to check.
 pub(crate) struct StateQuery<'a> {
-    pub(crate) target: &'a Target,
-    pub(crate) names: &'a ResourceNames,
+    pub(crate) release: &'a Release,
     pub(crate) storage_class: Option<&'a str>,
     /// The permissions that the plan needs in addition to those for the Lease. Empty if the command changes nothing.
     pub(crate) rights: &'a [Permission],
 }
 
-impl StateQuery<'_> {
+impl<'a> StateQuery<'a> {
+    pub(crate) fn new(release: &'a Release, rights: &'a [Permission]) -> Self {
+        Self { release, storage_class: None, rights }
+    }
+
     /// Returns the calls that fetch the state. Helm lists the release, and one `kubectl get` reads all objects by their
     /// names. If the command changes something, another call checks the permissions.
     pub(crate) fn calls(&self) -> Vec<CommandSpec> {
-        self.with(kubectl::get(self.target, &self.objects()))
+        self.with(kubectl::get(&self.release.target, &self.objects()))
     }
 
     fn with(&self, look: CommandSpec) -> Vec<CommandSpec> {
-        [helm::list(self.target), look].into_iter().chain(self.permission_check()).collect()
+        [helm::list(&self.release.target), look].into_iter().chain(self.permission_check()).collect()
     }
 
     fn permission_check(&self) -> Option<CommandSpec> {
         let rights = [self.rights, &LEASE_RIGHTS].concat();
-        (!self.rights.is_empty()).then(|| permissions::access_reviews(self.target, &rights))
+        (!self.rights.is_empty()).then(|| permissions::access_reviews(&self.release.target, &rights))
     }
 
     fn objects(&self) -> Vec<String> {
-        let names = self.names;
+        let names = &self.release.names;
         let mut objects = vec![
             format!("statefulset/{}", names.stateful_set),
             format!("secret/{}", names.secret),
             format!("lease/{}", names.lease),
             format!("service/{}", names.external_service),
-            format!("namespace/{}", self.target.namespace),
+            format!("namespace/{}", self.release.target.namespace),
         ];
         objects.extend(names.services.iter().map(|n| format!("service/{n}")));
         objects.extend(names.pods.iter().map(|n| format!("pod/{n}")));
@@ -60,10 +63,10 @@ impl StateQuery<'_> {
     /// pods.
     pub(crate) fn outage_query(&self) -> CommandSpec {
         let mut objects = self.objects();
-        objects.push(format!("configmap/{}", self.names.evidence));
-        objects.push(format!("configmap/{}", self.names.start_gate));
-        objects.extend(self.names.volume_readers.iter().map(|name| format!("pod/{name}")));
-        kubectl::get(self.target, &objects)
+        objects.push(format!("configmap/{}", self.release.names.evidence));
+        objects.push(format!("configmap/{}", self.release.names.start_gate));
+        objects.extend(self.release.names.volume_readers.iter().map(|name| format!("pod/{name}")));
+        kubectl::get(&self.release.target, &objects)
     }
 
     /// Reads the state from the replies, which are in the order of `calls`.
@@ -91,9 +94,9 @@ impl StateQuery<'_> {
 
     fn take_all(&self, get: &CommandOutput, observed: &mut ClusterState) {
         for object in kubectl::items(get) {
-            observed.take(&object, self.names);
+            observed.take(&object, &self.release.names);
         }
-        observed.retain_release_volumes(self.names);
+        observed.retain_release_volumes(&self.release.names);
         if let Some(lease) = &mut observed.lease {
             lease.is_expired = machine::has_exited(&lease.process);
         }
@@ -140,7 +143,7 @@ pub(crate) fn fetch_state(tools: &CommandRunner, question: &StateQuery<'_>) -> R
     let replies = tools.run_all(&question.calls(), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     let mut observed = question.understand(&replies)?;
     if observed.storage_class == Existence::Missing {
-        observed.storage_classes = storage_classes(tools, question.target)?;
+        observed.storage_classes = storage_classes(tools, &question.release.target)?;
     }
     Ok(observed)
 }
@@ -156,7 +159,7 @@ pub(crate) fn fetch_recovery_note(
     observed: &mut ClusterState,
 ) -> Result<()> {
     if observed.stateful_set.is_none() && !observed.claims.is_empty() {
-        observed.evidence = if_permitted(evidence(tools, question.target, question.names))?;
+        observed.evidence = if_permitted(evidence(tools, question.release))?;
     }
     Ok(())
 }
@@ -166,7 +169,8 @@ pub(crate) fn fetch_recovery_note(
 /// # Errors
 /// As `fetch_state`.
 pub(crate) fn fetch_all_objects(tools: &CommandRunner, question: &StateQuery<'_>) -> Result<ClusterState> {
-    let look = kubectl::list(question.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
+    let look =
+        kubectl::list(&question.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
     let replies =
         tools.run_all(&question.with(look), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     question.understand(&replies)
@@ -193,8 +197,8 @@ pub(crate) fn fetch_for_recovery(tools: &CommandRunner, question: &StateQuery<'_
 ///
 /// # Errors
 /// An unreachable cluster, kubectl not installed, a missing permission to read the ConfigMap.
-pub(crate) fn evidence(tools: &CommandRunner, target: &Target, names: &ResourceNames) -> Result<Option<Value>> {
-    fetch_object(tools, target, format!("configmap/{}", names.evidence))
+pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Option<Value>> {
+    fetch_object(tools, &release.target, format!("configmap/{}", release.names.evidence))
 }
 
 /// Fetches one object by its name, such as `secret/q`.
@@ -219,12 +223,8 @@ fn if_permitted(object: Result<Option<Value>>) -> Result<Option<Value>> {
 ///
 /// # Errors
 /// An unreachable cluster, kubectl not installed.
-pub(crate) fn secret_in_cluster(
-    tools: &CommandRunner,
-    target: &Target,
-    names: &ResourceNames,
-) -> Result<Option<SecretStore>> {
-    let secret = if_permitted(fetch_object(tools, target, format!("secret/{}", names.secret)))?;
+pub(crate) fn secret_in_cluster(tools: &CommandRunner, target: &Target, name: &str) -> Result<Option<SecretStore>> {
+    let secret = if_permitted(fetch_object(tools, target, format!("secret/{name}")))?;
     Ok(secret.as_ref().map(read_secret))
 }
 

@@ -12,45 +12,40 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::lease;
 use crate::plan::preconditions::deletes_volumes;
 use crate::plan::{Plan, delete, pending_release, repair_record};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 
 pub(crate) fn run(args: &Delete, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let (mut plan, observed) = plan(context, (&profile, &target), args)?;
-    let first = migrate::first_step_of_delete(context, (&profile, &target), &observed, args.purge)?;
+    let (mut plan, observed) = plan(context, &release, args)?;
+    let first = migrate::first_step_of_delete(context, &release, &observed, args.purge)?;
     plan.steps.splice(0..0, first);
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
 /// Reads the release and plans its deletion.
-pub(super) fn plan(
-    context: &Context,
-    (profile, target): (&Profile, &Target),
-    args: &Delete,
-) -> Result<(Plan, ClusterState)> {
-    let names = profile.names();
+pub(super) fn plan(context: &Context, release: &Release, args: &Delete) -> Result<(Plan, ClusterState)> {
+    let Release { profile, target, .. } = release;
     let rights = if args.purge { [&DELETE_RIGHTS[..], &PURGE_RIGHTS].concat() } else { DELETE_RIGHTS.to_vec() };
-    let query = StateQuery { target, names: &names, storage_class: None, rights: &rights };
-    let observed = lease::fetch_when_free(context, profile, &query, fetch_all_objects)?;
+    let query = StateQuery::new(release, &rights);
+    let observed = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     require_rights(&observed, target)?;
     let records = match &observed.release {
-        Some(_) => helm_records::fetch(&context.tools, profile, target)?,
+        Some(_) => helm_records::fetch(&context.tools, release)?,
         None => helm_records::HelmRecords::default(),
     };
     match repair_record::refusal(target, &records, &format!("mqctl delete {}", profile.name)) {
         Some(refusal) if !context.allows(args.repair_record) => return Err(refusal.into()),
         // If `helm uninstall` failed because of the record, no Helm process runs any more.
         Some(_) => {}
-        None => pending_release::require_no_running_helm(profile, target, &observed, context.now())?,
+        None => pending_release::require_no_running_helm(release, &observed, context.now())?,
     }
     let set = observed.stateful_set.as_ref().filter(|_| !args.purge);
     if let Some(refusal) = set.and_then(|set| deletes_volumes(target, set, &["whenScaled", "whenDeleted"])) {
         return Err(refusal.into());
     }
-    let mut plan = delete::delete(profile, target, &observed, args.purge, context.timeout_or(profile.timeouts.boot));
-    plan.steps.splice(0..0, repair_record::steps(profile, target, &records));
+    let mut plan = delete::delete(release, &observed, args.purge, context.timeout_or(profile.timeouts.boot));
+    plan.steps.splice(0..0, repair_record::steps(release, &records));
     Ok((plan, observed))
 }

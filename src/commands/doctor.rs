@@ -15,6 +15,7 @@ use crate::doctor::page::{CodeFilter, Page};
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::doctor::unknown::unknown;
 use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
 use crate::terminal::{command_name, output};
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::verdict::Verdict;
@@ -23,21 +24,21 @@ use crate::tools::verdict::Verdict;
 const PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
     context.require_tools()?;
-    let found = credentials::to_compare(context, &profile, &target)?;
-    let names = profile.names();
-    let input = DoctorInput { profile: &profile, target: &target, names: &names, vault: &found.vault };
+    let found = credentials::to_compare(context, &release)?;
+    let input = DoctorInput { release: &release, vault: &found.vault };
     let strict = args.fail_on == FailOn::Warning;
     let filter = CodeFilter { only: args.only.clone(), suppress: args.suppress.clone(), strict };
-    let is_healthy = |snapshot: &Snapshot| Page::of(&target, snapshot, &filter).verdict() == Verdict::Healthy;
+    let is_healthy = |snapshot: &Snapshot| Page::of(target, snapshot, &filter).verdict() == Verdict::Healthy;
     let limit = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
     let snapshot = examine_until(context, &input, limit, &is_healthy)
-        .map_err(|error| unknown(context, "Findings", &target, error))?;
+        .map_err(|error| unknown(context, "Findings", target, error))?;
     if snapshot.foreign_chart().is_none() {
-        chart_match::require_match(&profile, &names, &snapshot.set, &Value::Null)?;
+        chart_match::require_match(&release, &snapshot.set, &Value::Null)?;
     }
-    let page = Page::of(&target, &snapshot, &filter);
+    let page = Page::of(target, &snapshot, &filter);
     show(context, &page);
     let warned = args.detailed_exitcode && page.worst() == Some(Severity::Warning);
     Ok(match page.verdict() {

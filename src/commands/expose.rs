@@ -2,34 +2,36 @@
 
 use anyhow::Result;
 
-use super::{open_users, read_release_when_free};
+use super::open_users;
 use crate::cli::Expose;
-use crate::cluster::observe::{require_can_change, require_rights};
+use crate::cluster::observe::{StateQuery, fetch_state, require_can_change, require_rights};
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::execute::lease;
 use crate::plan::drift::exposure::{self, ExposeInput};
 use crate::plan::expose;
-use crate::profile::Profile;
 use crate::profile::exposure::Exposure;
+use crate::profile::{Profile, Release};
 use crate::tools::secret::SecretStore;
 
 pub(crate) fn run(args: &Expose, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
-    let exposure = desired_exposure(args, &profile)?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    let exposure = desired_exposure(args, profile)?;
     context.require_tools()?;
     let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
-    let observed = read_release_when_free(context, &profile, &target, permissions)?;
+    let observed = lease::fetch_when_free(context, &StateQuery::new(&release, permissions), fetch_state)?;
     let limit = context.timeout_or(exposure::LIMIT);
-    let input = ExposeInput { profile: &profile, target: &target, observed: &observed, exposure: &exposure, limit };
+    let input = ExposeInput { release: &release, observed: &observed, exposure: &exposure, limit };
     let plan = if args.remove {
-        require_rights(&observed, &target)?;
+        require_rights(&observed, target)?;
         expose::remove(&input)?
     } else {
-        require_can_change(&observed, &target)?;
+        require_can_change(&observed, target)?;
         let mut plan = expose::expose(&input)?;
-        plan.warnings.extend(open_users::refuse(context, &target, &observed, &[])?);
+        plan.warnings.extend(open_users::refuse(context, target, &observed, &[])?);
         plan
     };
     context.run_plan(&plan, &mut SecretStore::default())

@@ -17,7 +17,7 @@ use crate::terminal::output;
 pub(crate) fn run(args: &ForceBoot, context: &Context) -> Result<ExitCode> {
     let via = via(args, context)?;
     let mut stop = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_RIGHTS)?;
-    require_started(&stop.profile, &stop.observed)?;
+    require_started(&stop.release.profile, &stop.observed)?;
     stop.read_volumes(context, false)?;
     let options = strategies(&stop, args.node.as_deref());
     show_evidence(context, &stop, &options)?;
@@ -46,7 +46,7 @@ fn via(args: &ForceBoot, context: &Context) -> Result<ForceBootMethod> {
         MethodChoice::Live => Ok(ForceBootMethod::Live),
         MethodChoice::File => Ok(ForceBootMethod::File),
         MethodChoice::StatefulSet => Ok(ForceBootMethod::StatefulSet),
-        MethodChoice::Chart => match (context.load(args.name.as_deref())?.0).force_boot_key() {
+        MethodChoice::Chart => match context.load(args.name.as_deref())?.profile.force_boot_key() {
             Ok(_) => Ok(ForceBootMethod::Chart),
             Err(why) => {
                 let name = args.name.as_deref().unwrap_or("NAME");

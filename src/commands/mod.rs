@@ -4,14 +4,8 @@ use anyhow::Result;
 
 use crate::cli::credentials::CredentialsCommand;
 use crate::cli::{ChartCommand, Command, ProfileCommand};
-use crate::cluster::ClusterState;
-use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::execute::lease;
-use crate::profile::Profile;
-use crate::tools::kubectl::Permission;
-use crate::tools::target::Target;
 use credentials::{adopt, rotate, show, verify};
 use profile::{check, list, schema};
 
@@ -78,28 +72,4 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Man(args) => man::run(args, context),
         Command::Version(_) => Ok(version::run(context)),
     }
-}
-
-/// Reads the state of a release, and whether the user has these permissions.
-fn read_release(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    permissions: &[Permission],
-) -> Result<ClusterState> {
-    let names = profile.names();
-    let query = StateQuery { target, names: &names, storage_class: None, rights: permissions };
-    fetch_state(&context.tools, &query)
-}
-
-/// Reads the state of a release before a change. First waits until no other mqctl process changes the release.
-fn read_release_when_free(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    permissions: &[Permission],
-) -> Result<ClusterState> {
-    let names = profile.names();
-    let query = StateQuery { target, names: &names, storage_class: None, rights: permissions };
-    lease::fetch_when_free(context, profile, &query, fetch_state)
 }

@@ -17,6 +17,7 @@ use crate::plan::recover::start_first::ForceBootMethod;
 use crate::plan::recover::{RecoveryInput, abandon, recover};
 use crate::plan::script::script;
 use crate::plan::{Impact, Plan, pending_release, replaced_secrets};
+use crate::profile::Release;
 use crate::recovery::in_progress::{RecoveryInProgress, clear_note};
 use crate::recovery::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended};
 use crate::recovery::strategy_table::{EXPLANATION, last_resort, render};
@@ -62,7 +63,7 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
         output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
         return Ok(verdict.outcome(ExitCode::Failed));
     }
-    require_started(&stop.profile, &stop.observed)?;
+    require_started(&stop.release.profile, &stop.observed)?;
     // Without a strategy or for a script, mqctl shows the evidence even if the user cannot confirm this plan.
     stop.read_volumes(context, args.as_script || args.strategy.is_none())?;
     let options = strategies(&stop, args.node.as_deref());
@@ -78,7 +79,10 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
 /// Abandons an interrupted recovery. The mark on the StatefulSet may still exist when the note is gone.
 fn abandon(context: &Context, stop: &mut Outage) -> Result<ExitCode> {
     if stop.observed.recovery().is_none() {
-        output::print_result(&format!("{}     nothing to abandon: no recovery was interrupted", stop.target.path()));
+        output::print_result(&format!(
+            "{}     nothing to abandon: no recovery was interrupted",
+            stop.release.target.path()
+        ));
         return Ok(ExitCode::Success);
     }
     stop.read_volumes(context, false)?;
@@ -160,7 +164,7 @@ fn choose(
             ExitCode::Usage,
             "no strategy given, and mqctl runs non-interactively; no broker was started or stopped",
         )
-        .hint(format!("mqctl recover {} --strategy auto --yes", stop.profile.name))
+        .hint(format!("mqctl recover {} --strategy auto --yes", stop.release.profile.name))
         .into()),
     }
 }
@@ -209,19 +213,19 @@ fn allowed(stop: &Outage, option: &StrategyOption, via: ForceBootMethod) -> Resu
     let text = format!("{} is refused: {why}", option.strategy.word());
     let mut failure = Failure::before_changes(ExitCode::Mismatch, text);
     if let Some(best) = recommended(&strategies(stop, None)) {
-        let (name, word) = (&stop.profile.name, best.strategy.word());
+        let (name, word) = (&stop.release.profile.name, best.strategy.word());
         failure = failure.hint(format!("mqctl recover {name} --strategy {word}   # {}: {}", best.title(), best.risk));
     }
     Err(with_last_resort(failure, stop).into())
 }
 
 fn with_last_resort(failure: Failure, stop: &Outage) -> Failure {
-    last_resort(&stop.profile.name, &stop.gathered.evidence).into_iter().fold(failure, Failure::hint)
+    last_resort(&stop.release.profile.name, &stop.gathered.evidence).into_iter().fold(failure, Failure::hint)
 }
 
 fn no_strategy_possible(stop: &Outage, options: &[StrategyOption]) -> Failure {
     let why = options.iter().find_map(|option| option.details.as_ref().err()).map(String::as_str).unwrap_or_default();
-    let name = &stop.profile.name;
+    let name = &stop.release.profile.name;
     let mut failure = Failure::before_changes(ExitCode::Mismatch, format!("no recovery strategy is possible: {why}"))
         .hint(format!("mqctl recover {name} --evidence-only   # show the evidence"));
     if stop.tried().is_some() {
@@ -261,8 +265,7 @@ fn planned(
     let noted = stop.under_way();
     let given = RecoveryInput {
         verb,
-        profile: &stop.profile,
-        target: &stop.target,
+        release: &stop.release,
         observed: &stop.observed,
         evidence: &stop.gathered.evidence,
         strategy: chosen.strategy,
@@ -272,7 +275,7 @@ fn planned(
         noted: noted.as_ref(),
         missing_secrets: &stop.missing_secrets,
         outgoing,
-        limit: context.timeout_or(stop.profile.timeouts.boot),
+        limit: context.timeout_or(stop.release.profile.timeouts.boot),
     };
     Ok(if chosen.abandons { abandon::abandon(&given) } else { recover(&given) }?)
 }
@@ -281,9 +284,11 @@ fn planned(
 /// Secrets that the next revision would delete although pods refer to them.
 fn fetch_release(context: &Context, stop: &mut Outage, vault: &SecretStore) -> Result<Vec<String>> {
     context.tools.require_installed(&Program::Helm)?;
-    stop.observed.release = helm::read_list(&context.tools.run(&helm::list(&stop.target), &SecretStore::default())?)?;
-    let Outage { profile, target, observed, .. } = stop;
-    pending_release::require_no_running_helm(profile, target, observed, context.now())?;
+    stop.observed.release =
+        helm::read_list(&context.tools.run(&helm::list(&stop.release.target), &SecretStore::default())?)?;
+    let Outage { release, observed, .. } = &*stop;
+    let Release { profile, target, .. } = release;
+    pending_release::require_no_running_helm(release, observed, context.now())?;
     let Some(values) = profile.force_boot_values(observed.pods.len(), false) else { return Ok(Vec::new()) };
     let render = helm::dry_run(target, &profile.chart_source(&context.cache()?), profile.values_for_stdin(&values));
     let (changes, ..) = preview::compare(&context.tools, target, (render, false), Vec::new(), vault)?;
@@ -293,7 +298,7 @@ fn fetch_release(context: &Context, stop: &mut Outage, vault: &SecretStore) -> R
 
 /// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
 fn note_tried(context: &Context, stop: &Outage, chosen: &SelectedStrategy, outcome: ExitCode) {
-    let (name, release) = (&stop.names.evidence, &stop.target.release);
+    let (name, release) = (&stop.release.names.evidence, &stop.release.target.release);
     let object = match outcome {
         ExitCode::TimedOut => {
             Tried { strategy: chosen.strategy, at: Timestamp(context.now().as_second()) }.object(name, release)
@@ -302,7 +307,7 @@ fn note_tried(context: &Context, stop: &Outage, chosen: &SelectedStrategy, outco
         _ => return,
     };
     // An error here must not hide the outcome of the recovery.
-    context.tools.run(&recovery::note_tried(&stop.target, &object), &SecretStore::default()).ok();
+    context.tools.run(&recovery::note_tried(&stop.release.target, &object), &SecretStore::default()).ok();
 }
 
 /// Plans the recovery and carries it out. One confirmation also covers the replacement of saved readings from an
@@ -313,12 +318,12 @@ pub(super) fn carry_out(
     chosen: &SelectedStrategy,
     verb: &'static str,
 ) -> Result<ExitCode> {
-    let local = credentials::local(context, &stop.profile)?;
-    let mut found = credentials::check_against_cluster(local, &stop.profile, &mut stop.observed)?;
+    let local = credentials::local(context, &stop.release.profile)?;
+    let mut found = credentials::check_against_cluster(local, &stop.release.profile, &mut stop.observed)?;
     let by_chart = chosen.via == ForceBootMethod::Chart || stop.under_way().is_some_and(|noted| noted.by_chart);
     let outgoing = if by_chart { fetch_release(context, stop, &found.vault)? } else { Vec::new() };
     let mut plan = planned(context, stop, chosen, verb, &outgoing)?;
-    require_permissions_for(plan.calls(), &stop.observed, &stop.target)?;
+    require_permissions_for(plan.calls(), &stop.observed, &stop.release.target)?;
     let keep = stop.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
         plan.steps.splice(0..0, keep.steps);
@@ -330,7 +335,7 @@ pub(super) fn carry_out(
     }
     output::print_status(&command_name::localize(&format!(
         "to finish the recovery: mqctl recover {}",
-        stop.profile.name
+        stop.release.profile.name
     )));
     Ok(outcome)
 }

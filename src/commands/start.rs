@@ -9,15 +9,17 @@ use crate::context::Context;
 use crate::credentials;
 use crate::error::exit_code::ExitCode;
 use crate::plan::stop::{self, StopInput};
+use crate::profile::Release;
 
 pub(crate) fn run(args: &Start, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
     context.require_tools()?;
-    let local = credentials::local(context, &profile)?;
-    let mut observed = read_all_objects(context, &profile, &target)?;
+    let local = credentials::local(context, profile)?;
+    let mut observed = read_all_objects(context, &release)?;
     let limit = context.timeout_or(profile.timeouts.boot);
-    let plan = stop::start(&StopInput { profile: &profile, target: &target, observed: &observed, limit })?;
-    require_permissions_for(plan.calls(), &observed, &target)?;
-    let mut found = credentials::check_against_cluster(local, &profile, &mut observed)?;
+    let plan = stop::start(&StopInput { release: &release, observed: &observed, limit })?;
+    require_permissions_for(plan.calls(), &observed, target)?;
+    let mut found = credentials::check_against_cluster(local, profile, &mut observed)?;
     context.run_plan(&plan, &mut found.vault)
 }

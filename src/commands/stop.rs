@@ -12,33 +12,31 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::lease;
 use crate::plan::pending_release;
 use crate::plan::stop::{self, StopInput};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 
 pub(crate) fn run(args: &Stop, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let observed = read_all_objects(context, &profile, &target)?;
+    let observed = read_all_objects(context, &release)?;
     // Only running brokers can finish an interrupted rotation, and a start needs its result.
     if let Some(secret) = &observed.secret
         && let Some(name) = credentials::interrupted_rotation(secret, &observed.secret_annotations)
     {
-        return Err(credentials::unfinished(name, &profile));
+        return Err(credentials::unfinished(name, &release.profile));
     }
-    let limit = context.timeout_or(profile.timeouts.boot);
-    let input = StopInput { profile: &profile, target: &target, observed: &observed, limit };
+    let limit = context.timeout_or(release.profile.timeouts.boot);
+    let input = StopInput { release: &release, observed: &observed, limit };
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let plan = stop::stop(&input, context.user(), now)?;
-    require_permissions_for(plan.calls(), &observed, &target)?;
+    require_permissions_for(plan.calls(), &observed, &release.target)?;
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
 /// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm may be running.
-pub(super) fn read_all_objects(context: &Context, profile: &Profile, target: &Target) -> Result<ClusterState> {
-    let names = profile.names();
-    let query = StateQuery { target, names: &names, storage_class: None, rights: &STOP_RIGHTS };
-    let observed = lease::fetch_when_free(context, profile, &query, fetch_all_objects)?;
-    pending_release::require_no_running_helm(profile, target, &observed, context.now())?;
+pub(super) fn read_all_objects(context: &Context, release: &Release) -> Result<ClusterState> {
+    let query = StateQuery::new(release, &STOP_RIGHTS);
+    let observed = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    pending_release::require_no_running_helm(release, &observed, context.now())?;
     Ok(observed)
 }

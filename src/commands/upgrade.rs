@@ -3,8 +3,9 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::{install, read_release};
+use super::install;
 use crate::cli::upgrade::Upgrade;
+use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -28,10 +29,10 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
 /// Prints the upgrade path from the version that has booted on the volumes. Before the first installation it begins
 /// with the profile's version.
 fn show_upgrade_path(name: Option<&str>, to: &str, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(name)?;
+    let release = context.load(name)?;
     context.require_tools()?;
-    let observed = read_release(context, &profile, &target, &[])?;
-    let from = series(observed.volume_image().unwrap_or(&profile.image.tag))?;
+    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let from = series(observed.volume_image().unwrap_or(&release.profile.image.tag))?;
     let to = series(to)?;
     let path = versions::upgrade_path(from, to);
     if path.is_empty() && from != to {
@@ -41,7 +42,7 @@ fn show_upgrade_path(name: Option<&str>, to: &str, context: &Context) -> Result<
     output::print_result(&if context.json() {
         output::to_json_text(&to_json(from, &path))
     } else {
-        command_name::localize(&to_text(from, &path, &profile.name)).into_owned()
+        command_name::localize(&to_text(from, &path, &release.profile.name)).into_owned()
     });
     Ok(ExitCode::Success)
 }

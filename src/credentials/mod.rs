@@ -11,11 +11,10 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::profile::{Profile, SecretSource};
+use crate::profile::{Profile, Release, SecretSource};
 use crate::terminal::output;
 use crate::tools::secret::{Secret, SecretKind, SecretStore};
 use crate::tools::secrets_file;
-use crate::tools::target::Target;
 use broker_check::BrokerAnswer;
 use source::{resolve, source_of};
 
@@ -130,11 +129,11 @@ pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCred
 ///
 /// # Errors
 /// As `local`.
-pub(crate) fn to_compare(context: &Context, profile: &Profile, target: &Target) -> Result<ResolvedCredentials> {
-    let mut found = local_to_compare(context, profile)?;
-    if found.vault.get(SecretKind::Password).is_none() && profile.credentials.password.is_none() {
+pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<ResolvedCredentials> {
+    let mut found = local_to_compare(context, &release.profile)?;
+    if found.vault.get(SecretKind::Password).is_none() && release.profile.credentials.password.is_none() {
         // An unreadable cluster is no error here, because the page reports it.
-        let secret = secret_in_cluster(&context.tools, target, &profile.names()).ok().flatten();
+        let secret = secret_in_cluster(&context.tools, &release.target, &release.names.secret).ok().flatten();
         found.add_missing(secret.unwrap_or_default(), &CredentialOrigin::Cluster);
     }
     Ok(found)
@@ -249,10 +248,11 @@ fn require_same_secrets(found: &ResolvedCredentials, cluster: &SecretStore, prof
 /// Exit 78, with a table of fingerprints; nothing changed.
 pub(crate) fn check_against_brokers(
     found: &ResolvedCredentials,
-    (profile, target): (&Profile, &Target),
+    release: &Release,
     answers: &[BrokerAnswer],
     names: &[SecretKind],
 ) -> Result<()> {
+    let Release { profile, target, .. } = release;
     let answers: Vec<_> =
         answers.iter().filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?))).collect();
     let mut views = vec![compare::local(found, profile)];

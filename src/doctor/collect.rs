@@ -7,25 +7,21 @@ use super::probe_script::script_of_doctor;
 use super::read_nodes::{LINES, PodOutput, ProbeOutput, all_pods, probe_held_back_pod};
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::{long_log, unread};
-use crate::chart::ResourceNames;
 use crate::cluster::helm_records::{self, HelmRecords};
 use crate::cluster::observe::StateQuery;
 use crate::cluster::{ClusterState, Pod, PodState};
 use crate::context::Context;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::rabbitmq::character_codes;
 use crate::tools::secret::{SecretKind, SecretStore};
-use crate::tools::target::Target;
 use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::FailedRead;
 use crate::tools::{helm, kubectl};
 
 /// The release to diagnose, and the secrets that its brokers are compared with.
 pub(crate) struct DoctorInput<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
-    pub(crate) names: &'a ResourceNames,
+    pub(crate) release: &'a Release,
     /// The secrets from the profile's sources; without a secrets file, those of the Secret in the cluster.
     pub(crate) vault: &'a SecretStore,
 }
@@ -37,14 +33,15 @@ pub(crate) struct DoctorInput<'a> {
 /// # Errors
 /// The cluster is unreachable, the permission to read it is missing, or the user presses Ctrl-C.
 pub(crate) fn examine(context: &Context, patient: &DoctorInput<'_>) -> Result<Snapshot> {
-    let DoctorInput { target, names, .. } = *patient;
-    let question = StateQuery { target, names, storage_class: None, rights: &[] };
+    let DoctorInput { release, .. } = *patient;
+    let Release { target, names, .. } = release;
+    let question = StateQuery::new(release, &[]);
     let calls = first_calls(context, patient, &question);
     let replies = context.tools.run_all(&calls, patient.vault).into_iter().collect::<Result<Vec<CommandOutput>>>()?;
     context.stop_if_interrupted()?;
-    let [release, get, logs, probes @ ..] = &replies[..] else { anyhow::bail!("an answer is missing") };
+    let [helm, get, logs, probes @ ..] = &replies[..] else { anyhow::bail!("an answer is missing") };
     let (mut observed, mut failed) = question.read_objects(get, probes)?;
-    failed.extend(look_at_release(context, patient, release, &mut observed));
+    failed.extend(look_at_release(context, patient, helm, &mut observed));
     let pods = all_pods(names, &observed);
     failed.extend(unread::of_logs(logs, &observed.pods, &names.container));
     let mut heard = PodOutput {
@@ -66,7 +63,7 @@ pub(crate) fn examine(context: &Context, patient: &DoctorInput<'_>) -> Result<Sn
     long_log::read_on(context, target, &unready(&observed), &masked, &mut heard.logs)?;
     heard.logs = heard.logs.each_ref().map(|log| masked(&character_codes::as_text(log)));
     let material = SnapshotInput { observed, objects, heard, now: Timestamp(context.now().as_second()) };
-    Ok(Snapshot { target: target.clone(), ..Snapshot::of(material, patient.profile, names, patient.vault) })
+    Ok(Snapshot { target: target.clone(), ..Snapshot::of(material, &patient.release.profile, names, patient.vault) })
 }
 
 /// Returns the call that reads the Helm records of an external chart. They contain what `helm list` prints, and also
@@ -75,7 +72,7 @@ pub(crate) fn examine(context: &Context, patient: &DoctorInput<'_>) -> Result<Sn
 fn records_of(context: &Context, patient: &DoctorInput<'_>) -> Option<CommandSpec> {
     let elsewhere =
         context.variable("HELM_DRIVER").is_some_and(|driver| !matches!(driver.as_str(), "secret" | "secrets"));
-    helm_records::call(patient.profile, patient.target).filter(|_| !elsewhere)
+    helm_records::call(patient.release).filter(|_| !elsewhere)
 }
 
 /// Adds the Helm release to `observed`, or returns why it could not be read.
@@ -88,25 +85,26 @@ fn look_at_release(
     const RECORDS: &str = "kubectl get secrets";
     let (read, records) = match records_of(context, patient) {
         Some(_) if !kubectl::is_whole_list(reply) => return Some(FailedRead::from_reply(RECORDS, reply)),
-        Some(_) => (RECORDS, helm_records::read(&context.tools, patient.target, reply)),
+        Some(_) => (RECORDS, helm_records::read(&context.tools, &patient.release.target, reply)),
         None => ("helm list", helm::read_list(reply).map(|release| HelmRecords { release, ..HelmRecords::default() })),
     };
     match records {
         Ok(records) => {
             (observed.release, observed.unusable_record) = (records.release, records.unusable.into_iter().next());
-            observed.lost_release(patient.target)
+            observed.lost_release(&patient.release.target)
         }
         Err(error) => Some(FailedRead::from_error(read, error)),
     }
 }
 
 fn first_calls(context: &Context, patient: &DoctorInput<'_>, question: &StateQuery<'_>) -> Vec<CommandSpec> {
-    let DoctorInput { target, names, profile, vault } = *patient;
+    let DoctorInput { release, vault } = *patient;
+    let Release { profile, target, names } = release;
     let with_login = vault.get(SecretKind::Password).is_some();
     let script = |pod: &String| script_of_doctor(pod, names, &profile.credentials.username, with_login);
     let probe = |pod: &String| kubectl::exec_script(target, pod, &names.container, script(pod));
-    let release = records_of(context, patient).unwrap_or_else(|| helm::list(target));
-    let looks = [release, question.outage_query(), kubectl::logs(target, Some(LINES))];
+    let helm = records_of(context, patient).unwrap_or_else(|| helm::list(target));
+    let looks = [helm, question.outage_query(), kubectl::logs(target, Some(LINES))];
     looks.into_iter().chain(names.pods.iter().map(probe)).collect()
 }
 
@@ -123,15 +121,17 @@ fn look_closer(
     heard: &mut PodOutput,
     objects: &mut Vec<Value>,
 ) -> Result<()> {
-    let pods = all_pods(patient.names, observed);
+    let pods = all_pods(&patient.release.names, observed);
     let held: Vec<usize> = (0..pods.len()).filter(|&n| pods[n].state == PodState::HeldBack).collect();
     let unready = observed.stateful_set.is_some() && pods.iter().any(|pod| pod.state != PodState::Ready);
     // An earlier container only matters if its pod is not ready now. For a healthy pod, the call would be wasted.
     let again = pods.iter().any(|pod| pod.restarts > 0 && pod.state != PodState::Ready);
-    let mut calls: Vec<CommandSpec> =
-        held.iter().map(|&n| probe_held_back_pod(patient.target, patient.names, &pods[n].name)).collect();
-    calls.extend(again.then(|| kubectl::previous_logs(patient.target, Some(LINES))));
-    calls.extend((unready || again).then(|| kubectl::list_all(patient.target, "events")));
+    let mut calls: Vec<CommandSpec> = held
+        .iter()
+        .map(|&n| probe_held_back_pod(&patient.release.target, &patient.release.names, &pods[n].name))
+        .collect();
+    calls.extend(again.then(|| kubectl::previous_logs(&patient.release.target, Some(LINES))));
+    calls.extend((unready || again).then(|| kubectl::list_all(&patient.release.target, "events")));
     let replies =
         context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<CommandOutput>>>()?;
     let mut replies = replies.iter();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::read_nodes::{NodeReadings, ReadRequest, read_nodes};
 use super::unknown::unknown;
 use super::volume_reader::read_unread_volumes;
-use crate::chart::{ChartRef, ResourceNames};
+use crate::chart::ChartRef;
 use crate::cluster::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
 use crate::cluster::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::cluster::{ClusterState, chart_match, pod_secrets};
@@ -15,7 +15,7 @@ use crate::execute::lease;
 use crate::execute::read_volumes::delete_helper_pods;
 use crate::plan::Plan;
 use crate::plan::save_evidence::keep;
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::recovery::page::Page;
 use crate::recovery::saved_readings::SavedReadings;
@@ -23,14 +23,11 @@ use crate::recovery::tried::Tried;
 use crate::tools::kubectl::{self, Permission};
 use crate::tools::process::Program;
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 use crate::tools::timestamp::Timestamp;
 
 /// The state of a release whose brokers may have stopped.
 pub(crate) struct Outage {
-    pub(crate) profile: Profile,
-    pub(crate) target: Target,
-    pub(crate) names: ResourceNames,
+    pub(crate) release: Release,
     pub(crate) observed: ClusterState,
     pub(crate) gathered: NodeReadings,
     /// mqctl may create helper pods.
@@ -48,28 +45,27 @@ impl Outage {
     /// The profile cannot be loaded, the cluster cannot be read, a permission is missing, another mqctl process is
     /// changing the release, or the user presses Ctrl-C.
     pub(crate) fn read(cx: &Context, name: Option<&str>, helper_pods: bool, rights: &[Permission]) -> Result<Self> {
-        let (profile, target) = cx.load(name)?;
+        let release = cx.load(name)?;
+        let Release { profile, target, .. } = &release;
         cx.tools.require_installed(&Program::Kubectl)?;
-        let names = profile.names();
-        let asked = asked(&profile, rights);
-        let question = StateQuery { target: &target, names: &names, storage_class: None, rights: &asked };
+        let asked = asked(profile, rights);
+        let question = StateQuery::new(&release, &asked);
         let observed = match rights {
-            [] => fetch_for_recovery(&cx.tools, &question).map_err(|error| unknown(cx, "Evidence", &target, error))?,
-            _ => lease::fetch_when_free(cx, &profile, &question, fetch_for_recovery)?,
+            [] => fetch_for_recovery(&cx.tools, &question).map_err(|error| unknown(cx, "Evidence", target, error))?,
+            _ => lease::fetch_when_free(cx, &question, fetch_for_recovery)?,
         };
-        require_permissions_in(rights, &observed, &target)?;
+        require_permissions_in(rights, &observed, target)?;
         let set = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest);
-        chart_match::require_match(&profile, &names, set, &Value::Null)?;
+        chart_match::require_match(&release, set, &Value::Null)?;
         let kept = observed.evidence.as_ref().map(SavedReadings::read).unwrap_or_default();
         if helper_pods && !cx.globals.dry_run {
-            delete_helper_pods(cx, &target, &observed.leftover_readers)?;
+            delete_helper_pods(cx, target, &observed.leftover_readers)?;
         }
         let taken = Timestamp(cx.now().as_second());
-        let request =
-            ReadRequest { profile: &profile, target: &target, names: &names, observed: &observed, saved: &kept, taken };
+        let request = ReadRequest { release: &release, observed: &observed, saved: &kept, taken };
         let gathered = read_nodes(cx, &request)?;
-        let missing_secrets = missing_secrets(cx, &target, &names, &observed)?;
-        Ok(Self { profile, target, names, observed, gathered, helper_pods, missing_secrets, kept })
+        let missing_secrets = missing_secrets(cx, &release, &observed)?;
+        Ok(Self { release, observed, gathered, helper_pods, missing_secrets, kept })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If `is_optional` and
@@ -80,9 +76,7 @@ impl Outage {
     pub(crate) fn read_volumes(&mut self, cx: &Context, is_optional: bool) -> Result<()> {
         if self.helper_pods {
             let request = ReadRequest {
-                profile: &self.profile,
-                target: &self.target,
-                names: &self.names,
+                release: &self.release,
                 observed: &self.observed,
                 saved: &self.kept,
                 taken: self.gathered.evidence.taken,
@@ -94,10 +88,10 @@ impl Outage {
 
     pub(crate) fn page(&self) -> Page<'_> {
         Page {
-            target: &self.target,
-            about: self.profile.chart_title(),
+            target: &self.release.target,
+            about: self.release.profile.chart_title(),
             evidence: &self.gathered.evidence,
-            kept_in: &self.names.evidence,
+            kept_in: &self.release.names.evidence,
             failed: &self.gathered.failed,
             readers: &self.gathered.readers,
         }
@@ -106,7 +100,7 @@ impl Outage {
     /// Returns the plan that saves the first readings of this outage in the cluster.
     pub(crate) fn plan_to_save_readings(&self) -> Plan {
         let (next, keeping) = self.kept.merge(&self.gathered.fresh);
-        keep((&self.profile, &self.target), &self.observed, &next, keeping)
+        keep(&self.release, &self.observed, &next, keeping)
     }
 
     /// Returns the last recovery strategy that did not help.
@@ -122,25 +116,20 @@ impl Outage {
 
 /// Returns the missing Secrets without which the pods cannot start, both now and after an unfinished recovery has
 /// ended. If the user may not read a Secret, it counts as existing.
-fn missing_secrets(
-    cx: &Context,
-    target: &Target,
-    names: &ResourceNames,
-    observed: &ClusterState,
-) -> Result<Vec<String>> {
+fn missing_secrets(cx: &Context, release: &Release, observed: &ClusterState) -> Result<Vec<String>> {
     let noted = observed.evidence.as_ref().and_then(RecoveryInProgress::read).map(|noted| noted.stateful_set);
     let templates =
         [observed.stateful_set.as_ref().map(|set| set.pod_spec.clone()), noted].into_iter().flatten().collect();
     let templates = Value::Array(templates);
     let needed = pod_secrets::referenced_secrets(&templates).into_iter();
     let needed = needed.filter(|secret| pod_secrets::required_keys(&templates, secret).is_some());
-    let (own, others): (Vec<String>, Vec<String>) = needed.partition(|secret| *secret == names.secret);
+    let (own, others): (Vec<String>, Vec<String>) = needed.partition(|secret| *secret == release.names.secret);
     let mut missing: Vec<String> = own.into_iter().filter(|_| !observed.secret_annotations.there).collect();
     if others.is_empty() {
         return Ok(missing);
     }
     let objects: Vec<String> = others.iter().map(|secret| format!("secret/{secret}")).collect();
-    let reply = cx.tools.run(&kubectl::get(target, &objects), &SecretStore::default())?;
+    let reply = cx.tools.run(&kubectl::get(&release.target, &objects), &SecretStore::default())?;
     if reply.success() {
         let there = kubectl::items(&reply);
         let is_missing = |secret: &String| !there.iter().any(|object| object["metadata"]["name"] == secret.as_str());

@@ -7,7 +7,7 @@ use super::unread;
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod, PodState};
 use crate::context::Context;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::recovery::evidence::{Evidence, NodeEvidence};
 use crate::recovery::last_run::LastRun;
 use crate::recovery::node_reading::NodeReading;
@@ -25,9 +25,7 @@ pub(super) const LINES: u32 = 400;
 
 /// The release whose brokers are read.
 pub(crate) struct ReadRequest<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
-    pub(crate) names: &'a ResourceNames,
+    pub(crate) release: &'a Release,
     pub(crate) observed: &'a ClusterState,
     /// The readings that were saved earlier in this outage, or in an earlier one.
     pub(crate) saved: &'a SavedReadings,
@@ -110,7 +108,8 @@ impl ProbeOutput {
 /// # Errors
 /// kubectl cannot be started, or the user presses Ctrl-C.
 pub(crate) fn read_nodes(context: &Context, request: &ReadRequest<'_>) -> Result<NodeReadings> {
-    let ReadRequest { target, names, observed, .. } = *request;
+    let Release { target, names, .. } = request.release;
+    let observed = request.observed;
     let pods = all_pods(names, observed);
     let probes: Vec<Option<CommandSpec>> = pods.iter().map(|pod| probe(target, names, pod)).collect();
     let logs = logs(target, observed);

@@ -7,6 +7,7 @@ use super::probe_script::script;
 use super::read_nodes::{NodeReadings, ReadRequest};
 use crate::context::Context;
 use crate::plan::recover::read_volumes::read_volumes;
+use crate::profile::Release;
 use crate::recovery::node_reading::NodeReading;
 use crate::tools::kubectl::helper_pod::HelperPod;
 
@@ -35,7 +36,7 @@ pub(crate) fn read_unread_volumes(
     let mut readers = Vec::new();
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
-        let plan = read_volumes((request.profile, request.target), request.observed, &pods, &helpers);
+        let plan = read_volumes(request.release, request.observed, &pods, &helpers);
         let outputs = context.run_reading_plan(&plan, is_optional)?;
         let skipped = if context.globals.dry_run {
             "--dry-run does not read its volume"
@@ -55,7 +56,8 @@ pub(crate) fn read_unread_volumes(
 
 /// Returns the manifest of the helper pod that reads the volume of the n-th broker.
 fn helper_pod(request: &ReadRequest<'_>, n: usize, machine: Option<&str>) -> Value {
-    let ReadRequest { profile, target, names, observed, .. } = *request;
+    let ReadRequest { release, observed, .. } = *request;
+    let Release { profile, target, names } = release;
     // The image that has booted on the volumes is used only if the StatefulSet does not name one.
     let tag = observed.volume_image().unwrap_or(&profile.image.tag);
     let helper = HelperPod {

@@ -28,7 +28,7 @@ pub(super) fn create(
     if run.lock.create(with_namespace, secret, run.vault)? {
         return Ok(());
     }
-    let existing = observe::secret_in_cluster(&run.context.tools, &run.plan.target, &run.plan.names)?;
+    let existing = observe::secret_in_cluster(&run.context.tools, &run.plan.target, &run.plan.names.secret)?;
     adopt(run, existing.unwrap_or_default(), generate)
 }
 

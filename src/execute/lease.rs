@@ -18,7 +18,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::CONTINUE;
 use crate::plan::{LeaseRequest, Plan};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::terminal::output;
 use crate::tools::kubectl::lease_object::{LEASE_DURATION, Lease};
 use crate::tools::kubectl::{self, lease};
@@ -286,7 +286,6 @@ impl ReleaseLease<'_> {
 /// The other process is alive (exit 75), and nothing was changed. Errors of `observe` are returned, too.
 pub(crate) fn fetch_when_free(
     context: &Context,
-    profile: &Profile,
     query: &StateQuery<'_>,
     observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
 ) -> Result<ClusterState> {
@@ -298,21 +297,22 @@ pub(crate) fn fetch_when_free(
         if lease.is_expired || context.globals.dry_run {
             return Ok(observed);
         }
-        silent = watch(context, profile, query.target, &query.names.lease, lease)?;
+        silent = watch(context, query.release, lease)?;
     }
 }
 
 /// Waits until the Lease is deleted, its holder is dead, or it was not renewed for its whole duration. In the last
 /// case, returns the resource version of the expired Lease.
 #[expect(clippy::disallowed_methods, reason = "door: our own clock says how long it was not renewed")]
-fn watch(context: &Context, profile: &Profile, target: &Target, name: &str, seen: &Lease) -> Result<Option<String>> {
+fn watch(context: &Context, release: &Release, seen: &Lease) -> Result<Option<String>> {
+    let Release { profile, target, names } = release;
     let seconds = seen.duration.as_secs();
     output::print_status(&format!("`{}` is locked by {}; waiting up to {seconds} s", target.release, seen.in_words()));
     let end = Instant::now() + seen.duration;
     while Instant::now() < end {
         interruptible_sleep(READ_INTERVAL, &|| context.interrupted());
         context.stop_if_interrupted()?;
-        let Some(now) = read_lease(context, target, name)? else { return Ok(None) };
+        let Some(now) = read_lease(context, target, &names.lease)? else { return Ok(None) };
         if machine::has_exited(&now.process) {
             return Ok(None);
         }

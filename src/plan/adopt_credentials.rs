@@ -8,15 +8,13 @@ use super::{Action, Plan, Step, credentials_secret, rotate};
 use crate::cluster::{ClusterState, PodState};
 use crate::credentials::adoption::{Adoption, ChosenSecret};
 use crate::credentials::broker_check::Holder;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::secret::SecretKind;
-use crate::tools::target::Target;
 
 /// The input of the planner.
 pub struct AdoptionInput<'a> {
-    pub profile: &'a Profile,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub observed: &'a ClusterState,
     pub adopted: &'a Adoption,
     /// The secrets file.
@@ -47,12 +45,12 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
         no_change_message: "nothing to adopt: secrets file, Secret and brokers have the same credentials".to_owned(),
         next_steps: vec![next_step(input)],
         limit: input.limit,
-        ..Plan::new("credentials adopt", input.profile, input.target, input.observed, steps)
+        ..Plan::new("credentials adopt", input.release, input.observed, steps)
     }
 }
 
 fn next_step(input: &AdoptionInput<'_>) -> String {
-    let name = &input.profile.name;
+    let name = &input.release.profile.name;
     if input.adopted.booted {
         return format!("adopted.     mqctl credentials verify {name}");
     }
@@ -64,7 +62,7 @@ fn next_step(input: &AdoptionInput<'_>) -> String {
 /// proven.
 fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
     let adopted = input.adopted;
-    let name = &input.profile.name;
+    let name = &input.release.profile.name;
     let mut warnings: Vec<String> = Vec::new();
     for (what, print) in &adopted.superseded {
         if adopted.truth(*what) != &ChosenSecret::New {
@@ -81,7 +79,7 @@ fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
         warnings.push("no broker has booted yet, so mqctl could not test the adopted credentials".to_owned());
     }
     if !steps.is_empty() && input.observed.image_tag().is_none() {
-        let tag = &input.profile.image.tag;
+        let tag = &input.release.profile.image.tag;
         warnings.push(format!(
             "mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` {tag}"
         ));
@@ -131,9 +129,9 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
 }
 
 fn write_secret(input: &AdoptionInput<'_>) -> Step {
-    let AdoptionInput { profile, target, observed, .. } = *input;
-    let tag = observed.image_tag().unwrap_or(&profile.image.tag);
-    let object = credentials_secret::Object { profile, target, names: &profile.names(), tag, next: None, ahead: None };
+    let AdoptionInput { release, observed, .. } = *input;
+    let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
+    let object = credentials_secret::Object { release, tag, next: None, ahead: None };
     note_boot(input, object.write(sources(input, &input.adopted.to_secret)))
 }
 
@@ -143,17 +141,17 @@ fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
     let mut ready = input.observed.pods.iter().filter(|pod| pod.state == PodState::Ready);
     match ready.find_map(|pod| pod.tag()) {
         Some(tag) if input.observed.secret_annotations.booted.is_none() => {
-            step.run(kubectl::note_boot(input.target, &input.profile.names().secret, tag))
+            step.run(kubectl::note_boot(&input.release.target, &input.release.names.secret, tag))
         }
         _ => step,
     }
 }
 
 fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
-    let AdoptionInput { profile, target, observed, adopted, limit, .. } = *input;
+    let AdoptionInput { release, observed, adopted, limit, .. } = *input;
     let (file, aside) = (Some(input.file.clone()), input.aside.clone());
     let what = SecretKind::Password;
-    let rotation = rotate::RotationInput { profile, target, observed, what, next: adopted.next, file, aside, limit };
+    let rotation = rotate::RotationInput { release, observed, what, next: adopted.next, file, aside, limit };
     if !adopted.booted {
         return rotate::store_pending_password(&rotation);
     }

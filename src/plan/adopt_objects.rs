@@ -7,10 +7,9 @@ use crate::cluster::ownership::{ConflictingObject, Conflicts, Owner};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::target::Target;
 
 /// Returns the error for objects that Helm would refuse to import, with a hint if the user can adopt them. `None` if
 /// there are no such objects.
@@ -49,19 +48,14 @@ fn owner(conflict: &ConflictingObject) -> String {
 }
 
 /// Returns the plan that adopts the objects. It runs before the change, which Helm would refuse otherwise.
-pub(crate) fn first(
-    (profile, target): (&Profile, &Target),
-    observed: &ClusterState,
-    verb: &'static str,
-    conflicts: &Conflicts,
-) -> Plan {
+pub(crate) fn first(release: &Release, observed: &ClusterState, verb: &'static str, conflicts: &Conflicts) -> Plan {
     let objects = super::count(conflicts.all.len(), "object");
     let notes = conflicts.all.iter().map(|one| format!("{} {}", one.object, owner(one))).collect();
-    let call = kubectl::reclaim_fields(target, vec![StdinPart::Text(conflicts.desired.clone())]);
+    let call = kubectl::reclaim_fields(&release.target, vec![StdinPart::Text(conflicts.desired.clone())]);
     let step = Step::changes(format!("adopt {objects}"), "replaces their content by that of the chart")
         .notes(notes)
         .run(call)
         .done(format!("{objects} adopted"));
     let about = "adopt existing objects; the change itself is planned after that";
-    prerequisite_plan((profile, target), observed, (verb, about), vec![step])
+    prerequisite_plan(release, observed, (verb, about), vec![step])
 }

@@ -6,19 +6,16 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::Step;
-use crate::chart::{ResourceNames, SecretField};
+use crate::chart::SecretField;
 use crate::cluster::{IMAGE_TAG, ROTATING_ANNOTATION};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::secret::{KEYS, SecretKind, SecretPlaceholder};
-use crate::tools::target::Target;
 
 /// The input for the manifest.
 pub(super) struct Object<'a> {
-    pub(super) profile: &'a Profile,
-    pub(super) target: &'a Target,
-    pub(super) names: &'a ResourceNames,
+    pub(super) release: &'a Release,
     /// The tag of the image that the volumes belong to.
     pub(super) tag: &'a str,
     /// The new secret of an unfinished rotation, which is stored beside the current one.
@@ -31,22 +28,24 @@ pub(super) struct Object<'a> {
 impl Object<'_> {
     /// Returns the step that writes the Secret.
     pub(super) fn write(&self, detail: impl Into<String>) -> Step {
-        let title = format!("Secret {}", self.names.secret);
-        Step::changes(&title, detail).run(kubectl::apply(self.target, self.manifest())).done(format!("{title} written"))
+        let title = format!("Secret {}", self.release.names.secret);
+        Step::changes(&title, detail)
+            .run(kubectl::apply(&self.release.target, self.manifest()))
+            .done(format!("{title} written"))
     }
 
     pub(super) fn manifest(&self) -> Vec<StdinPart> {
-        let mut metadata = json!({"name": self.names.secret, "namespace": self.target.namespace, "labels": self.target.own_labels(), "annotations": {IMAGE_TAG: self.tag}});
+        let mut metadata = json!({"name": self.release.names.secret, "namespace": self.release.target.namespace, "labels": self.release.target.own_labels(), "annotations": {IMAGE_TAG: self.tag}});
         if let Some(pods) = self.ahead {
             metadata["annotations"][ROTATING_ANNOTATION] = pods.join(",").into();
         }
-        let user = STANDARD.encode(&self.profile.credentials.username);
+        let user = STANDARD.encode(&self.release.profile.credentials.username);
         let secret = format!(
             r#"{{"apiVersion":"v1","kind":"Secret","type":"Opaque","metadata":{metadata},"data":{{"username":"{user}""#
         );
         let mut parts = vec![StdinPart::Text(secret)];
         let next = self.next.map(|name| (name.secret_key(), name));
-        let own = self.profile.secret_keys();
+        let own = self.release.profile.secret_keys();
         for key in own.iter().filter(|(_, held)| *held == SecretField::Username).map(|(key, _)| key) {
             parts.push(StdinPart::Text(format!(r#","{key}":"{user}""#)));
         }

@@ -6,25 +6,24 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Action, Condition, Impact, Plan, Step, expose};
-use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::target::Target;
 use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
 
 /// Plans a deletion. `observed` contains all pods and volume claims of the release, including those beyond the
 /// profile's replicas.
-pub fn delete(profile: &Profile, target: &Target, observed: &ClusterState, purge: bool, limit: Duration) -> Plan {
-    let names = profile.names();
+pub fn delete(release: &Release, observed: &ClusterState, purge: bool, limit: Duration) -> Plan {
+    let Release { target, names, .. } = release;
     let mut steps = stop(target, observed);
     if observed.release.is_some() {
         steps.push(uninstall(target, observed));
     }
     if purge {
-        steps.extend(expose::delete_service(target, observed, &names));
-        steps.extend(delete_volumes(target, observed, &names));
-        steps.extend(delete_secret(target, observed, &names));
+        steps.extend(expose::delete_service(release, observed));
+        steps.extend(delete_volumes(release, observed));
+        steps.extend(delete_secret(release, observed));
         steps.extend(delete_record_copies(target, observed));
     }
     // A Service of another owner is not deleted.
@@ -42,9 +41,9 @@ pub fn delete(profile: &Profile, target: &Target, observed: &ClusterState, purge
             (0, _) => "nothing to delete".to_owned(),
             (n, _) => format!("nothing to delete without --purge ({} kept)", super::count(n, "volume")),
         },
-        next_steps: next_steps(profile, observed, purge, &service),
+        next_steps: next_steps(release, observed, purge, &service),
         limit,
-        ..Plan::new("delete", profile, target, observed, steps)
+        ..Plan::new("delete", release, observed, steps)
     }
 }
 
@@ -95,22 +94,22 @@ fn uninstall(target: &Target, observed: &ClusterState) -> Step {
 }
 
 /// Returns the step that deletes the volumes, and the ConfigMap with the evidence that was saved from them.
-fn delete_volumes(target: &Target, observed: &ClusterState, names: &ResourceNames) -> Option<Step> {
+fn delete_volumes(release: &Release, observed: &ClusterState) -> Option<Step> {
     if observed.claims.is_empty() {
         return None;
     }
     let mut objects: Vec<String> =
         observed.claims.iter().map(|c| format!("persistentvolumeclaim/{}", c.name)).collect();
     let title = format!("{} ({})", super::count(objects.len(), "volume"), total(observed));
-    objects.push(format!("configmap/{}", names.evidence));
-    Some(destroy(target, &title, "with all messages, queues, users and definitions", &objects))
+    objects.push(format!("configmap/{}", release.names.evidence));
+    Some(destroy(&release.target, &title, "with all messages, queues, users and definitions", &objects))
 }
 
-fn delete_secret(target: &Target, observed: &ClusterState, names: &ResourceNames) -> Option<Step> {
+fn delete_secret(release: &Release, observed: &ClusterState) -> Option<Step> {
     observed.secret.as_ref()?;
-    let title = format!("Secret {}", names.secret);
-    let objects = [format!("secret/{}", names.secret)];
-    Some(destroy(target, &title, "the secrets file beside the profile is kept", &objects))
+    let title = format!("Secret {}", release.names.secret);
+    let objects = [format!("secret/{}", release.names.secret)];
+    Some(destroy(&release.target, &title, "the secrets file beside the profile is kept", &objects))
 }
 
 /// Returns the step that deletes the copies of Helm release records, which a repair has kept.
@@ -133,8 +132,8 @@ fn total(observed: &ClusterState) -> String {
     if bytes % gi == 0 { format!("{}Gi", bytes / gi) } else { format!("{}Mi", bytes / (1 << 20)) }
 }
 
-fn next_steps(profile: &Profile, observed: &ClusterState, purge: bool, service: &str) -> Vec<String> {
-    let name = &profile.name;
+fn next_steps(release: &Release, observed: &ClusterState, purge: bool, service: &str) -> Vec<String> {
+    let name = &release.profile.name;
     if purge {
         return vec![format!(
             "purged. Profile and secrets file are kept: mqctl install {name} creates an empty cluster with the same credentials."
@@ -143,7 +142,7 @@ fn next_steps(profile: &Profile, observed: &ClusterState, purge: bool, service: 
     let volumes: Vec<&str> = observed.claims.iter().map(|c| c.name.as_str()).collect();
     let volumes = if volumes.is_empty() { String::new() } else { format!("volumes {}, ", volumes.join(", ")) };
     vec![
-        format!("kept: {volumes}Secret {}{service}, profile", profile.names().secret),
+        format!("kept: {volumes}Secret {}{service}, profile", release.names.secret),
         format!("restore with all messages: mqctl install {name}     delete all data: mqctl delete {name} --purge"),
     ]
 }

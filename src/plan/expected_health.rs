@@ -1,12 +1,11 @@
 //! Checks by the brokers' answers whether a release is healthy. Ready pods alone prove nothing: an empty broker is
 //! ready too. Pure.
 
-use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::ReleaseChange;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::rabbitmq::{BrokerStatus, alarm};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 
@@ -20,11 +19,11 @@ pub struct ExpectedHealth {
 }
 
 impl ExpectedHealth {
-    pub(super) fn of(profile: &Profile, names: &ResourceNames) -> Self {
+    pub(super) fn of(release: &Release) -> Self {
         Self {
-            pods: names.pods.clone(),
-            username: profile.credentials.username.clone(),
-            any_cookie: profile.is_kept_by_broker(SecretKind::ErlangCookie),
+            pods: release.names.pods.clone(),
+            username: release.profile.credentials.username.clone(),
+            any_cookie: release.profile.is_kept_by_broker(SecretKind::ErlangCookie),
         }
     }
 }
@@ -33,7 +32,7 @@ impl ExpectedHealth {
 /// not answer proves nothing. Alarms are ignored: they come and go without a change of the release, and the plan warns
 /// of them.
 pub(super) fn is_proven(change: &ReleaseChange<'_>) -> bool {
-    let expected = ExpectedHealth::of(change.profile, &change.profile.names());
+    let expected = ExpectedHealth::of(change.release);
     expected.pods.iter().all(|pod| {
         let answer = change.answers().find(|(name, _)| name == pod).and_then(|(_, answer)| answer.as_ref().ok());
         let answer = answer.map(|answer| BrokerStatus { alarms: None, ..answer.clone() });

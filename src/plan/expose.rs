@@ -5,16 +5,15 @@ use anyhow::Result;
 
 use super::preconditions::require_brokers;
 use super::{Action, Plan, Step};
-use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::drift::exposure::{ExposeInput, differences, is_exposed, manifest, ranges};
 use crate::plan::step::AddressCheck;
+use crate::profile::Release;
 use crate::profile::exposure::Exposure;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::target::Target;
 use crate::tools::units::format_duration;
 
 /// Plans the external Service and the wait for its address. The plan is empty if the existing Service matches and has
@@ -24,22 +23,22 @@ use crate::tools::units::format_duration;
 /// The release is not installed, no broker runs, or another owner has a Service with this name: exit 78, nothing
 /// changed.
 pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
-    let release = &input.target.release;
+    let release = &input.release.target.release;
     if input.observed.stateful_set.is_none() {
         let text = format!("`{release}` is not installed, so there is nothing to expose");
-        let hint = format!("mqctl install {}", input.profile.name);
+        let hint = format!("mqctl install {}", input.release.profile.name);
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    require_brokers(input.profile, input.observed)?;
+    require_brokers(&input.release.profile, input.observed)?;
     let steps: Vec<Step> = apply(input)?.into_iter().chain(reach(input)).collect();
     let about = format!("expose as {}", describe(input.exposure));
     let mut warnings: Vec<String> =
         input.exposure.warnings().into_iter().map(|(field, text)| format!("`{field}`: {text}")).collect();
-    if input.profile.expose.as_ref().is_some_and(|own| own != input.exposure) {
+    if input.release.profile.expose.as_ref().is_some_and(|own| own != input.exposure) {
         warnings.push("the next install reverts this, because `expose` in the profile differs".to_owned());
     }
     let address = input.observed.external.as_ref().and_then(|service| service.way(&input.observed.nodes));
-    let urls = address.map(|address| address.urls(&input.profile.credentials.username).join("   "));
+    let urls = address.map(|address| address.urls(&input.release.profile.credentials.username).join("   "));
     let no_change_message = format!("nothing to change   {}", urls.unwrap_or_default());
     Ok(Plan { warnings, no_change_message, ..plan(input, about, steps) })
 }
@@ -49,16 +48,15 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
 /// # Errors
 /// Another owner has a Service with this name.
 pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
-    let names = input.profile.names();
-    refuse_foreign(input, &names)?;
-    let steps = delete_service(input.target, input.observed, &names).into_iter().collect();
+    refuse_foreign(input)?;
+    let steps = delete_service(input.release, input.observed).into_iter().collect();
     let mut warnings = Vec::new();
-    if input.profile.expose.is_some() {
+    if input.release.profile.expose.is_some() {
         warnings.push("the next install creates it again, because the profile contains `expose`".to_owned());
     }
     Ok(Plan {
         warnings,
-        next_steps: vec![format!("no longer exposed. To expose it again: mqctl expose {}", input.profile.name)],
+        next_steps: vec![format!("no longer exposed. To expose it again: mqctl expose {}", input.release.profile.name)],
         ..plan(input, "delete the external Service".to_owned(), steps)
     })
 }
@@ -68,7 +66,7 @@ fn plan(input: &ExposeInput<'_>, about: String, steps: Vec<Step>) -> Plan {
         summary: about,
         no_change_message: "nothing to remove: the release is not exposed".to_owned(),
         limit: input.limit,
-        ..Plan::new("expose", input.profile, input.target, input.observed, steps)
+        ..Plan::new("expose", input.release, input.observed, steps)
     }
 }
 
@@ -77,22 +75,25 @@ fn plan(input: &ExposeInput<'_>, about: String, steps: Vec<Step>) -> Plan {
 /// # Errors
 /// Another owner has a Service with this name.
 pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
-    let names = input.profile.names();
-    refuse_foreign(input, &names)?;
-    let manifest = manifest(input, &names);
+    refuse_foreign(input)?;
+    let manifest = manifest(input);
     let live = input.observed.external.as_ref();
     let detail = match live.map(|live| differences(live, input, &manifest)) {
         Some(changes) if changes.is_empty() => return Ok(None),
         Some(changes) => changes.join("; "),
         None => describe(input.exposure),
     };
-    let title = format!("Service {}", names.external_service);
+    let title = format!("Service {}", input.release.names.external_service);
     let mut step = Step::changes(&title, detail)
-        .run(kubectl::apply(input.target, vec![StdinPart::Text(manifest.to_string())]))
+        .run(kubectl::apply(&input.release.target, vec![StdinPart::Text(manifest.to_string())]))
         .done(format!("{title} written"));
     if live.is_some_and(|live| live.ports.iter().any(|port| !is_exposed(&port.name, input.exposure))) {
         // A server-side apply does not remove ports that another field manager has added.
-        step = step.run(kubectl::set_ports(input.target, &names.external_service, &manifest["spec"]["ports"]));
+        step = step.run(kubectl::set_ports(
+            &input.release.target,
+            &input.release.names.external_service,
+            &manifest["spec"]["ports"],
+        ));
     }
     Ok(Some(step))
 }
@@ -100,38 +101,37 @@ pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
 /// Returns the step that waits for an external address and connects to it. `None` if the existing Service matches and
 /// has an address.
 pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
-    let names = input.profile.names();
     let live = input.observed.external.as_ref();
-    let stays = live.is_some_and(|live| differences(live, input, &manifest(input, &names)).is_empty());
+    let stays = live.is_some_and(|live| differences(live, input, &manifest(input)).is_empty());
     if stays && live.and_then(|live| live.way(&input.observed.nodes)).is_some() {
         return None;
     }
     let detail = format!("up to {}, then tests a connection", format_duration(input.limit));
     let action = Action::WaitForAddress(AddressCheck {
-        service: names.external_service,
-        profile: input.profile.name.clone(),
-        username: input.profile.credentials.username.clone(),
+        service: input.release.names.external_service.clone(),
+        profile: input.release.profile.name.clone(),
+        username: input.release.profile.credentials.username.clone(),
         limit: input.limit,
     });
     Some(Step::reads("external address", detail).action(action).done("external address is ready"))
 }
 
 /// Returns the step that deletes mqctl's external Service, if it exists.
-pub(super) fn delete_service(target: &Target, observed: &ClusterState, names: &ResourceNames) -> Option<Step> {
+pub(super) fn delete_service(release: &Release, observed: &ClusterState) -> Option<Step> {
     observed.external.as_ref().filter(|service| service.ours)?;
-    let title = format!("Service {}", names.external_service);
-    let call = kubectl::delete(target, &[format!("service/{}", names.external_service)]);
+    let title = format!("Service {}", release.names.external_service);
+    let call = kubectl::delete(&release.target, &[format!("service/{}", release.names.external_service)]);
     let step = Step::changes(&title, "deleted with its address; external clients lose their access");
     Some(step.run(call).done(format!("{title} deleted")))
 }
 
-fn refuse_foreign(input: &ExposeInput<'_>, names: &ResourceNames) -> Result<()> {
+fn refuse_foreign(input: &ExposeInput<'_>) -> Result<()> {
     if input.observed.external.as_ref().is_none_or(|service| service.ours) {
         return Ok(());
     }
-    let name = &names.external_service;
+    let name = &input.release.names.external_service;
     let text = format!("the Service `{name}` already exists, and mqctl did not create it");
-    let hint = input.target.kubectl(&format!("get service {name} --show-labels   # rename or remove it first"));
+    let hint = input.release.target.kubectl(&format!("get service {name} --show-labels   # rename or remove it first"));
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
 }
 
@@ -176,8 +176,9 @@ mod tests {
             nodes: vec!["10.0.0.1".to_owned()],
             ..ClusterState::default()
         };
-        let exposure = profile.expose.as_ref().unwrap();
-        super::expose(&ExposeInput { profile: &profile, target: &target, observed: &observed, exposure, limit: LIMIT })
+        let release = Release::new(profile, target);
+        let exposure = release.profile.expose.as_ref().unwrap();
+        super::expose(&ExposeInput { release: &release, observed: &observed, exposure, limit: LIMIT })
     }
 
     /// Returns the Service as the API server would have it after the plan, with an address.

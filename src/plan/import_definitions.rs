@@ -14,7 +14,7 @@ impl Import {
     /// member on each. The boot is noted only afterwards: if the run is interrupted before that, the next one imports
     /// again, which is harmless.
     pub(super) fn step(&self, change: &ReleaseChange<'_>) -> Step {
-        let (definitions, pod) = (self.definitions.clone(), format!("{}-0", change.target.stateful_set));
+        let (definitions, pod) = (self.definitions.clone(), format!("{}-0", change.release.target.stateful_set));
         let file = definitions.file.file_name().unwrap_or_default().to_string_lossy();
         let when = if self.growth.is_some() { "nothing is deleted" } else { "after the first boot" };
         let detail = format!("{file}: {}; {when}", self.summary);
@@ -22,7 +22,7 @@ impl Import {
         let left_out = self.left_out.in_short().map_or_else(String::new, |words| format!("; {words}"));
         let step = Step::changes("import definitions", detail)
             .notes(self.growth.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
-            .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, change.target, &pod, import))
+            .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, &change.release.target, &pod, import))
             .action(Action::VerifyDefinitions { definitions, pod });
         let step = if self.growth.is_some() { step } else { step.action(note_boot(change)) };
         step.done(format!("definitions imported and verified: {}{left_out}", self.summary))

@@ -15,10 +15,9 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::draft::ProfileDraft;
 use crate::profile::existing::ExistingFile;
-use crate::profile::{Namesake, Profile};
+use crate::profile::{Namesake, Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::target::Target;
 
 /// The profile to write, and what exists at its path.
 pub struct Files<'a> {
@@ -34,7 +33,7 @@ pub struct Files<'a> {
 /// The input of the planner.
 pub struct InitInput<'a> {
     pub files: Files<'a>,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub found: &'a ResolvedCredentials,
     pub offer: &'a InstallOptions,
     pub observed: &'a ClusterState,
@@ -48,7 +47,7 @@ pub struct InitInput<'a> {
 /// # Errors
 /// Another profile exists at the path and may not be replaced: exit 64, nothing changed.
 pub fn init(input: &InitInput<'_>) -> Result<Plan> {
-    let profile = &input.files.draft.profile;
+    let profile = &input.release.profile;
     let steps = [
         write_profile(&input.files)?,
         write_rule(&input.files),
@@ -65,7 +64,7 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
             profile.path.display()
         )],
         lease: None,
-        ..Plan::new("init", profile, input.target, input.observed, steps.into_iter().flatten().collect())
+        ..Plan::new("init", input.release, input.observed, steps.into_iter().flatten().collect())
     })
 }
 
@@ -121,8 +120,11 @@ fn create_namespace(input: &InitInput<'_>) -> Option<Step> {
     if input.files_only || input.observed.namespace != Existence::Missing || !denied(input, true).is_empty() {
         return None;
     }
-    let title = format!("namespace {}", input.target.namespace);
-    let call = kubectl::apply(input.target, vec![StdinPart::Text(kubectl::namespace(input.target).to_string())]);
+    let title = format!("namespace {}", input.release.target.namespace);
+    let call = kubectl::apply(
+        &input.release.target,
+        vec![StdinPart::Text(kubectl::namespace(&input.release.target).to_string())],
+    );
     Some(Step::changes(&title, "new").run(call).done(format!("{title} created")))
 }
 
@@ -133,7 +135,7 @@ fn denied<'a>(input: &InitInput<'a>, on_namespaces: bool) -> Vec<&'a str> {
 }
 
 fn warnings(input: &InitInput<'_>) -> Vec<String> {
-    let profile = &input.files.draft.profile;
+    let profile = &input.release.profile;
     let mut warnings = input.offer.missing.clone();
     warnings.extend(other_profile(input));
     // The profile may be read on other computers.
@@ -144,7 +146,7 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
         ));
     }
     warnings.extend(missing_class(input));
-    let name = &input.target.namespace;
+    let name = &input.release.target.namespace;
     if input.observed.namespace == Existence::Missing && !denied(input, true).is_empty() {
         warnings.push(format!(
             "namespace `{name}` does not exist and you may not create it; ask an administrator: kubectl create namespace {name}"
@@ -163,7 +165,7 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
 
 /// Warns if two profiles have the same name. Which one a command uses then depends on the working folder.
 fn other_profile(input: &InitInput<'_>) -> Option<String> {
-    let profile = &input.files.draft.profile;
+    let profile = &input.release.profile;
     let name = &profile.name;
     Some(match input.namesake.as_ref()? {
         Namesake::ShadowedBy(other) => {
@@ -182,7 +184,7 @@ fn other_profile(input: &InitInput<'_>) -> Option<String> {
 fn missing_class(input: &InitInput<'_>) -> Option<String> {
     let classes = input.offer.classes.as_ref()?;
     let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
-    let missing = match &input.files.draft.profile.storage.class {
+    let missing = match &input.release.profile.storage.class {
         Some(class) if !names.contains(&class.as_str()) => format!("no StorageClass `{class}`"),
         None if !classes.iter().any(|class| class.default) => "no default StorageClass".to_owned(),
         _ => return None,

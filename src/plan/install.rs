@@ -13,7 +13,7 @@ use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
 use crate::plan::release_change::ReleaseChange;
 use crate::profile::helm::{expected_digest, overrides};
-use crate::profile::{Profile, listeners};
+use crate::profile::{Profile, Release, listeners};
 use crate::tools::target::Target;
 use crate::tools::units::format_nodes;
 use crate::tools::{helm, kubectl};
@@ -29,7 +29,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     let service = exposing.as_ref().map(expose::apply).transpose()?.flatten();
     let mut steps = change_release(change);
     let notes = Outlook::of(change, !steps.is_empty());
-    steps.extend(withdraw_announcement(change.target, change.observed));
+    steps.extend(withdraw_announcement(&change.release.target, change.observed));
     let must_boot = !steps.is_empty()
         || !change.observed.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
         || !expected_health::is_proven(change)
@@ -43,7 +43,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     }
     steps.extend(change.import.map(|import| import.step(change)));
     if must_boot {
-        steps.push(log_in(change.profile));
+        steps.push(log_in(change.release));
     }
     steps.extend(replaced_secrets::delete(change));
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
@@ -57,7 +57,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
     if is_unchanged(change, &values) {
         return Vec::new();
     }
-    let mut steps: Vec<Step> = pending_release::clear(change.target, change.observed).into_iter().collect();
+    let mut steps: Vec<Step> = pending_release::clear(&change.release.target, change.observed).into_iter().collect();
     steps.extend(store_credentials::store(change));
     steps.extend(upgrade::before_helm(change));
     steps.extend(replaced_secrets::keep_until_rollout(change));
@@ -68,11 +68,11 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
 }
 
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
-    let (profile, target) = (change.profile, change.target);
+    let Release { profile, target, names } = change.release;
     let (name, release) = (&profile.name, &target.release);
     let revision = change.observed.release.as_ref().map_or("0", |r| r.revision.as_str());
     let (amqp, port) = listeners::Listeners::of(profile).amqp();
-    let host = format!("{}.{}.svc", profile.names().client_service(), target.namespace);
+    let host = format!("{}.{}.svc", names.client_service(), target.namespace);
     let address = amqp.url(&profile.credentials.username, &host, port);
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(preconditions::password_warning(change));
@@ -94,7 +94,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
             "{release} is ready.   {address}     mqctl status {name}     mqctl credentials show {name}"
         )],
         limit: change.limit,
-        ..Plan::new(change.verb.word(), profile, target, change.observed, steps)
+        ..Plan::new(change.verb.word(), change.release, change.observed, steps)
     }
 }
 
@@ -110,7 +110,7 @@ pub(super) fn about(profile: &Profile) -> String {
 pub(crate) fn might_change(change: &ReleaseChange<'_>) -> bool {
     let Some(release) = &change.observed.release else { return false };
     (!release.pending() || release.is_interrupted_upgrade())
-        && change.profile.uses_chart(&release.chart)
+        && change.release.profile.uses_chart(&release.chart)
         && (change.verb.enables_flags() || !is_unchanged(change, &change.values()))
 }
 
@@ -123,20 +123,20 @@ pub(crate) fn comparable(change: &ReleaseChange<'_>) -> bool {
 /// Returns whether nothing has to change: Helm has deployed this chart with these values, an upgrade would remove no
 /// drift, and the secrets file and mqctl's Secret have the credentials.
 fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    change.observed.release.as_ref().is_some_and(helm::Release::deployed)
+    change.observed.release.as_ref().is_some_and(helm::HelmRelease::deployed)
         && change.observed.stateful_set.is_some()
         && !change.scaled()
         && change.credentials.to_generate().is_empty()
         && change.credentials.missing_in_file().is_empty()
         && change.has_complete_secret()
-        && !drift::upgrade_fixes_drift(change.profile, change.target, change.observed)
+        && !drift::upgrade_fixes_drift(change.release, change.observed)
         && renders_the_same(change, values)
 }
 
 /// Returns whether the chart would render the same objects. The built-in chart keeps a digest of its values on the
 /// StatefulSet. Other charts have none, so Helm has to compare the manifests.
 fn renders_the_same(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    match change.profile.chart {
+    match change.release.profile.chart {
         ChartRef::Builtin => {
             let noted = change.observed.stateful_set.as_ref().and_then(|s| s.values_digest.as_deref());
             noted == expected_digest(values)
@@ -157,11 +157,12 @@ pub(super) fn withdraw_announcement(target: &Target, observed: &ClusterState) ->
 }
 
 fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
-    let fed = change.profile.values_for_stdin(values);
-    let call = helm::upgrade_install(change.target, &change.chart, fed, change.profile.timeouts.install);
+    let fed = change.release.profile.values_for_stdin(values);
+    let call =
+        helm::upgrade_install(&change.release.target, &change.chart, fed, change.release.profile.timeouts.install);
     let exists = change.observed.release.as_ref().is_some_and(|r| !r.status.starts_with("pending-install"));
     let (title, done) = if exists { ("helm upgrade", "upgraded") } else { ("helm install", "installed") };
-    let (detail, mut notes) = match (change.preview(), &change.profile.chart) {
+    let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {
         (Some(preview), _) => (object_changes::count(&preview.changes), object_changes::notes(&preview.changes)),
         (None, ChartRef::Builtin) => {
             ("1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount".to_owned(), Vec::new())
@@ -170,18 +171,18 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
             ("1 StatefulSet, 2 Services, and the other objects of the chart".to_owned(), Vec::new())
         }
     };
-    notes.extend(overrides::in_lines(&change.profile.overrides(change.parallel())));
+    notes.extend(overrides::in_lines(&change.release.profile.overrides(change.parallel())));
     notes.extend(reused_volumes(change));
     notes.extend(notes::unseen(change).map(|one| format!("~ {}", one.message)));
     notes.extend(replaced_secrets::why(change));
     let mut step = Step::changes(title, detail).notes(notes);
-    if change.profile.chart == ChartRef::Builtin {
+    if change.release.profile.chart == ChartRef::Builtin {
         step = step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)));
     }
     if change.scaled() {
         // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set, unless both numbers
         // are equal.
-        step = step.run(kubectl::scale(change.target, change.profile.replicas));
+        step = step.run(kubectl::scale(&change.release.target, change.release.profile.replicas));
     }
     step.run(call).done(format!("helm release {done}"))
 }
@@ -194,7 +195,7 @@ fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
         return Vec::new();
     }
     let mut notes = vec![format!("reuses existing volumes with their data: {}", claims.join(", "))];
-    notes.extend(change.observed.without_volume(&change.profile.names()));
+    notes.extend(change.observed.without_volume(&change.release.names));
     notes
 }
 
@@ -208,7 +209,7 @@ fn replace_stuck(change: &ReleaseChange<'_>) -> Option<Step> {
         return None;
     }
     let step = Step::changes("recreate stuck pods", pods.join(", "));
-    Some(step.run(kubectl::recovery::delete_pods_and_wait(change.target, &pods)).done("stuck pods recreated"))
+    Some(step.run(kubectl::recovery::delete_pods_and_wait(&change.release.target, &pods)).done("stuck pods recreated"))
 }
 
 /// Returns the step that waits for all brokers. It then notes the image that has booted, because the volumes belong to
@@ -217,7 +218,7 @@ fn boot(change: &ReleaseChange<'_>) -> Step {
     let (title, detail) = rollout::describe(change);
     let step = Step::reads(title, detail)
         .wait(Condition::AllReady)
-        .done(format!("{} ready", format_nodes(change.profile.replicas)));
+        .done(format!("{} ready", format_nodes(change.release.profile.replicas)));
     if change.boot_is_noted() || change.import.is_some_and(|import| import.growth.is_none()) {
         step
     } else {
@@ -226,14 +227,18 @@ fn boot(change: &ReleaseChange<'_>) -> Step {
 }
 
 pub(super) fn note_boot(change: &ReleaseChange<'_>) -> Action {
-    Action::Run(kubectl::note_boot(change.target, &change.profile.names().secret, &change.profile.image.tag))
+    Action::Run(kubectl::note_boot(
+        &change.release.target,
+        &change.release.names.secret,
+        &change.release.profile.image.tag,
+    ))
 }
 
 /// Returns the step that checks every broker and logs in.
-pub(super) fn log_in(profile: &Profile) -> Step {
-    let expected = ExpectedHealth::of(profile, &profile.names());
+pub(super) fn log_in(release: &Release) -> Step {
+    let expected = ExpectedHealth::of(release);
     let title = format!("login as {}", expected.username);
-    let cluster = if profile.replicas == 1 { "1 node" } else { "one cluster" };
+    let cluster = if release.profile.replicas == 1 { "1 node" } else { "one cluster" };
     Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
         .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
         .action(Action::VerifyHealth(expected))

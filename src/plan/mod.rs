@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::helm::manifest_diff::ObjectChange;
 use crate::tools::process::CommandSpec;
 use crate::tools::target::Target;
@@ -87,11 +87,12 @@ pub struct Plan {
 
 impl Plan {
     /// Returns a plan with these steps. Each planner adds the texts and warnings that it needs.
-    fn new(verb: &'static str, profile: &Profile, target: &Target, observed: &ClusterState, steps: Vec<Step>) -> Self {
+    fn new(verb: &'static str, release: &Release, observed: &ClusterState, steps: Vec<Step>) -> Self {
+        let Release { profile, target, names } = release;
         Self {
             verb,
             target: target.clone(),
-            names: profile.names(),
+            names: names.clone(),
             summary: String::new(),
             steps,
             warnings: Vec::new(),

@@ -34,8 +34,9 @@ impl Outlook {
             _ => by_helm && one.is_fixed_by_upgrade(),
         };
         let foreign = change.preview().map_or(&[][..], |preview| &preview.foreign);
-        let foreign =
-            foreign.iter().map(|one| Difference::reverted_by_upgrade(&one.field, &one.manager, change.profile));
+        let foreign = foreign
+            .iter()
+            .map(|one| Difference::reverted_by_upgrade(&one.field, &one.manager, &change.release.profile));
         let unseen = unseen(change).filter(|_| by_helm).cloned();
         let drift = change.drift.iter().filter(|one| !ends(one)).cloned().collect();
         Self {
@@ -71,7 +72,7 @@ pub(super) fn unseen<'a>(change: &'a ReleaseChange<'_>) -> impl Iterator<Item = 
 /// Returns the profile's warnings that the lint warnings do not repeat, and then the alarms. Every broker reports all
 /// alarms of the cluster, so each is listed once.
 pub(super) fn warnings(change: &ReleaseChange<'_>) -> impl Iterator<Item = String> {
-    let own = lint::remaining_warnings(&change.profile.warnings, change.forecast)
+    let own = lint::remaining_warnings(&change.release.profile.warnings, change.forecast)
         .map(|w| format!("`{}`: {}", w.path, w.text));
     let alarms = change.answers().filter_map(|(_, answer)| answer.as_ref().ok()?.alarms.as_ref()).flatten();
     own.chain(alarms.map(|term| alarm::in_words(term)).collect::<BTreeSet<_>>())

@@ -10,9 +10,9 @@ use crate::cluster::ClusterState;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::recovery::in_progress;
-use crate::tools::helm::{self, Release};
+use crate::tools::helm::{self, HelmRelease};
 use crate::tools::kubectl;
 use crate::tools::target::Target;
 
@@ -59,39 +59,34 @@ fn was_recreating(observed: &ClusterState) -> bool {
 ///
 /// # Errors
 /// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
-pub(crate) fn require_no_running_helm(
-    profile: &Profile,
-    target: &Target,
-    observed: &ClusterState,
-    now: Timestamp,
-) -> Result<()> {
-    let Some(release) = observed.release.as_ref().filter(|r| r.pending()) else { return Ok(()) };
+pub(crate) fn require_no_running_helm(release: &Release, observed: &ClusterState, now: Timestamp) -> Result<()> {
+    let Some(pending) = observed.release.as_ref().filter(|r| r.pending()) else { return Ok(()) };
     match &observed.lease {
         Some(lease) if lease.is_expired => Ok(()),
-        Some(lease) => Err(lease.held_error(&target.release, &profile.name).into()),
-        None if is_old(release, profile, now) => Ok(()),
-        None => Err(may_run(release, profile, target).into()),
+        Some(lease) => Err(lease.held_error(&release.target.release, &release.profile.name).into()),
+        None if is_old(pending, &release.profile, now) => Ok(()),
+        None => Err(may_run(pending, release).into()),
     }
 }
 
 /// Returns whether the operation began too long ago to still run. If the start time is unknown it counts as old,
 /// because the release would otherwise stay locked forever.
-fn is_old(release: &Release, profile: &Profile, now: Timestamp) -> bool {
+fn is_old(release: &HelmRelease, profile: &Profile, now: Timestamp) -> bool {
     let longest = LONGEST.max(profile.timeouts.install);
     release
         .started_at()
         .is_none_or(|begun| now.as_second() - begun.as_second() > i64::try_from(longest.as_secs()).unwrap_or(i64::MAX))
 }
 
-fn may_run(release: &Release, profile: &Profile, target: &Target) -> Failure {
-    let begun = release.updated.get(..16).unwrap_or(&release.updated);
+fn may_run(pending: &HelmRelease, release: &Release) -> Failure {
+    let begun = pending.updated.get(..16).unwrap_or(&pending.updated);
     let text = format!(
         "`{}` is {} since {begun} (revision {}): another Helm process may still be running",
-        target.release, release.status, release.revision
+        release.target.release, pending.status, pending.revision
     );
     Failure::before_changes(ExitCode::TimedOut, text)
         .hint("run the same command again when Helm has finished")
-        .hint(format!("mqctl unlock {}   # if Helm is no longer running", profile.name))
+        .hint(format!("mqctl unlock {}   # if Helm is no longer running", release.profile.name))
         .code(ErrorCode::HelmPending)
 }
 

@@ -26,13 +26,13 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let input = compared(change);
     let set = change.observed.stateful_set.as_ref();
     first([
-        under_way(change.profile, change.observed),
-        require_started(change.profile, change.observed).err(),
+        under_way(&change.release.profile, change.observed),
+        require_started(&change.release.profile, change.observed).err(),
         not_installed(change),
         storage_class(change),
         volumes(change),
         other_chart(change),
-        back_to_ordered(change).filter(|_| change.profile.has_pod_management_policy()),
+        back_to_ordered(change).filter(|_| change.release.profile.has_pod_management_policy()),
         // The broker creates its first user on blank volumes only.
         needs_profile_change(ErrorCode::Username, drift::username(&input)),
         password(change),
@@ -42,8 +42,8 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
 }
 
 pub(super) fn compared<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
-    let ReleaseChange { profile, target, observed, .. } = *change;
-    DriftInput { profile, target, observed, answers: Vec::new(), definitions: None }
+    let ReleaseChange { release, observed, .. } = *change;
+    DriftInput { release, observed, answers: Vec::new(), definitions: None }
 }
 
 /// Refuses a difference that no upgrade can remove.
@@ -143,7 +143,7 @@ fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
     if observed.storage_class != Existence::Missing || !observed.claims.is_empty() {
         return None;
     }
-    let desired = change.profile.storage.class.as_deref().unwrap_or_default();
+    let desired = change.release.profile.storage.class.as_deref().unwrap_or_default();
     let hint = match observed.storage_classes.as_deref() {
         None => "kubectl get storageclasses   # mqctl could not list them".to_owned(),
         Some([]) => "available: none".to_owned(),
@@ -169,18 +169,19 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
     }
     // The volumes can grow if their StorageClass allows it.
     let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.name.as_str()).collect();
-    let resize = kubectl::resize_claims(change.target, &claims, change.profile.storage.size.as_str(), false);
+    let resize =
+        kubectl::resize_claims(&change.release.target, &claims, change.release.profile.storage.size.as_str(), false);
     let size = difference.found.unwrap_or_default();
     let failure = refusal(ErrorCode::Volumes, &difference.message);
     Some(failure.hint(format!("storage: {{size: {size}}}   # in the profile")).hint(resize.to_string()))
 }
 
 fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let release = change.observed.release.as_ref().filter(|r| !change.profile.uses_chart(&r.chart))?;
-    let text = format!("the release `{}` already exists with chart `{}`", change.target.release, release.chart);
+    let release = change.observed.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
+    let text = format!("the release `{}` already exists with chart `{}`", change.release.target.release, release.chart);
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",
-        change.target.release, change.target.namespace
+        change.release.target.release, change.release.target.namespace
     );
     Some(refusal(ErrorCode::ReleaseTaken, &text).hint("set another `release` in the profile").hint(import))
 }
@@ -199,7 +200,7 @@ pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<String> {
 }
 
 fn flaw(change: &ReleaseChange<'_>) -> Option<&'static str> {
-    change.profile.password_problem(change.credentials.vault.get(SecretKind::Password)?)
+    change.release.profile.password_problem(change.credentials.vault.get(SecretKind::Password)?)
 }
 
 /// Refuses a change for which a lint warning predicts wrong credentials, or pods that do not restart although they have
@@ -218,16 +219,19 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
     if change.verb == Operation::Install || change.observed.release.is_some() {
         return None;
     }
-    let text = format!("release `{}` not found in namespace `{}`", change.target.release, change.target.namespace);
+    let text = format!(
+        "release `{}` not found in namespace `{}`",
+        change.release.target.release, change.release.target.namespace
+    );
     let failure = Failure::before_changes(ExitCode::Mismatch, text);
-    Some(failure.hint(format!("mqctl install {}", change.profile.name)))
+    Some(failure.hint(format!("mqctl install {}", change.release.profile.name)))
 }
 
 /// Refuses an upgrade that restarts the brokers if one of them is missing or has an alarm. A rolling restart stops one
 /// broker at a time, and a second missing one is too many.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let size = change.observed.stateful_set.as_ref()?.replicas as usize;
-    let mut expected = ExpectedHealth::of(change.profile, &change.profile.names());
+    let mut expected = ExpectedHealth::of(change.release);
     expected.any_cookie = true;
     expected.pods.truncate(size);
     let problem = change.answers().find_map(|(pod, answer)| match answer {
@@ -244,5 +248,5 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
         return None;
     }
     let text = format!("{problem}; a rolling upgrade needs all other brokers");
-    Some(refusal(ErrorCode::NotWhole, &text).hint(format!("mqctl status {}", change.profile.name)))
+    Some(refusal(ErrorCode::NotWhole, &text).hint(format!("mqctl status {}", change.release.profile.name)))
 }

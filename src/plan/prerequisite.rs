@@ -2,16 +2,15 @@
 
 use super::{Plan, Step};
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
-use crate::tools::target::Target;
+use crate::profile::Release;
 
 /// Returns a plan with these steps. The rest of the change is planned after it has run.
 pub(super) fn prerequisite_plan(
-    (profile, target): (&Profile, &Target),
+    release: &Release,
     observed: &ClusterState,
     (verb, about): (&'static str, &str),
     steps: Vec<Step>,
 ) -> Plan {
-    let plan = Plan::new(verb, profile, target, observed, steps);
-    Plan { summary: about.to_owned(), limit: profile.timeouts.install, ..plan }
+    let plan = Plan::new(verb, release, observed, steps);
+    Plan { summary: about.to_owned(), limit: release.profile.timeouts.install, ..plan }
 }

@@ -74,7 +74,7 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
 }
 
 fn cannot_change(change: &ReleaseChange<'_>, what: &str) -> Failure {
-    let set = &change.target.stateful_set;
+    let set = &change.release.target.stateful_set;
     refusal(ErrorCode::Immutable, &format!("StatefulSet `{set}`: cannot change {what}, because the field is immutable"))
 }
 
@@ -96,12 +96,12 @@ fn offer(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
     let what = first.map_or_else(|| changes.immutable[0].clone(), |(field, _)| describe(field));
     // If the chart has no value for the policy, the profile cannot restore it.
     let is_policy = first.is_some_and(|(_, kind)| kind == ImmutableField::Policy);
-    let otherwise = if is_policy && !change.profile.has_pod_management_policy() {
+    let otherwise = if is_policy && !change.release.profile.has_pod_management_policy() {
         "or have the chart take it as a value, and name that as `chart.custom.keys.podManagementPolicy`"
     } else {
         "or restore the old value in the profile"
     };
-    let name = &change.profile.name;
+    let name = &change.release.profile.name;
     cannot_change(change, &what)
         .hint(format!("mqctl upgrade {name} --recreate-statefulset   # keeps pods and volumes"))
         .hint(otherwise)
@@ -112,14 +112,14 @@ fn class(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> 
     let value = |text: &Option<String>| text.clone().unwrap_or_else(|| "the default".to_owned());
     let (from, to) = (value(&field.from), value(&field.to));
     let text = format!("`storage.class`: existing volumes cannot change from {from} to {to}");
-    let flag = change.profile.storage.class.as_ref().map(|class| format!("--storage-class {class} "));
+    let flag = change.release.profile.storage.class.as_ref().map(|class| format!("--storage-class {class} "));
     Some(needs_new_volumes(change, &text, &flag.unwrap_or_default()))
 }
 
 /// Returns the refusal of a storage change that is impossible for existing volumes. The alternative is a second release
 /// with new volumes.
 fn needs_new_volumes(change: &ReleaseChange<'_>, text: &str, flags: &str) -> Failure {
-    let name = &change.profile.name;
+    let name = &change.release.profile.name;
     refusal(ErrorCode::Volumes, text)
         .hint("restore the old `storage` in the profile")
         .hint(format!("mqctl init {name}-new {flags}  # a second release with new volumes: see mqctl explain VOLUMES"))
@@ -128,13 +128,13 @@ fn needs_new_volumes(change: &ReleaseChange<'_>, text: &str, flags: &str) -> Fai
 fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
     fields(changes).find(|(_, kind)| *kind == ImmutableField::Size)?;
     let difference = drift::storage(&compared(change), None).filter(|one| matches!(one.end, Remedy::Profile(_)))?;
-    let size = change.profile.storage.size.as_str();
+    let size = change.release.profile.storage.size.as_str();
     Some(needs_new_volumes(change, &difference.message, &format!("--size {size} ")))
 }
 
 /// Returns the claims that are smaller than the profile wants.
 fn small<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
-    let size = change.profile.storage.size.bytes();
+    let size = change.release.profile.storage.size.bytes();
     let is_smaller = |claim: &&VolumeClaim| claim.size.parse::<Quantity>().is_ok_and(|live| live.bytes() < size);
     change.observed.claims.iter().filter(is_smaller).collect()
 }
@@ -142,8 +142,8 @@ fn small<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
 fn resize(change: &ReleaseChange<'_>, changes: &ManifestDiff, dry_run: bool) -> Option<CommandSpec> {
     fields(changes).find(|(_, kind)| *kind == ImmutableField::Size)?;
     let claims: Vec<&str> = small(change).iter().map(|claim| claim.name.as_str()).collect();
-    let size = change.profile.storage.size.as_str();
-    (!claims.is_empty()).then(|| kubectl::resize_claims(change.target, &claims, size, dry_run))
+    let size = change.release.profile.storage.size.as_str();
+    (!claims.is_empty()).then(|| kubectl::resize_claims(&change.release.target, &claims, size, dry_run))
 }
 
 /// Returns the command that asks the API server whether the volumes may grow. Only the API server can check the
@@ -158,7 +158,7 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
         let VolumeClaim { name, class, .. } = small(change).first().copied()?;
         let text =
             format!("`storage.size`: cannot enlarge `{name}`: its StorageClass `{class}` lacks allowVolumeExpansion");
-        let size = change.profile.storage.size.as_str();
+        let size = change.release.profile.storage.size.as_str();
         return Some(needs_new_volumes(change, &text, &format!("--size {size} ")));
     }
     let output =
@@ -174,7 +174,7 @@ pub(super) fn recreates(change: &ReleaseChange<'_>) -> bool {
 
 /// Returns whether this plan recreates the StatefulSet, or an interrupted run has begun to.
 fn is_under_way(change: &ReleaseChange<'_>) -> bool {
-    let deployed = change.observed.release.as_ref().is_some_and(helm::Release::deployed);
+    let deployed = change.observed.release.as_ref().is_some_and(helm::HelmRelease::deployed);
     let kept = change.observed.evidence.as_ref().is_some_and(|object| in_progress::saved_statefulset(object).is_some());
     kept || (deployed && change.observed.stateful_set.is_none()) || recreates(change)
 }
@@ -192,7 +192,7 @@ fn enlarge(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
     let call = resize(change, changes, false)?;
     let claims = small(change);
     let names = claims.iter().map(|claim| claim.name.as_str()).collect::<Vec<_>>().join(", ");
-    let size = change.profile.storage.size.as_str();
+    let size = change.release.profile.storage.size.as_str();
     let title = format!("enlarge {}", super::count(claims.len(), "volume"));
     let detail = format!("{} -> {size}: {names}; clients are not affected", claims[0].size);
     Some(Step::changes(title, detail).run(call).done(format!("{names} enlarged to {size}")))
@@ -201,14 +201,14 @@ fn enlarge(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
 /// Returns the step that deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new
 /// one.
 fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
-    let (target, set) = (change.target, change.observed.stateful_set.as_ref()?);
-    let evidence = change.profile.names().evidence;
+    let (target, set) = (&change.release.target, change.observed.stateful_set.as_ref()?);
+    let evidence = &change.release.names.evidence;
     let mut notes: Vec<String> = Vec::new();
     for (field, kind) in fields(changes) {
         let key = field.path.rsplit('.').next().unwrap_or(&field.path);
         notes.push(format!("{key}: {}", kind.effect()));
     }
-    let saved = in_progress::save_statefulset(&evidence, &target.release, &set.manifest);
+    let saved = in_progress::save_statefulset(evidence, &target.release, &set.manifest);
     let title = format!("StatefulSet {}", target.stateful_set);
     let step = Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
         .notes(notes)
@@ -222,8 +222,8 @@ pub(super) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
     if !is_under_way(change) {
         return step;
     }
-    let cleared = in_progress::clear_note(&change.profile.names().evidence, &change.target.release);
-    step.run(recovery::keep_set(change.target, &cleared))
+    let cleared = in_progress::clear_note(&change.release.names.evidence, &change.release.target.release);
+    step.run(recovery::keep_set(&change.release.target, &cleared))
 }
 
 #[cfg(test)]

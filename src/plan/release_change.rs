@@ -11,17 +11,15 @@ use crate::cluster::preview::UpgradePreview;
 use crate::credentials::ResolvedCredentials;
 use crate::plan::drift::{Difference, exposure};
 use crate::plan::lint::LintWarning;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::profile::definitions::Import;
 use crate::tools::helm::ChartSource;
 use crate::tools::rabbitmq::BrokerStatus;
 use crate::tools::secret::SecretKind;
-use crate::tools::target::Target;
 
 /// The input of the planners.
 pub struct ReleaseChange<'a> {
-    pub profile: &'a Profile,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub observed: &'a ClusterState,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
@@ -80,8 +78,8 @@ pub struct NextRevision {
 impl ReleaseChange<'_> {
     /// Returns whether mqctl's Secret has all credentials under all keys, and notes the image tag of the profile.
     pub(crate) fn has_complete_secret(&self) -> bool {
-        let (noted, keys) = (&self.observed.secret_annotations, self.profile.secret_keys());
-        let whole = noted.tag.as_deref() == Some(self.profile.image.tag.as_str()) && noted.has_keys(keys);
+        let (noted, keys) = (&self.observed.secret_annotations, self.release.profile.secret_keys());
+        let whole = noted.tag.as_deref() == Some(self.release.profile.image.tag.as_str()) && noted.has_keys(keys);
         self.credentials.in_cluster && whole
     }
 
@@ -106,19 +104,19 @@ impl ReleaseChange<'_> {
 
     /// Returns whether mqctl's Secret notes that this image has booted on the volumes.
     pub(crate) fn boot_is_noted(&self) -> bool {
-        self.observed.secret_annotations.booted.as_deref() == Some(self.profile.image.tag.as_str())
+        self.observed.secret_annotations.booted.as_deref() == Some(self.release.profile.image.tag.as_str())
     }
 
     /// Returns the input for the external Service, if the profile wants one.
     pub(crate) fn exposing(&self) -> Option<exposure::ExposeInput<'_>> {
-        let exposure = self.profile.expose.as_ref()?;
-        let Self { profile, target, observed, .. } = self;
-        Some(exposure::ExposeInput { profile, target, observed, exposure, limit: self.address_limit })
+        let exposure = self.release.profile.expose.as_ref()?;
+        let Self { release, observed, .. } = self;
+        Some(exposure::ExposeInput { release, observed, exposure, limit: self.address_limit })
     }
 
     /// Returns the values for the chart. They depend on the existing StatefulSet.
     pub(crate) fn values(&self) -> Value {
-        self.profile.chart_values_for(self.parallel())
+        self.release.profile.chart_values_for(self.parallel())
     }
 
     /// Returns whether the existing StatefulSet creates its pods in parallel. `None` if there is none.
@@ -129,7 +127,7 @@ impl ReleaseChange<'_> {
     /// Returns whether the StatefulSet has another number of replicas than the profile, for example after an
     /// interrupted deletion or a manual scaling.
     pub(crate) fn scaled(&self) -> bool {
-        self.observed.stateful_set.as_ref().is_some_and(|s| s.replicas != self.profile.replicas)
+        self.observed.stateful_set.as_ref().is_some_and(|s| s.replicas != self.release.profile.replicas)
     }
 }
 

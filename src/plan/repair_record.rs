@@ -12,7 +12,7 @@ use crate::cluster::helm_records::{HelmRecords, UnusableRecord};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::helm::removed_apis::{self, RemovedApi, ServedApis};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
@@ -33,9 +33,9 @@ pub(crate) fn refusal(target: &Target, records: &HelmRecords, command: &str) -> 
 }
 
 /// Returns a step for each record that Helm cannot use.
-pub(crate) fn steps(profile: &Profile, target: &Target, records: &HelmRecords) -> Vec<Step> {
-    let lease = profile.names().lease;
-    records.unusable.iter().map(|unusable| repair(target, &lease, unusable, &records.served)).collect()
+pub(crate) fn steps(release: &Release, records: &HelmRecords) -> Vec<Step> {
+    let lease = &release.names.lease;
+    records.unusable.iter().map(|unusable| repair(&release.target, lease, unusable, &records.served)).collect()
 }
 
 /// The replacement fails if the record has changed since mqctl read it.
@@ -64,7 +64,7 @@ fn note(removed: &RemovedApi) -> String {
 
 /// Returns the plan that repairs the records. The change itself is planned after that, because Helm renders nothing
 /// with such a record.
-pub(crate) fn first(profile: &Profile, target: &Target, observed: &ClusterState, records: &HelmRecords) -> Plan {
+pub(crate) fn first(release: &Release, observed: &ClusterState, records: &HelmRecords) -> Plan {
     let about = "repair Helm's release record; then mqctl plans the upgrade";
-    prerequisite_plan((profile, target), observed, ("upgrade", about), steps(profile, target, records))
+    prerequisite_plan(release, observed, ("upgrade", about), steps(release, records))
 }

@@ -9,13 +9,12 @@
 use serde_json::Value;
 
 use super::Step;
-use crate::chart::ResourceNames;
 use crate::cluster::{REPLACED_SECRETS_ANNOTATION, pod_secrets};
 use crate::plan::release_change::ReleaseChange;
+use crate::profile::Release;
 use crate::tools::helm::manifest_diff::{ChangeKind, ObjectChange, RESOURCE_POLICY};
 use crate::tools::kubectl;
 use crate::tools::process::CommandSpec;
-use crate::tools::target::Target;
 
 /// Returns the Secrets that the next revision deletes although pods of this template cannot start without them.
 pub(crate) fn going_with(changes: &[ObjectChange], template: &Value) -> Vec<String> {
@@ -32,7 +31,7 @@ fn replaced(change: &ReleaseChange<'_>) -> Vec<String> {
 
 /// Returns why the pods restart, if they switch to mqctl's Secret.
 pub(super) fn why(change: &ReleaseChange<'_>) -> Option<String> {
-    let (old, new) = (replaced(change), change.profile.names().secret);
+    let (old, new) = (replaced(change), &change.release.names.secret);
     if old.is_empty() {
         return None;
     }
@@ -40,27 +39,27 @@ pub(super) fn why(change: &ReleaseChange<'_>) -> Option<String> {
 }
 
 pub(super) fn keep_until_rollout(change: &ReleaseChange<'_>) -> Option<Step> {
-    keep_these(&replaced(change), change.target, &change.profile.names())
+    keep_these(&replaced(change), change.release)
 }
 
 /// Returns the step that keeps Helm from deleting these Secrets. It first notes them on mqctl's Secret, so that the run
 /// that finishes an interrupted upgrade deletes them.
-pub(super) fn keep_these(secrets: &[String], target: &Target, names: &ResourceNames) -> Option<Step> {
+pub(super) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> {
     if secrets.is_empty() {
         return None;
     }
     let title = format!("Secret {}", secrets.join(", "));
     let mut step = Step::changes(format!("keep {title}"), "for pods that restart before the rollout")
-        .run(note(secrets, target, names))
+        .run(note(secrets, release))
         .done(format!("{title} kept"));
     for secret in secrets {
-        step = step.run(kubectl::note(target, secret, RESOURCE_POLICY, "keep"));
+        step = step.run(kubectl::note(&release.target, secret, RESOURCE_POLICY, "keep"));
     }
     Some(step)
 }
 
-pub(super) fn note(secrets: &[String], target: &Target, names: &ResourceNames) -> CommandSpec {
-    kubectl::note(target, &names.secret, REPLACED_SECRETS_ANNOTATION, &secrets.join(","))
+pub(super) fn note(secrets: &[String], release: &Release) -> CommandSpec {
+    kubectl::note(&release.target, &release.names.secret, REPLACED_SECRETS_ANNOTATION, &secrets.join(","))
 }
 
 /// Returns the step that deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
@@ -69,19 +68,19 @@ pub(super) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let needed = pod_secrets::referenced_secrets(next_template(change));
     let mut secrets = [change.observed.secret_annotations.outgoing.clone(), replaced(change)].concat();
     secrets.retain(|secret| !needed.contains(secret));
-    delete_secrets(secrets, change.target, &change.profile.names())
+    delete_secrets(secrets, change.release)
 }
 
 /// Returns the `spec` of the next StatefulSet. Without a preview it stays as it is.
 pub(super) fn next_template<'a>(change: &'a ReleaseChange<'_>) -> &'a Value {
-    let name = &change.target.stateful_set;
+    let name = &change.release.target.stateful_set;
     let is_this = |object: &&Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == **name;
     let next = change.preview().and_then(|preview| preview.rendered.iter().find(is_this));
     next.or_else(|| change.observed.stateful_set.as_ref().map(|set| &set.manifest))
         .map_or(&Value::Null, |set| &set["spec"])
 }
 
-pub(super) fn delete_secrets(mut secrets: Vec<String>, target: &Target, names: &ResourceNames) -> Option<Step> {
+pub(super) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Option<Step> {
     secrets.sort();
     secrets.dedup();
     if secrets.is_empty() {
@@ -90,7 +89,7 @@ pub(super) fn delete_secrets(mut secrets: Vec<String>, target: &Target, names: &
     let objects: Vec<String> = secrets.iter().map(|secret| format!("secret/{secret}")).collect();
     let title = format!("Secret {}", secrets.join(", "));
     let step = Step::changes(format!("delete {title}"), "the chart's own; no pod uses it any more")
-        .run(kubectl::delete(target, &objects))
-        .run(kubectl::remove_annotation(target, &names.secret, REPLACED_SECRETS_ANNOTATION));
+        .run(kubectl::delete(&release.target, &objects))
+        .run(kubectl::remove_annotation(&release.target, &release.names.secret, REPLACED_SECRETS_ANNOTATION));
     Some(step.done(format!("{title} deleted")))
 }

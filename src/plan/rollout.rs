@@ -17,19 +17,19 @@ const STOP: u32 = 10;
 /// Returns the title and the detail of the wait for all brokers. They name those that restart, and those that are down
 /// or new.
 pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
-    let names = change.profile.names();
+    let names = &change.release.names;
     let restarting = restarting(change);
-    let mut booting = unready(change.observed, &names);
+    let mut booting = unready(change.observed, names);
     booting.retain(|pod| !restarting.contains(pod));
     if restarting.is_empty() {
-        return describe_boot(&booting, &names, change.limit);
+        return describe_boot(&booting, names, change.limit);
     }
     let about = about(change, restarting.len() + booting.len());
     let title = format!("{} restarted", count(&restarting));
     if names.pods.len() == 1 {
         return (title, format!("clients cannot connect meanwhile; {about}"));
     }
-    let order = match (restarting.len(), change.profile.waits_for_quorum_on_stop()) {
+    let order = match (restarting.len(), change.release.profile.waits_for_quorum_on_stop()) {
         (1, true) => "once no quorum needs it",
         (1, false) => "even if a quorum needs it",
         (_, true) => "one by one, each once no quorum needs it",

@@ -3,29 +3,23 @@
 
 use super::{Impact, Plan, Step};
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::recovery::saved_readings::{SaveEffect, SavedReadings};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::target::Target;
 
 /// Plans to save these readings. They replace the readings of an earlier outage only if the user agrees.
-pub(crate) fn keep(
-    (profile, target): (&Profile, &Target),
-    observed: &ClusterState,
-    kept: &SavedReadings,
-    keeping: SaveEffect,
-) -> Plan {
-    let name = profile.names().evidence;
+pub(crate) fn keep(release: &Release, observed: &ClusterState, kept: &SavedReadings, keeping: SaveEffect) -> Plan {
+    let name = &release.names.evidence;
     let (impact, detail) = match keeping {
         SaveEffect::Replaces => (Impact::Modifying, "replaces the evidence of an earlier outage"),
         SaveEffect::Nothing | SaveEffect::Adds => (Impact::Additive, "first evidence of this outage"),
     };
     let mut steps = Vec::new();
     if keeping != SaveEffect::Nothing {
-        let manifest = kept.object(&name, &target.release).to_string();
+        let manifest = kept.object(name, &release.target.release).to_string();
         let step = Step::new(impact, format!("ConfigMap {name}"), detail)
-            .run(kubectl::apply(target, vec![StdinPart::Text(manifest)]))
+            .run(kubectl::apply(&release.target, vec![StdinPart::Text(manifest)]))
             .done(format!("evidence saved in ConfigMap {name}"));
         steps.push(step);
     }
@@ -35,6 +29,6 @@ pub(crate) fn keep(
         // The API server checks the version of the ConfigMap, so two mqctl processes cannot overwrite each other's
         // readings.
         lease: None,
-        ..Plan::new("recover", profile, target, observed, steps)
+        ..Plan::new("recover", release, observed, steps)
     }
 }

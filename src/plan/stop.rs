@@ -12,7 +12,7 @@ use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, StatefulSet, pod_secrets};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::kubectl::stop_note::StopNote;
 use crate::tools::target::Target;
@@ -21,8 +21,7 @@ use crate::tools::units::format_nodes;
 /// The input of both planners. `observed` contains all pods of the release, including those beyond the profile's
 /// replicas.
 pub(crate) struct StopInput<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
+    pub(crate) release: &'a Release,
     pub(crate) observed: &'a ClusterState,
     /// The time limit for each wait.
     pub(crate) limit: Duration,
@@ -33,10 +32,11 @@ pub(crate) struct StopInput<'a> {
 /// # Errors
 /// There is no StatefulSet, a recovery is not finished, or the data would not survive.
 pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<Plan, Failure> {
-    let StopInput { profile, target, observed, limit } = *input;
+    let StopInput { release, observed, limit } = *input;
+    let Release { profile, target, .. } = release;
     let set = installed(input)?;
-    let forecast = lint::of_profile(profile, target, slice::from_ref(&set.manifest));
-    let forecast = lint::beside(forecast, observed, profile);
+    let forecast = lint::of_profile(release, slice::from_ref(&set.manifest));
+    let forecast = lint::beside(forecast, observed, release);
     let brokers = delete::stop(target, observed);
     if let Some(loss) = loss(input, set, &forecast).filter(|_| !brokers.is_empty()) {
         return Err(loss);
@@ -58,7 +58,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
         no_change_message: "nothing to change: no broker runs".to_owned(),
         next_steps: vec![format!("{} is stopped and keeps its data.   mqctl start {}", target.release, profile.name)],
         limit,
-        ..Plan::new("stop", profile, target, observed, steps)
+        ..Plan::new("stop", release, observed, steps)
     })
 }
 
@@ -67,25 +67,26 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// # Errors
 /// There is no StatefulSet, or a recovery is not finished.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
-    let StopInput { target, observed, limit, .. } = *input;
+    let StopInput { observed, limit, .. } = *input;
     let set = installed(input)?;
     let replicas = replicas(input, set);
     // The profile may have another number of replicas by now. An upgrade applies that.
-    let profile = &Profile { replicas, ..input.profile.clone() };
-    let (nodes, names) = (format_nodes(replicas), profile.names());
+    let release = &Release::new(Profile { replicas, ..input.release.profile.clone() }, input.release.target.clone());
+    let Release { profile, target, names } = release;
+    let nodes = format_nodes(replicas);
     if set.replicas == 0 {
-        require_data(input, set, &names)?;
+        require_data(input, set, names)?;
     }
     let mut steps: Vec<Step> = withdraw_announcement(target, observed).into_iter().collect();
     if replicas != set.replicas {
         steps.push(scale(target, set, replicas));
     }
     if !steps.is_empty() || !set.all_ready() {
-        let (title, detail) = rollout::describe_boot(&rollout::unready(observed, &names), &names, limit);
+        let (title, detail) = rollout::describe_boot(&rollout::unready(observed, names), names, limit);
         steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{nodes} ready")));
-        steps.push(log_in(profile));
+        steps.push(log_in(release));
     }
-    let without_data = observed.without_volume(&names).filter(|_| set.replicas == 0);
+    let without_data = observed.without_volume(names).filter(|_| set.replicas == 0);
     let name = &profile.name;
     Ok(Plan {
         warnings: without_data.into_iter().collect(),
@@ -93,13 +94,13 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
         no_change_message: format!("nothing to change ({nodes} ready)"),
         next_steps: vec![format!("{} is ready.   mqctl status {name}", target.release)],
         limit,
-        ..Plan::new("start", profile, target, observed, steps)
+        ..Plan::new("start", release, observed, steps)
     })
 }
 
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.
 fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames) -> Result<(), Failure> {
-    let StopInput { profile, observed, .. } = input;
+    let (profile, observed) = (&input.release.profile, input.observed);
     let has_volumes = !set.manifest["spec"]["volumeClaimTemplates"].as_array().is_none_or(Vec::is_empty);
     let needs_secret = pod_secrets::referenced_secrets(&set.pod_spec).contains(&names.secret);
     let text = if has_volumes && observed.claims.is_empty() {
@@ -115,7 +116,8 @@ fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames)
 }
 
 fn installed<'a>(input: &StopInput<'a>) -> Result<&'a StatefulSet, Failure> {
-    let StopInput { profile, target, observed, .. } = input;
+    let StopInput { release, observed, .. } = input;
+    let Release { profile, target, .. } = release;
     if let Some(refusal) = under_way(profile, observed) {
         return Err(refusal);
     }
@@ -131,15 +133,15 @@ fn replicas(input: &StopInput<'_>, set: &StatefulSet) -> u32 {
     let is_interrupted = input.observed.pods.iter().any(|pod| pod.full_stop_announced);
     match &set.stopped {
         Some(stopped) => stopped.replicas,
-        None if set.replicas == 0 || is_interrupted => set.replicas.max(input.profile.replicas),
+        None if set.replicas == 0 || is_interrupted => set.replicas.max(input.release.profile.replicas),
         None => set.replicas,
     }
 }
 
 /// Refuses a stop that would lose data: Kubernetes would delete the volumes, or the data is not on volumes.
 fn loss(input: &StopInput<'_>, set: &StatefulSet, forecast: &[LintWarning]) -> Option<Failure> {
-    let release = &input.target.release;
-    if let Some(deleted) = deletes_volumes(input.target, set, &["whenScaled"]) {
+    let release = &input.release.target.release;
+    if let Some(deleted) = deletes_volumes(&input.release.target, set, &["whenScaled"]) {
         return Some(deleted);
     }
     let ephemeral = forecast.iter().find(|one| one.code == ErrorCode::Ephemeral)?;

@@ -1,7 +1,6 @@
 //! Stores the secrets in mqctl's Secret and in the secrets file, before any other step needs them. Pure.
 
 use super::{Action, Condition, Step, credentials_secret, rotate};
-use crate::chart::ResourceNames;
 use crate::cluster::Existence;
 use crate::credentials::ResolvedCredentials;
 use crate::plan::release_change::ReleaseChange;
@@ -33,22 +32,21 @@ fn list(names: &[SecretKind]) -> String {
 /// Returns the steps that store the secrets in mqctl's Secret and in the secrets file. If the Secret does not exist
 /// yet, it comes first, because the API server lets only one mqctl process create it.
 pub(super) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
-    let names = change.profile.names();
     if !change.observed.secret_annotations.there {
         let file = write_secrets_file(change.credentials, Vec::new());
-        return std::iter::once(create_secret(change, &names)).chain(file).collect();
+        return std::iter::once(create_secret(change)).chain(file).collect();
     }
     let mut steps: Vec<Step> =
         write_secrets_file(change.credentials, change.credentials.to_generate()).into_iter().collect();
     if !change.has_complete_secret() {
         let next = change.has_pending_password().then_some(SecretKind::NextPassword);
-        steps.push(object(change, &names, next).write(difference(change)));
+        steps.push(object(change, next).write(difference(change)));
     }
     steps
 }
 
 /// Returns the step that creates mqctl's Secret, and the namespace if it is missing.
-fn create_secret(change: &ReleaseChange<'_>, names: &ResourceNames) -> Step {
+fn create_secret(change: &ReleaseChange<'_>) -> Step {
     let with_namespace = change.observed.namespace == Existence::Missing;
     let generate = change.credentials.to_generate();
     let mut detail = match generate.as_slice() {
@@ -56,17 +54,17 @@ fn create_secret(change: &ReleaseChange<'_>, names: &ResourceNames) -> Step {
         new => format!("{}: generated, 32 characters", list(new)),
     };
     if with_namespace {
-        detail += &format!("; also creates namespace {}", change.target.namespace);
+        detail += &format!("; also creates namespace {}", change.release.target.namespace);
     }
-    let title = format!("Secret {}", names.secret);
-    let action = Action::CreateSecret { with_namespace, secret: object(change, names, None).manifest(), generate };
+    let title = format!("Secret {}", change.release.names.secret);
+    let action = Action::CreateSecret { with_namespace, secret: object(change, None).manifest(), generate };
     Step::changes(&title, detail).action(action).done(format!("{title} written"))
 }
 
 /// Returns what changes in an existing Secret. If the credentials stay the same, the text says so: their source alone
 /// would read as if they were new.
 fn difference(change: &ReleaseChange<'_>) -> String {
-    let (noted, tag) = (&change.observed.secret_annotations, &change.profile.image.tag);
+    let (noted, tag) = (&change.observed.secret_annotations, &change.release.profile.image.tag);
     let is_missing = |name: &SecretKind| !noted.keys.iter().any(|key| key == name.secret_key());
     let missing: Vec<SecretKind> = SecretKind::BOTH.into_iter().filter(is_missing).collect();
     if !missing.is_empty() {
@@ -81,13 +79,9 @@ fn difference(change: &ReleaseChange<'_>) -> String {
 }
 
 /// Returns the input for the manifest of mqctl's own Secret.
-fn object<'a>(
-    change: &ReleaseChange<'a>,
-    names: &'a ResourceNames,
-    next: Option<SecretKind>,
-) -> credentials_secret::Object<'a> {
-    let ReleaseChange { profile, target, .. } = *change;
-    credentials_secret::Object { profile, target, names, tag: &profile.image.tag, next, ahead: None }
+fn object<'a>(change: &ReleaseChange<'a>, next: Option<SecretKind>) -> credentials_secret::Object<'a> {
+    let ReleaseChange { release, .. } = *change;
+    credentials_secret::Object { release, tag: &release.profile.image.tag, next, ahead: None }
 }
 
 /// Returns the steps that give the brokers a password that was stored while none of them ran, and then note that they
@@ -96,8 +90,8 @@ pub(super) fn apply_password(change: &ReleaseChange<'_>) -> Vec<Step> {
     if !change.has_pending_password() {
         return Vec::new();
     }
-    let user = &change.profile.credentials.username;
-    let (call, step) = rotate::change_password_call(change.target, change.observed, user);
-    let note = object(change, &change.profile.names(), None).write("records that the brokers have the new password");
+    let user = &change.release.profile.credentials.username;
+    let (call, step) = rotate::change_password_call(&change.release.target, change.observed, user);
+    let note = object(change, None).write("records that the brokers have the new password");
     vec![step.wait(Condition::AcceptedByBootingNode(call)), note]
 }

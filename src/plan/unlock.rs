@@ -2,21 +2,20 @@
 
 use super::{LeaseRequest, Plan, Step, pending_release};
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
-use crate::tools::target::Target;
+use crate::profile::Release;
 
 /// Plans an unlock. The plan is empty if the release is not locked and no Helm operation was interrupted.
 ///
 /// mqctl takes over the Lease, even from a running process, and releases it at the end. No other process can acquire it
 /// in between.
-pub(crate) fn unlock(profile: &Profile, target: &Target, observed: &ClusterState) -> Plan {
-    let name = &profile.name;
+pub(crate) fn unlock(release: &Release, observed: &ClusterState) -> Plan {
+    let name = &release.profile.name;
     let lease = observed.lease.as_ref();
     let is_expired = lease.is_some_and(|lease| lease.is_expired);
     let mut steps = Vec::new();
     let mut warnings = Vec::new();
     if let Some(lease) = lease {
-        let title = format!("Lease {}", profile.names().lease);
+        let title = format!("Lease {}", release.names.lease);
         let ended = if is_expired { "; that process has ended" } else { "" };
         let step = Step::changes(&title, format!("held by {}{ended}", lease.in_words()));
         steps.push(step.done(format!("{title} removed")));
@@ -28,13 +27,13 @@ pub(crate) fn unlock(profile: &Profile, target: &Target, observed: &ClusterState
     if let Some(release) = observed.release.as_ref().filter(|release| release.pending() && !is_expired) {
         warnings.push(format!("make sure that no Helm process is running: the release is `{}`", release.status));
     }
-    steps.extend(pending_release::clear(target, observed));
+    steps.extend(pending_release::clear(&release.target, observed));
     Plan {
         summary: "unlock".to_owned(),
         warnings,
         no_change_message: "nothing to unlock: no process holds a lock".to_owned(),
         next_steps: vec![format!("unlocked.   mqctl status {name}     mqctl install {name}")],
         lease: Some(LeaseRequest { profile: name.clone(), from: observed.lease.clone(), additional: None }),
-        ..Plan::new("unlock", profile, target, observed, steps)
+        ..Plan::new("unlock", release, observed, steps)
     }
 }

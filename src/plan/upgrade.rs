@@ -17,7 +17,7 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
         return None;
     }
     let file = change.next?.backup.clone();
-    let call = kubectl::export_definitions(change.target, change.observed.ready().next()?);
+    let call = kubectl::export_definitions(&change.release.target, change.observed.ready().next()?);
     let detail = format!("to {}; messages are not included", file.display());
     let done = format!("definitions saved to {}", file.display());
     let step = Step::reads("save the definitions", detail).done(done);
@@ -29,7 +29,7 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
 fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
     let preview = change.preview().filter(|p| !p.foreign.is_empty())?;
     let title = format!("reset {}", super::count(preview.foreign.len(), "field"));
-    let call = kubectl::reclaim_fields(change.target, vec![StdinPart::Text(preview.objects.clone())]);
+    let call = kubectl::reclaim_fields(&change.release.target, vec![StdinPart::Text(preview.objects.clone())]);
     let step = Step::changes(title, "changed outside Helm; the profile's values are restored");
     Some(step.notes(object_changes::foreign(&preview.foreign)).run(call).done("fields reset"))
 }
@@ -41,8 +41,8 @@ pub(super) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
     if !change.verb.enables_flags() || !(is_changed || disabled.any(|flags| !flags.is_empty())) {
         return None;
     }
-    let pod = format!("{}-0", change.target.stateful_set);
-    let call = kubectl::exec(change.target, &pod, &["rabbitmqctl", "-q", "enable_feature_flag", "all"]);
+    let pod = format!("{}-0", change.release.target.stateful_set);
+    let call = kubectl::exec(&change.release.target, &pod, &["rabbitmqctl", "-q", "enable_feature_flag", "all"]);
     let step = Step::changes("enable feature flags", "all stable ones; prevents a later downgrade");
     Some(step.run(call).done("stable feature flags enabled"))
 }

@@ -16,7 +16,7 @@ use crate::tools::units::named;
 /// Refuses a RabbitMQ version that may not use the existing volumes. For example, 4.3 destroys the metadata of a 4.0
 /// cluster on Mnesia while every pod stays ready. Another patch release of the same series is harmless.
 pub(super) fn version(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let desired = &change.profile.image.tag;
+    let desired = &change.release.profile.image.tag;
     let brokers = brokers(change);
     let newest = brokers.iter().max_by_key(|broker| broker.series);
     if newest.zip(Series::of(desired)).is_some_and(|(newest, to)| newest.series > to) {
@@ -55,9 +55,11 @@ fn brokers<'a>(change: &'a ReleaseChange<'_>) -> Vec<Broker<'a>> {
 }
 
 fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
-    let (name, desired) = (&change.profile.name, &change.profile.image.tag);
-    let text =
-        format!("`image.tag`: the volumes of `{}` were written by {existing}, not {desired}", change.target.release);
+    let (name, desired) = (&change.release.profile.name, &change.release.profile.image.tag);
+    let text = format!(
+        "`image.tag`: the volumes of `{}` were written by {existing}, not {desired}",
+        change.release.target.release
+    );
     let refusal = refusal(ErrorCode::VersionStep, &text)
         .hint(format!("image: {{tag: {existing}}}   # in the profile; or run mqctl upgrade {name}"));
     let unsure = change.observed.secret_annotations.booted.is_none();
@@ -66,13 +68,13 @@ fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
 
 /// Refuses an upgrade that RabbitMQ does not support from the versions that the brokers report.
 fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
-    let Some(to) = Series::of(&change.profile.image.tag) else {
+    let Some(to) = Series::of(&change.release.profile.image.tag) else {
         let reason = "mqctl cannot tell the RabbitMQ version from this tag";
         return Some(refuse(change, brokers, reason).hint("begin the tag with the version, such as 4.2.1-ours"));
     };
     if brokers.is_empty() || brokers.len() != change.observed.pods.len() {
         let reason = "not every broker answers, and the upgrade path depends on their metadata store";
-        let hint = format!("mqctl status {}", change.profile.name);
+        let hint = format!("mqctl status {}", change.release.profile.name);
         return Some(refuse(change, brokers, reason).hint(hint).code(ErrorCode::NotWhole));
     }
     let nodes: Vec<BrokerVersion<'_>> = brokers.iter().map(Broker::node).collect();
@@ -95,20 +97,20 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 /// Returns the additional query for the brokers, which is needed before this upgrade.
 pub(crate) fn question(change: &ReleaseChange<'_>) -> &'static str {
     let from = change.observed.volume_image().and_then(Series::of);
-    let to = Series::of(&change.profile.image.tag);
+    let to = Series::of(&change.release.profile.image.tag);
     let crosses = from.zip(to).is_some_and(|(from, to)| from < DENIES_TRANSIENT && to >= DENIES_TRANSIENT);
     if crosses { queues::TRANSIENT } else { "" }
 }
 
 fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
-    let values = Value::Object(change.profile.values.clone()).to_string().replace(' ', "");
+    let values = Value::Object(change.release.profile.values.clone()).to_string().replace(' ', "");
     if values.contains(&PERMIT.replace(' ', "")) {
         return None;
     }
     let queues = brokers.iter().find_map(|broker| broker.answer.transient.as_ref().filter(|all| !all.is_empty()))?;
     let queues: Vec<String> = queues.iter().map(|name| format!("`{name}`")).collect();
     let reason = "the new brokers may refuse to boot with queues that are neither durable nor exclusive";
-    let hint = match change.profile.chart {
+    let hint = match change.release.profile.chart {
         ChartRef::Builtin => format!("values: {{configuration: \"{PERMIT}\"}}   # in the profile"),
         ChartRef::External(_) => format!("{PERMIT}   # in rabbitmq.conf, through `values` in the profile"),
     };
@@ -116,7 +118,7 @@ fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Optio
 }
 
 fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &UpgradeError) -> Failure {
-    let (name, target) = (&change.profile.name, change.target);
+    let (name, target) = (&change.release.profile.name, &change.release.target);
     refuse(change, brokers, error).hint(match error {
         UpgradeError::FlagsDisabled(_) => target.kubectl(&format!(
             "exec {}-0 --container {} -- rabbitmqctl enable_feature_flag all",
@@ -126,7 +128,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
             format!("image: {{tag: {}}}   # in the profile", tag_of_newest(change, brokers))
         }
         UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri => {
-            let to = Series::of(&change.profile.image.tag).map_or_else(String::new, |to| to.to_string());
+            let to = Series::of(&change.release.profile.image.tag).map_or_else(String::new, |to| to.to_string());
             format!("mqctl upgrade {name} --to {to}   # shows the upgrade path")
         }
     })
@@ -135,7 +137,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
 /// Returns `from 4.0.5-management to 4.2.1-management`. If a broker runs another series than the noted one, the text
 /// names the version of each broker instead.
 fn from_to(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
-    let desired = &change.profile.image.tag;
+    let desired = &change.release.profile.image.tag;
     let existing = change.observed.volume_image().unwrap_or_default();
     if brokers.iter().all(|broker| Some(broker.series) == Series::of(existing)) {
         return format!("from {existing} to {desired}");

@@ -15,6 +15,7 @@ mod load;
 pub mod parse;
 mod ports;
 mod relative_path;
+mod release;
 mod schema;
 pub(crate) mod secret_variables;
 pub mod spec;
@@ -34,6 +35,7 @@ pub use load::{
     LoadError, Namesake, ProfileEntry, ProfileNotFound, SearchPath, decode, find, list, load, load_with, namesake,
 };
 pub(crate) use relative_path::relative_to_profile;
+pub use release::Release;
 pub use schema::schema;
 pub use validate::chart::ChartLookupFn;
 pub(crate) use validate::values::remove;

@@ -5,70 +5,57 @@ use serde_json::Value;
 
 use crate::chart::ChartRef;
 use crate::cli::credentials::Adopt;
-use crate::cluster::observe::{require_can_rotate, require_permissions_for};
+use crate::cluster::observe::{StateQuery, fetch_state, require_can_rotate, require_permissions_for};
 use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_RIGHTS};
 use crate::cluster::{ClusterState, PodState};
 use crate::commands::init::release;
-use crate::commands::read_release_when_free;
 use crate::context::Context;
 use crate::credentials::adoption::{self, decide};
 use crate::credentials::broker_check::{Candidate, Holder, check_candidates};
 use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::execute::lease;
 use crate::plan::Plan;
 use crate::plan::adopt_credentials::{AdoptionInput, adopt};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::kubectl::Permission;
 use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::secrets_file;
-use crate::tools::target::Target;
 
 pub(crate) fn run(args: &Adopt, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let found = credentials::local(context, &profile)?;
+    let found = credentials::local(context, &release.profile)?;
     let restart = if args.new_password { &RESTART_RIGHTS[..] } else { &[] };
-    let observed = read_to_rotate(context, &profile, &target, &[&INSTALL_PERMISSIONS, restart].concat())?;
-    let others = secret_of_chart(context, &profile, &target, &observed)?;
-    let request =
-        AdoptionRequest { profile: &profile, target: &target, new_password: args.new_password, written: true };
+    let observed = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
+    let others = secret_of_chart(context, &release, &observed)?;
+    let request = AdoptionRequest { release: &release, new_password: args.new_password, written: true };
     let (plan, mut vault, observed) = request.plan(context, found, observed, others)?;
-    require_permissions_for(plan.calls(), &observed, &target)?;
+    require_permissions_for(plan.calls(), &observed, &release.target)?;
     context.run_plan(&plan, &mut vault)
 }
 
 /// Reads the release before its credentials change, and checks that this is possible.
-pub(crate) fn read_to_rotate(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    permissions: &[Permission],
-) -> Result<ClusterState> {
-    let observed = read_release_when_free(context, profile, target, permissions)?;
-    require_can_rotate(&observed, target)?;
+pub(crate) fn read_to_rotate(context: &Context, release: &Release, permissions: &[Permission]) -> Result<ClusterState> {
+    let observed = lease::fetch_when_free(context, &StateQuery::new(release, permissions), fetch_state)?;
+    require_can_rotate(&observed, &release.target)?;
     Ok(observed)
 }
 
 /// Returns the credentials from the chart's own Secret. Only an external chart can have one.
-fn secret_of_chart(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    observed: &ClusterState,
-) -> Result<Vec<Candidate>> {
-    if profile.chart == ChartRef::Builtin {
+fn secret_of_chart(context: &Context, release: &Release, observed: &ClusterState) -> Result<Vec<Candidate>> {
+    if release.profile.chart == ChartRef::Builtin {
         return Ok(Vec::new());
     }
     let pod_spec = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.pod_spec);
-    let candidate = release::secret_of_chart(&context.tools, target, &profile.names().secret, pod_spec)?;
+    let candidate = release::secret_of_chart(&context.tools, &release.target, &release.names.secret, pod_spec)?;
     Ok(candidate.into_iter().collect())
 }
 
 /// The release whose credentials are adopted.
 pub(crate) struct AdoptionRequest<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
+    pub(crate) release: &'a Release,
     pub(crate) new_password: bool,
     /// The profile already exists as a file.
     pub(crate) written: bool,
@@ -84,7 +71,8 @@ impl AdoptionRequest<'_> {
         mut observed: ClusterState,
         others: Vec<Candidate>,
     ) -> Result<(Plan, SecretStore, ClusterState)> {
-        let Self { profile, target, new_password, written } = *self;
+        let Self { release, new_password, written } = *self;
+        let Release { profile, target, .. } = release;
         self.require_something_to_adopt(&observed, &found, !others.is_empty())?;
         let cluster = observed.secret.take().map(|vault| Candidate { holder: Holder::Cluster, vault });
         let local = Candidate { holder: Holder::Local, vault: std::mem::take(&mut found.vault) };
@@ -98,8 +86,7 @@ impl AdoptionRequest<'_> {
         let aside = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
         let limit = context.timeout_or(profile.timeouts.boot);
         let file = &found.file;
-        let plan =
-            adopt(&AdoptionInput { profile, target, observed: &observed, adopted: &adopted, file, aside, limit });
+        let plan = adopt(&AdoptionInput { release, observed: &observed, adopted: &adopted, file, aside, limit });
         Ok((plan, vault, observed))
     }
 
@@ -114,8 +101,11 @@ impl AdoptionRequest<'_> {
             if has_others || observed.has_existing_data() {
                 return Ok(());
             }
-            let text = format!("`{}` has no volumes and no Secret, so there is nothing to adopt", self.profile.release);
-            let hint = format!("mqctl install {}", self.profile.name);
+            let text = format!(
+                "`{}` has no volumes and no Secret, so there is nothing to adopt",
+                self.release.profile.release
+            );
+            let hint = format!("mqctl install {}", self.release.profile.name);
             return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
         };
         // `--new-password` finishes the interrupted rotation with the same new password.
@@ -124,7 +114,7 @@ impl AdoptionRequest<'_> {
         match credentials::interrupted_rotation(secret, &observed.secret_annotations) {
             None => Ok(()),
             Some(SecretKind::Password) if can_finish => Ok(()),
-            Some(name) => Err(credentials::unfinished(name, self.profile)),
+            Some(name) => Err(credentials::unfinished(name, &self.release.profile)),
         }
     }
 }

@@ -16,47 +16,39 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::plan::preconditions;
 use crate::plan::rotate::{RotationInput, probe_login, rotate};
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::tools::secret::SecretKind;
 use crate::tools::secrets_file;
 
 pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
     let what = if args.cookie { SecretKind::ErlangCookie } else { SecretKind::Password };
     if args.cookie {
-        require_cookie_from_secret(&profile)?;
+        require_cookie_from_secret(profile)?;
     }
     context.require_tools()?;
-    let mut found = credentials::local(context, &profile)?;
+    let mut found = credentials::local(context, profile)?;
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_RIGHTS].concat();
-    let mut observed = read_to_rotate(context, &profile, &target, &permissions)?;
+    let mut observed = read_to_rotate(context, &release, &permissions)?;
     if what == SecretKind::Password {
-        require_password_from_secret(&profile, &observed)?;
+        require_password_from_secret(&release, &observed)?;
     }
-    require_secret(&profile)?;
+    require_secret(profile)?;
     let cluster = observed.secret.take().unwrap_or_default();
-    let next = rotation::prepare(&mut found, cluster, what, &profile, runs(&profile, &observed))?;
-    require_accepted_by_chart(&profile, &found)?;
+    let next = rotation::prepare(&mut found, cluster, what, profile, runs(&release, &observed))?;
+    require_accepted_by_chart(profile, &found)?;
     if next != Next::NotYetApplied {
-        require_running(&profile, &observed, what)?;
+        require_running(&release, &observed, what)?;
         if what == SecretKind::Password {
-            require_restartable(&profile, &observed, next)?;
+            require_restartable(&release, &observed, next)?;
         }
     }
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
     let aside = file.as_deref().filter(|_| next == Next::NotYetApplied).and_then(secrets_file::backup_path);
     let limit = context.timeout_or(profile.timeouts.boot);
-    let plan = rotate(&RotationInput {
-        profile: &profile,
-        target: &target,
-        observed: &observed,
-        what,
-        next,
-        file,
-        aside,
-        limit,
-    });
-    require_permissions_for(plan.calls(), &observed, &target)?;
+    let plan = rotate(&RotationInput { release: &release, observed: &observed, what, next, file, aside, limit });
+    require_permissions_for(plan.calls(), &observed, target)?;
     context.run_plan(&plan, &mut found.vault)
 }
 
@@ -75,16 +67,16 @@ fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
 
 /// Refuses a new password if the pods set the old one again at each start. Such a chart takes the password from its own
 /// objects, unless the pods use mqctl's Secret.
-fn require_password_from_secret(profile: &Profile, observed: &ClusterState) -> Result<()> {
-    let secret = profile.names().secret;
+fn require_password_from_secret(release: &Release, observed: &ClusterState) -> Result<()> {
+    let secret = &release.names.secret;
     let Some(set) = &observed.stateful_set else { return Ok(()) };
-    if !probe_login::sets_password(&set.pod_spec) || probe_login::has_secret(&set.pod_spec, &secret) {
+    if !probe_login::sets_password(&set.pod_spec) || probe_login::has_secret(&set.pod_spec, secret) {
         return Ok(());
     }
     let text = format!(
         "the pods of `{}` set the password at each start, but not from Secret `{secret}`: the next start would restore the \
          old password",
-        profile.release
+        release.profile.release
     );
     let hint = "change the password in the values of the chart, or give the chart a value for an existing Secret: \
                 `chart.custom.keys.passwordSecret`";
@@ -103,9 +95,9 @@ fn require_secret(profile: &Profile) -> Result<()> {
 
 /// Returns whether a broker runs. If the probes log in with the password, running pods may not be ready during a
 /// rotation, and a pod may be missing for a moment.
-fn runs(profile: &Profile, observed: &ClusterState) -> bool {
+fn runs(release: &Release, observed: &ClusterState) -> bool {
     let has_replicas = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
-    observed.ready().next().is_some() || (has_replicas && probe_login(profile, observed).is_some())
+    observed.ready().next().is_some() || (has_replicas && probe_login(release, observed).is_some())
 }
 
 /// Refuses a new password that the chart would change at the next start of a pod.
@@ -117,13 +109,14 @@ fn require_accepted_by_chart(profile: &Profile, found: &ResolvedCredentials) -> 
 
 /// Checks that the brokers can take the new secret. A new password needs a running broker, a new cookie only a
 /// StatefulSet.
-fn require_running(profile: &Profile, observed: &ClusterState, what: SecretKind) -> Result<()> {
+fn require_running(release: &Release, observed: &ClusterState, what: SecretKind) -> Result<()> {
+    let profile = &release.profile;
     // A rotation of the cookie stops all brokers itself, and may have been interrupted in that state.
     match what {
         SecretKind::ErlangCookie => preconditions::require_started(profile, observed)?,
         _ => preconditions::require_brokers(profile, observed)?,
     }
-    if observed.stateful_set.is_some() && (runs(profile, observed) || what == SecretKind::ErlangCookie) {
+    if observed.stateful_set.is_some() && (runs(release, observed) || what == SecretKind::ErlangCookie) {
         return Ok(());
     }
     let text = format!("no broker of `{}` is ready to change the {what}", profile.release);
@@ -133,9 +126,9 @@ fn require_running(profile: &Profile, observed: &ClusterState, what: SecretKind)
 
 /// Checks that the pods can restart one after the other, if their probes log in with the password. They must get the
 /// new password from mqctl's Secret.
-fn require_restartable(profile: &Profile, observed: &ClusterState, next: Next) -> Result<()> {
-    let Some(login) = probe_login(profile, observed) else { return Ok(()) };
-    let names = profile.names();
+fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -> Result<()> {
+    let Release { profile, names, .. } = release;
+    let Some(login) = probe_login(release, observed) else { return Ok(()) };
     if login.secret != names.secret {
         let text = format!(
             "the probes of `{}` log in with a password that is not from Secret `{}`",

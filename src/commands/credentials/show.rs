@@ -6,12 +6,12 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use crate::cli::credentials::Show;
-use crate::commands::read_release;
+use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::terminal::{command_name, output};
 use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::target::Target;
@@ -20,18 +20,19 @@ use crate::tools::target::Target;
 type ClusterSecret = Result<Option<SecretStore>>;
 
 pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
     if args.reveal && !args.force && !std::io::stdout().is_terminal() {
         let text = "stdout is not a terminal, so no secret is printed";
         return Err(Failure::new(ExitCode::Usage, text).hint("print it anyway: add --force").into());
     }
     context.require_tools()?;
-    let found = credentials::local(context, &profile)?;
-    let cluster = read_release(context, &profile, &target, &[]).map(|observed| observed.secret);
+    let found = credentials::local(context, profile)?;
+    let cluster = fetch_state(&context.tools, &StateQuery::new(&release, &[])).map(|observed| observed.secret);
     output::print_result(&if context.json() {
-        output::to_json_text(&to_json(&found, &cluster, &target, args.reveal))
+        output::to_json_text(&to_json(&found, &cluster, target, args.reveal))
     } else {
-        to_text(&found, &cluster, &profile, args.reveal)
+        to_text(&found, &cluster, profile, args.reveal)
     });
     match cluster {
         Err(error) => {

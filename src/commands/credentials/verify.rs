@@ -4,22 +4,24 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::cli::credentials::Verify;
-use crate::commands::read_release;
+use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
 use crate::credentials::compare;
 use crate::credentials::{self, broker_check};
 use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &Verify, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
     context.require_tools()?;
-    let found = credentials::local(context, &profile)?;
-    let observed = read_release(context, &profile, &target, &[])?;
+    let found = credentials::local(context, profile)?;
+    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let user = &profile.credentials.username;
-    let answers = broker_check::ask(context, &target, user, observed.running(), &found.vault)?;
+    let answers = broker_check::ask(context, target, user, observed.running(), &found.vault)?;
 
-    let mut views = vec![compare::local(&found, &profile)];
+    let mut views = vec![compare::local(&found, profile)];
     views.extend(observed.secret.as_ref().map(compare::cluster));
     for (pod, answer) in &answers {
         match answer {

@@ -76,12 +76,12 @@ fn import(
     asking: bool,
 ) -> Result<ExitCode> {
     let profile = &draft.profile;
-    let target = context.target(profile)?;
+    let release = &context.release(profile.clone())?;
     let found = credentials::local(context, profile)?;
-    let observed = adopt::read_to_rotate(context, profile, &target, &INSTALL_PERMISSIONS)?;
-    require_same_user(draft, &target, &observed)?;
+    let observed = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    require_same_user(draft, &release.target, &observed)?;
     warnings.extend(resized_volume(draft, &observed));
-    let request = adopt::AdoptionRequest { profile, target: &target, new_password: false, written: false };
+    let request = adopt::AdoptionRequest { release, new_password: false, written: false };
     let (adoption, mut vault, observed) = request.plan(context, found, observed, candidates)?;
     let there = existing::compare(draft)?;
     let ignore = git::missing_gitignore_rule(&init::ignore_file(&profile.path))?;

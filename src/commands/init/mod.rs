@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::read_release;
 use crate::chart;
 use crate::cli::Init;
 use crate::cluster::ClusterState;
 use crate::cluster::install_options::{self, InstallOptions};
+use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::cluster::permissions::{INIT_RIGHTS, INSTALL_PERMISSIONS};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
@@ -17,7 +17,7 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::Plan;
 use crate::plan::init::{self, Files, InitInput};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
-use crate::profile::{self, InvalidProfile, Profile, existing};
+use crate::profile::{self, InvalidProfile, Release, existing};
 use crate::terminal::prompt::Interactivity;
 use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
@@ -40,7 +40,8 @@ pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
     let answers = questions::others(answers, &mut offer, asking)?;
     let draft = draft(&answers, &path)?;
     let target = Target { namespace: draft.profile.namespace.to_string(), ..target };
-    let (plan, mut found) = plan(args, context, &draft, &target, offer, asking)?;
+    let release = Release::new(draft.profile.clone(), target);
+    let (plan, mut found) = plan(args, context, &draft, &release, offer, asking)?;
     context.run_plan(&plan, &mut found.vault)
 }
 
@@ -49,18 +50,18 @@ fn plan(
     args: &Init,
     context: &Context,
     draft: &ProfileDraft,
-    target: &Target,
+    release: &Release,
     mut offer: InstallOptions,
     asking: bool,
 ) -> Result<(Plan, ResolvedCredentials)> {
-    let profile = &draft.profile;
-    let mut observed = read_state(context, profile, target, &mut offer)?;
+    let profile = &release.profile;
+    let mut observed = read_state(context, release, &mut offer)?;
     let found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut observed)?;
     let ignore = git::missing_gitignore_rule(&init::ignore_file(&profile.path))?;
     let may_replace = asking || args.force || context.globals.dry_run;
     let input = InitInput {
         files: Files { draft, there: &existing::compare(draft)?, ignore, may_replace },
-        target,
+        release,
         found: &found,
         offer: &offer,
         observed: &observed,
@@ -131,17 +132,12 @@ fn invalid_options(error: &InvalidProfile) -> Failure {
 
 /// Fetches the state of the release and the permissions that an installation needs. If that fails, the state is empty,
 /// because `init` can write its files without it.
-fn read_state(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    offer: &mut InstallOptions,
-) -> Result<ClusterState> {
+fn read_state(context: &Context, release: &Release, offer: &mut InstallOptions) -> Result<ClusterState> {
     if !offer.complete {
         return Ok(ClusterState::default());
     }
     let permissions = [&INSTALL_PERMISSIONS[..], &INIT_RIGHTS].concat();
-    let observed = read_release(context, profile, target, &permissions).unwrap_or_else(|error| {
+    let observed = fetch_state(&context.tools, &StateQuery::new(release, &permissions)).unwrap_or_else(|error| {
         offer.missing.push(format!("the release could not be read: {error:#}"));
         ClusterState::default()
     });

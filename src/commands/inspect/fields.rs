@@ -94,7 +94,7 @@ fn helm(argument: &'static str) -> Destination {
 
 impl Page<'_> {
     pub(super) fn fields(&self) -> Vec<Field> {
-        let p = self.profile;
+        let p = &self.release.profile;
         let own = |path: &str, value: Value| self.field(path, value, self.destination(path));
         let mut fields = self.target_fields();
         fields.extend([
@@ -131,7 +131,7 @@ impl Page<'_> {
     /// Returns how a field of the profile reaches the chart.
     fn destination(&self, field: &str) -> Destination {
         let is_username = field == "credentials.username";
-        let path = match &self.profile.chart {
+        let path = match &self.release.profile.chart {
             ChartRef::Builtin => (!is_username).then(|| field.to_owned()),
             ChartRef::External(chart) => chart.key(field),
         };
@@ -154,7 +154,7 @@ impl Page<'_> {
 
     /// Returns release, namespace and context, which decide where mqctl makes changes.
     fn target_fields(&self) -> Vec<Field> {
-        let target = self.target;
+        let target = &self.release.target;
         let release = self.field("release", target.release.as_str().into(), helm("release"));
         let mut namespace = self.field("namespace", target.namespace.as_str().into(), helm("--namespace"));
         let mut context = self.field("context", target.context.as_deref().into(), helm("--kube-context"));
@@ -175,13 +175,13 @@ impl Page<'_> {
             source.to_string()
         } else if let Some(secret) = self.kept.get(name) {
             value = secret.fingerprint().long().into();
-            let file = secrets_file::secrets_file_path(&self.profile.path, &self.profile.name);
+            let file = secrets_file::secrets_file_path(&self.release.profile.path, &self.release.profile.name);
             file.file_name().unwrap_or_default().to_string_lossy().into_owned()
         } else {
             "Secret, or generated".to_owned()
         };
         let path = format!("credentials.{}", name.key());
-        let passed_as = match &self.profile.chart {
+        let passed_as = match &self.release.profile.chart {
             ChartRef::Builtin => Destination::Secret,
             ChartRef::External(chart) => {
                 chart.key(&path).map_or(Destination::Secret, |path| Destination::Value { path })
@@ -192,7 +192,7 @@ impl Page<'_> {
 
     /// Returns the fields of the Service for external clients, if the profile requests one. Unset fields are left out.
     fn exposure(&self) -> Vec<Field> {
-        let Some(exposure) = &self.profile.expose else {
+        let Some(exposure) = &self.release.profile.expose else {
             return vec![self.field("expose", Value::Null, Destination::None)];
         };
         let ports: Vec<&str> = exposure.ports.iter().map(|port| port.name()).collect();
@@ -212,7 +212,7 @@ impl Page<'_> {
 
     /// Returns a field for each leaf under `values:`.
     fn values(&self) -> Vec<Field> {
-        let values = secret::in_values::masked(&Value::Object(self.profile.values.clone()));
+        let values = secret::in_values::masked(&Value::Object(self.release.profile.values.clone()));
         let leaves = values.as_object().map(|values| yaml::leaves("values", values)).unwrap_or_default();
         let field = |(path, value): (Vec<String>, Value)| {
             let steps: Vec<&str> = path.iter().map(String::as_str).collect();
@@ -224,12 +224,12 @@ impl Page<'_> {
 
     /// Returns the values that mqctl adds by itself.
     fn added_values(&self) -> Vec<Field> {
-        let values = self.profile.chart_values();
+        let values = self.release.profile.chart_values();
         let derived = |path: &[&str], of| {
             let value = path.iter().fold(&values, |value, key| &value[*key]).clone();
             value_field(path, value, Origin::Derived { of })
         };
-        let ChartRef::External(chart) = &self.profile.chart else {
+        let ChartRef::External(chart) = &self.release.profile.chart else {
             return vec![
                 derived(&["credentials", "existingSecret"], "release"),
                 derived(&["annotations", chart::VALUES_DIGEST], "all values"),
@@ -239,7 +239,7 @@ impl Page<'_> {
         let mut fields: Vec<Field> =
             from_profile.filter_map(|(path, field)| Some(derived(&path, field.derived_from()?))).collect();
         fields.retain(|field| !field.value.is_null());
-        for change in self.profile.overrides(None) {
+        for change in self.release.profile.overrides(None) {
             fields.push(value_field(change.path, change.value, Origin::Correction { message: change.why }));
         }
         fields

@@ -14,11 +14,10 @@ use crate::cli::Inspect;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::profile::{self, Profile};
+use crate::profile::{self, Profile, Release};
 use crate::terminal::output;
 use crate::tools::process::{Program, StdinPart};
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 use crate::tools::{helm, kubectl, secrets_file, yaml};
 use page::{ObjectSource, Page, TargetOverrides};
 
@@ -26,22 +25,24 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
     if args.chart {
         return Ok(show_chart(context));
     }
-    let (profile, target) = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
+    let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
+    let profile = &release.profile;
     let places = profile::places(&profile.path)?;
     let kept = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
-    let rendered = rendered(context, &profile, &target)?;
+    let rendered = rendered(context, &release)?;
     let globals = &context.globals;
     let overrides = TargetOverrides { context: globals.context.is_some(), namespace: globals.namespace.is_some() };
-    let page = Page { profile: &profile, target: &target, places, kept, overrides, rendered };
+    let page = Page { release: &release, places, kept, overrides, rendered };
     output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
     match page.rendered {
-        ObjectSource::Refused(why) => Err(refused(&why, &profile)),
+        ObjectSource::Refused(why) => Err(refused(&why, profile)),
         _ => Ok(ExitCode::Success),
     }
 }
 
 /// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names are known.
-fn rendered(context: &Context, profile: &Profile, target: &Target) -> Result<ObjectSource> {
+fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
+    let Release { profile, target, .. } = release;
     if context.tools.require_installed(&Program::Helm).is_err() {
         return Ok(ObjectSource::ByNames);
     }

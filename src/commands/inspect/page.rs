@@ -5,17 +5,15 @@ use serde_json::{Value, json};
 
 use crate::chart::{self, ChartRef};
 use crate::plan::lint::{self, LintWarning};
-use crate::profile::Profile;
 use crate::profile::helm::overrides;
+use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::secret::{self, SecretStore};
-use crate::tools::target::Target;
 use crate::tools::yaml::Document;
 
 /// The input of the page. It contains nothing from the cluster, and the page shows no secret as plain text.
 pub(super) struct Page<'a> {
-    pub(super) profile: &'a Profile,
-    pub(super) target: &'a Target,
+    pub(super) release: &'a Release,
     /// The position of each field in the profile's file.
     pub(super) places: Document,
     /// The content of the secrets file.
@@ -51,9 +49,9 @@ struct Object {
 
 impl Page<'_> {
     pub(super) fn to_json(&self) -> Value {
-        let Profile { path, chart, .. } = self.profile;
+        let Profile { path, chart, .. } = &self.release.profile;
         json!({
-            "apiVersion": "mqctl/v1", "kind": "Inspection", "target": self.target, "profile": path,
+            "apiVersion": "mqctl/v1", "kind": "Inspection", "target": &self.release.target, "profile": path,
             "chart": chart::in_json(chart), "image": self.image(),
             "fields": self.fields(), "values": self.masked_values(), "objects": self.objects(),
             "rendered": matches!(self.rendered, ObjectSource::ByHelm(_)),
@@ -67,15 +65,15 @@ impl Page<'_> {
             let value = output::truncate(&field.value);
             rows.push(vec![field.path, value, field.from.to_string(), field.passed_as.to_string()]);
         }
-        let mut lines = vec![self.target.headline(), String::new()];
+        let mut lines = vec![self.release.target.headline(), String::new()];
         lines.extend(output::table(&rows));
         lines.push(String::new());
         lines.extend(output::table(&[
-            vec!["profile".to_owned(), self.profile.path.display().to_string()],
+            vec!["profile".to_owned(), self.release.profile.path.display().to_string()],
             vec!["chart".to_owned(), self.chart()],
             vec!["image".to_owned(), self.image()],
         ]));
-        let overrides = self.profile.overrides(None);
+        let overrides = self.release.profile.overrides(None);
         if !overrides.is_empty() {
             lines.push("\nchart defaults that mqctl overrides, unless `values:` sets them".to_owned());
             lines.extend(overrides::in_lines(&overrides));
@@ -94,33 +92,33 @@ impl Page<'_> {
     /// Returns the risks that mqctl finds in the rendered objects.
     fn forecast(&self) -> Vec<LintWarning> {
         match &self.rendered {
-            ObjectSource::ByHelm(objects) => lint::of_profile(self.profile, self.target, objects),
+            ObjectSource::ByHelm(objects) => lint::of_profile(self.release, objects),
             _ => Vec::new(),
         }
     }
 
     fn warnings(&self) -> Vec<String> {
         let forecast = self.forecast();
-        let warnings = lint::remaining_warnings(&self.profile.warnings, &forecast);
+        let warnings = lint::remaining_warnings(&self.release.profile.warnings, &forecast);
         warnings.map(|warning| format!("`{}`: {}", warning.path, warning.text)).collect()
     }
 
     fn chart(&self) -> String {
-        match self.profile.chart {
-            ChartRef::Builtin => format!("{}, digest {}", self.profile.chart_title(), chart::builtin_digest()),
-            ChartRef::External(_) => self.profile.chart_title(),
+        match self.release.profile.chart {
+            ChartRef::Builtin => format!("{}, digest {}", self.release.profile.chart_title(), chart::builtin_digest()),
+            ChartRef::External(_) => self.release.profile.chart_title(),
         }
     }
 
     fn image(&self) -> String {
-        format!("{}:{}", self.profile.image.repository, self.profile.image.tag)
+        format!("{}:{}", self.release.profile.image.repository, self.release.profile.image.tag)
     }
 
     /// Returns all values that the chart gets, with secrets masked. What mqctl sets itself contains none.
     fn masked_values(&self) -> Value {
-        let values = self.profile.chart_values();
+        let values = self.release.profile.chart_values();
         let mut masked = secret::in_values::masked(&values);
-        for (path, _) in self.profile.chart.own_values() {
+        for (path, _) in self.release.profile.chart.own_values() {
             let own = path.iter().try_fold(&values, |value, key| value.get(*key));
             let place = path.iter().try_fold(&mut masked, |value, key| value.get_mut(*key));
             if let (Some(own), Some(place)) = (own, place) {
@@ -132,19 +130,19 @@ impl Page<'_> {
 
     /// Returns every object of the release, and who creates it.
     fn objects(&self) -> Vec<Object> {
-        let names = self.profile.names();
+        let names = self.release.names.clone();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let by_helm: Vec<(String, String)> = match &self.rendered {
             ObjectSource::ByHelm(objects) => {
                 objects.iter().map(|object| (text(&object["kind"]), text(&object["metadata"]["name"]))).collect()
             }
-            _ => self.profile.chart_objects(),
+            _ => self.release.profile.chart_objects(),
         };
         let mut objects: Vec<Object> =
             by_helm.into_iter().map(|(kind, name)| Object { kind, name, made_by: "helm" }).collect();
         let mut add = |kind: &str, name, made_by| objects.push(Object { kind: kind.to_owned(), name, made_by });
         add("Secret", names.secret, "mqctl");
-        if self.profile.expose.is_some() {
+        if self.release.profile.expose.is_some() {
             add("Service", names.external_service, "mqctl");
         }
         names.pods.into_iter().for_each(|pod| add("Pod", pod, "Kubernetes"));

@@ -38,7 +38,7 @@ impl ChangePreview {
         definitions: Option<&Definitions>,
     ) -> Result<Self> {
         let next = next_revision(context, change, definitions)
-            .map_err(|error| with_adopt_hint(error, &change.profile.name))?;
+            .map_err(|error| with_adopt_hint(error, &change.release.profile.name))?;
         let objects = match next.as_ref().and_then(|next| next.preview.as_ref()) {
             Some(preview) => preview.rendered.clone(),
             None => first_objects(context, change, is_plan)?,
@@ -50,14 +50,14 @@ impl ChangePreview {
 /// Returns the objects of the first revision. An installation of the built-in chart without values does not wait for
 /// them: they are always valid. If its StatefulSet and Services do not exist, there is also no manual installation.
 fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -> Result<Vec<Value>> {
-    let ReleaseChange { profile, observed, .. } = *change;
+    let (profile, observed) = (&change.release.profile, change.observed);
     let anything = observed.stateful_set.is_some() || !observed.services.is_empty();
     let plain = profile.chart == ChartRef::Builtin && !anything && profile.values.is_empty() && !is_plan;
     if plain || observed.release.is_some() {
         return Ok(Vec::new());
     }
     extract_chart(change)?;
-    let call = helm::dry_run(change.target, &change.chart, without_secrets(change));
+    let call = helm::dry_run(&change.release.target, &change.chart, without_secrets(change));
     Ok(yaml::parse_documents(&helm::read_rendered(&context.tools.run(&call, &change.credentials.vault)?)?))
 }
 
@@ -67,7 +67,7 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
 /// Helm cannot be started. If the chart does not render, the result is empty, and Helm reports the reason later.
 pub(super) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
     extract_chart(change)?;
-    let call = helm::template(change.target, &change.chart, without_secrets(change));
+    let call = helm::template(&change.release.target, &change.chart, without_secrets(change));
     let reply = context.tools.run(&call, &change.credentials.vault)?;
     Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
 }
@@ -89,11 +89,15 @@ fn with_adopt_hint(mut error: Error, profile: &str) -> Error {
 
 fn render(change: &ReleaseChange<'_>) -> Result<CommandSpec> {
     extract_chart(change)?;
-    Ok(helm::dry_run(change.target, &change.chart, change.profile.values_for_stdin(&change.values())))
+    Ok(helm::dry_run(&change.release.target, &change.chart, change.release.profile.values_for_stdin(&change.values())))
 }
 
 fn extract_chart(change: &ReleaseChange<'_>) -> Result<()> {
-    if change.profile.chart == ChartRef::Builtin { chart::extract(Path::new(&change.chart.reference)) } else { Ok(()) }
+    if change.release.profile.chart == ChartRef::Builtin {
+        chart::extract(Path::new(&change.chart.reference))
+    } else {
+        Ok(())
+    }
 }
 
 /// Asks the brokers of an existing release, even if nothing would change: only they can prove that the secrets work.
@@ -107,10 +111,10 @@ fn next_revision(
         return Ok(None);
     }
     let changes = install::might_change(change);
-    let (vault, user) = (&change.credentials.vault, &change.profile.credentials.username);
+    let (vault, user) = (&change.credentials.vault, &change.release.profile.credentials.username);
     let asked: Vec<&str> = change.observed.running().collect();
     let more = format!("{}{}", drift::questions(definitions), version_check::question(change));
-    let calls = rabbitmq::status_commands_with(change.target, asked.iter().copied(), user, vault, &more);
+    let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, vault, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     let cannot_grow = preview.as_ref().map(|preview| growth(context, change, preview)).transpose()?.flatten();
     let named = |(&pod, reply): (&&str, &CommandOutput)| (pod.to_owned(), rabbitmq::read(reply));
@@ -118,8 +122,8 @@ fn next_revision(
     // The plan sets a new password, which the brokers do not have yet.
     let known =
         if vault.get(SecretKind::NextPassword).is_some() { &[SecretKind::ErlangCookie][..] } else { &SecretKind::BOTH };
-    credentials::check_against_brokers(change.credentials, (change.profile, change.target), &answers, known)?;
-    let backup = backup::file(&context.state()?, &change.target.release, context.now());
+    credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
+    let backup = backup::file(&context.state()?, &change.release.target.release, context.now());
     Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
 }
 
@@ -139,14 +143,14 @@ fn compare_revisions(
 ) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
     let vault = &change.credentials.vault;
     // A chart that takes a secret as a value renders the same objects as before only with that secret.
-    let renders = change.profile.chart.plain_secrets().iter().all(|name| vault.get(*name).is_some());
+    let renders = change.release.profile.chart.plain_secrets().iter().all(|name| vault.get(*name).is_some());
     if !(comparable && renders) {
         let replies = context.tools.run_all(&brokers, vault);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
     // Unlike external charts, the built-in chart generates no passwords or certificates.
-    let render = (render(change)?, change.profile.chart != ChartRef::Builtin);
+    let render = (render(change)?, change.release.profile.chart != ChartRef::Builtin);
     let (preview, replies) =
-        preview(&context.tools, change.target, change.observed.stateful_set.as_ref(), render, brokers, vault)?;
+        preview(&context.tools, &change.release.target, change.observed.stateful_set.as_ref(), render, brokers, vault)?;
     Ok((Some(preview), replies))
 }

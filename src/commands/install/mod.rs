@@ -26,12 +26,11 @@ use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
 use crate::plan::{Plan, lint, pending_release, preconditions};
-use crate::profile::Profile;
 use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
+use crate::profile::{Profile, Release};
 use crate::terminal::output;
-use crate::tools::helm::Release;
+use crate::tools::helm::HelmRelease;
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
-use crate::tools::target::Target;
 use crate::tools::{git, kubectl, rabbitmq};
 use change_preview::ChangePreview;
 
@@ -75,15 +74,15 @@ pub(super) fn prepare(
     offers: OptIns,
     context: &Context,
 ) -> Result<PreparedPlan> {
-    let (profile, target) = context.load_with_policy(name, LookupPolicy::Always)?;
+    let release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
-    let local = credentials::local(context, &profile)?;
+    let local = credentials::local(context, &release.profile)?;
     warn_if_tracked(context, &local.file);
     for name in local.short() {
         let why = "it can be guessed, for example from its fingerprint or from a masked log";
         output::print_status(&format!("warning: the {name} has fewer than {MIN_SECRET_LENGTH} characters: {why}"));
     }
-    prepare_for(context, (&profile, &target), local, verb, offers)
+    prepare_for(context, &release, local, verb, offers)
 }
 
 /// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
@@ -100,18 +99,19 @@ fn warn_if_tracked(context: &Context, file: &Path) {
 /// known without the cluster.
 pub(super) fn prepare_for(
     context: &Context,
-    (profile, target): (&Profile, &Target),
+    release: &Release,
     local: ResolvedCredentials,
     verb: Option<Operation>,
     offers: OptIns,
 ) -> Result<PreparedPlan> {
-    let mut observed = read_to_change(context, (profile, target), verb.is_none(), offers)?;
-    if let Some(plan) = prerequisites::repair(context, (profile, target), &observed, offers)? {
+    let Release { profile, target, names } = release;
+    let mut observed = read_to_change(context, release, verb.is_none(), offers)?;
+    if let Some(plan) = prerequisites::repair(context, release, &observed, offers)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }
-    pending_release::require_no_running_helm(profile, target, &observed, context.now())?;
-    if observed.release.as_ref().is_some_and(Release::is_interrupted_upgrade) {
-        observed.evidence = observe::evidence(&context.tools, target, &profile.names())?;
+    pending_release::require_no_running_helm(release, &observed, context.now())?;
+    if observed.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
+        observed.evidence = observe::evidence(&context.tools, release)?;
     }
     let found = credentials::check_against_cluster(local, profile, &mut observed)?;
     let default = match observed.release {
@@ -119,8 +119,7 @@ pub(super) fn prepare_for(
         None => Operation::Install,
     };
     let change = ReleaseChange {
-        profile,
-        target,
+        release,
         observed: &observed,
         credentials: &found,
         chart: profile.chart_source(&context.cache()?),
@@ -141,17 +140,16 @@ pub(super) fn prepare_for(
         return Ok(PreparedPlan { plan, found, is_prerequisite: true });
     }
     let preview = preview?;
-    let names = profile.names();
     let live = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest);
-    chart_match::require_match(profile, &names, live, rendered_set(&names, &preview.objects))?;
+    chart_match::require_match(release, live, rendered_set(names, &preview.objects))?;
     // Without values, the built-in chart has no risks to report.
     let by_default = profile.chart == ChartRef::Builtin && profile.values.is_empty() && observed.release.is_none();
     if observed.release.is_none() && observed.stateful_set.is_none() {
         require_accepted(&context.tools, target, observed.namespace, &preview.objects)?;
     }
     let change = ReleaseChange { next: preview.next.as_ref(), import: import.as_ref(), ..change };
-    let forecast = if by_default { Vec::new() } else { lint::of_profile(profile, target, &preview.objects) };
-    let forecast = lint::beside(forecast, &observed, profile);
+    let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
+    let forecast = lint::beside(forecast, &observed, release);
     let drift = drifted(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
     if observed.stateful_set.is_some() && opens_network(profile, &observed, &preview.objects) {
@@ -177,42 +175,37 @@ fn rendered_set<'a>(names: &ResourceNames, objects: &'a [Value]) -> &'a Value {
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it
 /// does not wait for other mqctl processes.
-fn read_to_change(
-    context: &Context,
-    (profile, target): (&Profile, &Target),
-    is_plan: bool,
-    offers: OptIns,
-) -> Result<ClusterState> {
-    let names = profile.names();
-    let storage_class = profile.storage.class.as_deref();
+fn read_to_change(context: &Context, release: &Release, is_plan: bool, offers: OptIns) -> Result<ClusterState> {
+    let storage_class = release.profile.storage.class.as_deref();
     let mut rights = INSTALL_PERMISSIONS.to_vec();
-    if profile.expose.is_some() {
+    if release.profile.expose.is_some() {
         rights.extend(EXPOSE_PERMISSIONS);
     }
     if offers.recreate {
         rights.extend(RECREATE_PERMISSIONS);
     }
-    let question = StateQuery { target, names: &names, storage_class, rights: &rights };
+    let question = StateQuery { release, storage_class, rights: &rights };
     let mut observed = if is_plan {
         fetch_state(&context.tools, &question)?
     } else {
-        lease::fetch_when_free(context, profile, &question, fetch_state)?
+        lease::fetch_when_free(context, &question, fetch_state)?
     };
     fetch_recovery_note(&context.tools, &question, &mut observed)?;
-    require_can_change(&observed, target)?;
+    require_can_change(&observed, &release.target)?;
     Ok(observed)
 }
 
 /// Returns the differences between the profile and the release, including those that the brokers report.
 fn drifted(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
-    let ReleaseChange { profile, target, observed, .. } = *change;
+    let ReleaseChange { release, observed, .. } = *change;
     let answers = change.answers().filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?))).collect();
-    DriftInput { profile, target, observed, answers, definitions }.differences()
+    DriftInput { release, observed, answers, definitions }.differences()
 }
 
 /// Returns all definitions of the profile before the first boot, and afterwards only those that the brokers lack.
 fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Import>> {
-    let ReleaseChange { profile, target, observed, .. } = *change;
+    let ReleaseChange { release, observed, .. } = *change;
+    let Release { profile, target, .. } = release;
     let Some(definitions) = DefinitionsFile::of(profile) else { return Ok(None) };
     if observed.secret_annotations.booted.is_none() {
         return Ok(Some(definitions.examine(profile)?.import()?));

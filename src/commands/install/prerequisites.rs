@@ -9,25 +9,24 @@ use crate::cluster::{ClusterState, Existence, helm_records, ownership};
 use crate::context::Context;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
 use crate::plan::{Plan, adopt_objects, repair_record};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::helm;
 use crate::tools::helm::manifest_diff::{ChangeKind, object_name};
-use crate::tools::target::Target;
 
 /// Returns the plan to repair a release record that Helm cannot use. Refuses the change if the repair is not allowed.
 pub(super) fn repair(
     context: &Context,
-    (profile, target): (&Profile, &Target),
+    release: &Release,
     observed: &ClusterState,
     offers: OptIns,
 ) -> Result<Option<Plan>> {
     if observed.release.is_none() {
         return Ok(None);
     }
-    let records = helm_records::fetch(&context.tools, profile, target)?;
-    match repair_record::refusal(target, &records, &format!("mqctl upgrade {}", profile.name)) {
+    let records = helm_records::fetch(&context.tools, release)?;
+    match repair_record::refusal(&release.target, &records, &format!("mqctl upgrade {}", release.profile.name)) {
         None => Ok(None),
-        Some(_) if offers.repair_record => Ok(Some(repair_record::first(profile, target, observed, &records))),
+        Some(_) if offers.repair_record => Ok(Some(repair_record::first(release, observed, &records))),
         Some(refusal) => Err(refusal.into()),
     }
 }
@@ -44,12 +43,12 @@ pub(super) fn adoption(
         Err(error) if helm::is_about_ownership(error) => change_preview::render_offline(context, change)?,
         Err(_) => return Ok(None),
     };
-    let existing = ownership::look(&context.tools, change.target, &new)?;
+    let existing = ownership::look(&context.tools, &change.release.target, &new)?;
     let verb = if change.verb == Operation::Install { "install" } else { "upgrade" };
-    match adopt_objects::refusal(change.profile, verb, &existing) {
+    match adopt_objects::refusal(&change.release.profile, verb, &existing) {
         None => Ok(None),
         Some(_) if change.opt_ins.adopt && adopt_objects::can_adopt(&existing) => {
-            Ok(Some(adopt_objects::first((change.profile, change.target), change.observed, verb, &existing)))
+            Ok(Some(adopt_objects::first(change.release, change.observed, verb, &existing)))
         }
         Some(refusal) => Err(refusal.into()),
     }

@@ -9,7 +9,6 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::Result;
 
-use crate::chart::ResourceNames;
 use crate::cli::Logs;
 use crate::cluster::observe::secret_in_cluster;
 use crate::context::Context;
@@ -17,25 +16,26 @@ use crate::credentials;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::terminal::output;
 use crate::tools::kubectl::{self, LogQuery};
 use crate::tools::process::{CommandOutput, Program};
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 use follow::LogReader;
 use lines::{LogFilter, PodLog, Severity};
 
 pub(crate) fn run(args: &Logs, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
-    let names = profile.names();
-    let pods = selected_pods(args, &names.pods)?;
-    let local = credentials::local_to_compare(context, &profile)?.vault;
-    let secrets = [Some(local), secret_in_cluster(&context.tools, &target, &names)?].into_iter().flatten().collect();
+    let pods = selected_pods(args, &release.names.pods)?;
+    let local = credentials::local_to_compare(context, &release.profile)?.vault;
+    let secrets = [Some(local), secret_in_cluster(&context.tools, &release.target, &release.names.secret)?]
+        .into_iter()
+        .flatten()
+        .collect();
     let filter = LogFilter { level: args.level.map(Severity::from), json: context.json(), secrets };
     let query = |pod| LogQuery {
-        target: &target,
+        target: &release.target,
         pod,
         follow: args.follow,
         previous: args.previous,
@@ -45,18 +45,13 @@ pub(crate) fn run(args: &Logs, context: &Context) -> Result<ExitCode> {
     let interrupted = || context.interrupted();
     let queries = pods.into_iter().map(query).collect();
     let reader = LogReader { tools: &context.tools, queries, interrupted: &interrupted, over: AtomicBool::new(false) };
-    show(&reader, args.follow, &filter).map_err(|error| explained(context, &profile, &target, &names, error))?;
+    show(&reader, args.follow, &filter).map_err(|error| explained(context, &release, error))?;
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
 
 /// Explains kubectl's error "pods not found" if the release is not installed or is stopped.
-fn explained(
-    context: &Context,
-    profile: &Profile,
-    target: &Target,
-    names: &ResourceNames,
-    error: anyhow::Error,
-) -> anyhow::Error {
+fn explained(context: &Context, release: &Release, error: anyhow::Error) -> anyhow::Error {
+    let Release { profile, target, names } = release;
     if !error.to_string().contains("not found") {
         return error;
     }

@@ -18,8 +18,8 @@ pub(super) fn show(
     new: (&Profile, &str),
     rows: &[LayoutComparison],
 ) -> ExitCode {
-    let profile = chart_change::with_chart(old.profile, &new.0.chart);
-    let (chart, values) = (chart_entry(old.profile, new), values_entry(old, &profile));
+    let profile = chart_change::with_chart(&old.release.profile, &new.0.chart);
+    let (chart, values) = (chart_entry(&old.release.profile, new), values_entry(old, &profile));
     if context.json() {
         let row = |row: &LayoutComparison| json!({"what": row.what, "old": row.old, "new": row.new});
         output::print_result(&output::to_json_text(&json!({
@@ -28,9 +28,9 @@ pub(super) fn show(
         })));
         return ExitCode::Success;
     }
-    let (name, path) = (&old.profile.name, old.profile.path.display());
-    let [old_chart, new_chart] = [old.profile, &profile].map(Profile::chart_title);
-    let [from, to] = [old.profile, &profile].map(|profile| profile.names().client_service().to_owned());
+    let (name, path) = (&old.release.profile.name, old.release.profile.path.display());
+    let [old_chart, new_chart] = [&old.release.profile, &profile].map(Profile::chart_title);
+    let [from, to] = [&old.release.profile, &profile].map(|profile| profile.names().client_service().to_owned());
     let address =
         if from == to { "at the same address".to_owned() } else { format!("at Service {to} instead of {from}") };
     let mut lines = vec![format!("{new_chart} can use the volumes of {name} ({old_chart}); nothing was changed")];

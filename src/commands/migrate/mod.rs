@@ -17,9 +17,8 @@ use crate::plan::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use crate::profile::definitions::Definitions;
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::helm::chart_change::{self, LayoutComparison};
-use crate::profile::{Profile, listeners};
+use crate::profile::{Profile, Release, listeners};
 use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
 use crate::tools::{git, kubectl, rabbitmq};
 use new_release::NewRelease;
 use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
@@ -31,21 +30,21 @@ mod new_release;
 mod old_release;
 
 pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     if args.retire {
-        return retire(args, context, &profile, &target);
+        return retire(args, context, &release);
     }
     if let Some(chart) = &args.to_chart {
-        require_listeners(&profile, chart == "builtin")?;
+        require_listeners(&release.profile, chart == "builtin")?;
     }
-    let old = OldRelease::read(context, &profile, &target)?;
+    let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
-    let rows = chart_change::compare_layouts(&profile, &new.profile.chart);
+    let rows = chart_change::compare_layouts(&release.profile, &new.release.profile.chart);
     let may_stay = args.new.is_none() && old.observed.migration().is_none() && new.draft.is_some();
     if may_stay && rows.iter().all(LayoutComparison::fits) {
         let reference = args.to_chart.as_deref().unwrap_or_default();
-        return Ok(in_place::show(context, &old, (&new.profile, reference), &rows));
+        return Ok(in_place::show(context, &old, (&new.release.profile, reference), &rows));
     }
     side_by_side(context, old, &new, &rows)
 }
@@ -78,24 +77,24 @@ fn side_by_side(
 ) -> Result<ExitCode> {
     let (lease, external) = (old.lease(), old.external_service());
     // The new release gets all users, except for a `guest` that anyone can log in as.
-    let warning = open_users::refuse(context, old.target, &old.observed, &["guest"])?;
+    let warning = open_users::refuse(context, &old.release.target, &old.observed, &["guest"])?;
     let local = new.credentials(context, old.credentials)?;
-    let (place, offers) = ((&new.profile, &new.target), OptIns::default());
-    let mut installation = install::prepare_for(context, place, local, Some(Operation::Install), offers)?;
+    let mut installation =
+        install::prepare_for(context, &new.release, local, Some(Operation::Install), OptIns::default())?;
 
-    let endpoint = endpoint(&new.profile, &new.target, &new.profile.names().pods[0]);
+    let endpoint = endpoint(&new.release, &new.release.names.pods[0]);
     let (mut inventory, mut missing) = (None, Vec::new());
     if installation.plan.steps.is_empty() {
         inventory = Some(fetch_inventory(context, &endpoint)?);
         missing = missing_definitions(context, &old.endpoint, &endpoint)?;
     }
     let existing = new.draft.as_ref().map(existing::compare).transpose()?.unwrap_or(ExistingFile::Missing);
-    let ignore = git::missing_gitignore_rule(&init::ignore_file(&new.profile.path))?;
+    let ignore = git::missing_gitignore_rule(&init::ignore_file(&new.release.profile.path))?;
     let mut plan = migrate::migrate(MigrationInput {
         mark: old.observed.migration(),
         old: old.endpoint,
         new: endpoint,
-        profile: &new.profile,
+        profile: &new.release.profile,
         external: external.as_deref(),
         lease,
         census: &old.inventory,
@@ -104,8 +103,8 @@ fn side_by_side(
         install: installation.plan,
         rows,
         missing: &missing,
-        backup: backup::file(&context.state()?, &old.target.release, context.now()),
-        limit: context.timeout_or(new.profile.timeouts.boot),
+        backup: backup::file(&context.state()?, &old.release.target.release, context.now()),
+        limit: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
     plan.warnings.extend(warning);
     context.run_plan(&plan, &mut installation.found.vault)
@@ -127,9 +126,10 @@ fn missing_definitions(context: &Context, old: &ClusterEndpoint, new: &ClusterEn
 }
 
 /// Deletes the old release after its messages have moved. Its volumes stay.
-fn retire(args: &Migrate, context: &Context, profile: &Profile, target: &Target) -> Result<ExitCode> {
+fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCode> {
+    let profile = &release.profile;
     let delete = Delete { name: args.name.clone(), purge: false, repair_record: false };
-    let (deletion, observed) = delete::plan(context, (profile, target), &delete)?;
+    let (deletion, observed) = delete::plan(context, release, &delete)?;
     if observed.migration().is_none() && observed.stateful_set.is_some() {
         let name = &profile.name;
         return Err(Failure::before_changes(
@@ -142,8 +142,9 @@ fn retire(args: &Migrate, context: &Context, profile: &Profile, target: &Target)
     let plan = match observed.migration() {
         Some(mark) if !is_half_stopped(profile, &observed) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
-            let new = endpoint(&new, &context.target(&new)?, &new.names().pods[0]);
-            let old = ready_endpoint(profile, target, &observed)?;
+            let new = context.release(new)?;
+            let new = endpoint(&new, &new.names.pods[0]);
+            let old = ready_endpoint(release, &observed)?;
             let look = TransferCheck { old, new, stage: TransferStage::ReadyToRetire };
             let (new, old) = (fetch_inventory(context, &look.new)?, fetch_inventory(context, &look.old)?);
             if let Some(failure) = still_in_use(&look, &old, &new) {

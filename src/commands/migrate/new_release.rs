@@ -15,19 +15,17 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
-use crate::profile::{self, LoadError, Profile, relative_to_profile};
+use crate::profile::{self, LoadError, Profile, Release, relative_to_profile};
 use crate::terminal::prompt::Interactivity;
 use crate::tools::rabbitmq::shovels;
 use crate::tools::secret::SecretKind;
 use crate::tools::secrets_file::secrets_file_path;
-use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
 use crate::tools::yaml;
 
 /// The new release of a migration.
 pub(super) struct NewRelease {
-    pub(super) profile: Profile,
-    pub(super) target: Target,
+    pub(super) release: Release,
     /// The draft of the profile, if its file does not exist yet.
     pub(super) draft: Option<ProfileDraft>,
 }
@@ -38,12 +36,12 @@ impl NewRelease {
     /// # Errors
     /// The chart is no target for a migration, the name is invalid, or the existing profile is for something else.
     pub(super) fn find(args: &Migrate, context: &Context, old: &OldRelease<'_>) -> Result<Self> {
-        let (name, own) = (new_name(args, old)?, &old.profile.name);
+        let (name, own) = (new_name(args, old)?, &old.release.profile.name);
         let mut draft = None;
         let profile = if let Some(chart) = &args.to_chart {
             let new = draft_profile((chart, args.chart_version.as_deref()), context, old, &name)?;
-            require_supported_change(old.profile, &new.profile, chart)?;
-            match load_existing(context, old.profile, &name)? {
+            require_supported_change(&old.release.profile, &new.profile, chart)?;
+            match load_existing(context, &old.release.profile, &name)? {
                 Some(profile) => {
                     require_same_place(&profile, &new.profile)?;
                     require_shovel_plugin(&profile)?;
@@ -52,7 +50,7 @@ impl NewRelease {
                 None => draft.insert(new).profile.clone(),
             }
         } else if old.observed.migration().is_some() {
-            let profile = load(context, old.profile, &name)?;
+            let profile = load(context, &old.release.profile, &name)?;
             require_shovel_plugin(&profile)?;
             profile
         } else {
@@ -60,8 +58,7 @@ impl NewRelease {
             let hint = format!("mqctl migrate {own} --to-chart builtin");
             return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
         };
-        let target = context.target(&profile)?;
-        Ok(Self { profile, target, draft })
+        Ok(Self { release: context.release(profile)?, draft })
     }
 
     /// Returns the credentials of the new release, which are those of the old one.
@@ -69,15 +66,16 @@ impl NewRelease {
     /// # Errors
     /// The new release already has other credentials: exit 78, nothing changed.
     pub(super) fn credentials(&self, context: &Context, mut old: ResolvedCredentials) -> Result<ResolvedCredentials> {
-        let mut found = credentials::local(context, &self.profile)?;
+        let mut found = credentials::local(context, &self.release.profile)?;
         for name in SecretKind::BOTH {
             let Some(secret) = old.vault.remove(name) else { continue };
             match found.vault.get(name) {
                 None => found.insert(name, secret, CredentialOrigin::Cluster),
                 Some(own) if own.fingerprint() == secret.fingerprint() => {}
                 Some(_) => {
-                    let text = format!("the {name} of `{}` differs from that of the old release", self.profile.name);
-                    let file = secrets_file_path(&self.profile.path, &self.profile.name);
+                    let text =
+                        format!("the {name} of `{}` differs from that of the old release", self.release.profile.name);
+                    let file = secrets_file_path(&self.release.profile.path, &self.release.profile.name);
                     let hint = format!("move {} away: mqctl writes it with the old credentials", file.display());
                     return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
                 }
@@ -89,7 +87,7 @@ impl NewRelease {
 
 /// Returns the name from `--as`, from the migration in progress, or derived from the old profile's name.
 fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
-    let own = &old.profile.name;
+    let own = &old.release.profile.name;
     let current = old.observed.migration().map(|mark| &mark.to);
     if let (Some(new), Some(current)) = (&args.new, current)
         && new != current
@@ -100,7 +98,9 @@ fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
     let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{own}-next"));
     let problem = match name.parse::<ReleaseName>() {
         Err(expected) => expected.to_string(),
-        Ok(release) if release == old.profile.release || name == *own => "the old release has this name".to_owned(),
+        Ok(release) if release == old.release.profile.release || name == *own => {
+            "the old release has this name".to_owned()
+        }
         Ok(_) => return Ok(name),
     };
     let text = format!("`--as`: `{}` cannot be the name of the new profile: {problem}", yaml::sanitize(&name));
@@ -115,11 +115,11 @@ fn draft_profile(
     old: &OldRelease<'_>,
     name: &str,
 ) -> Result<ProfileDraft> {
-    let profile = old.profile;
+    let profile = &old.release.profile;
     let path = profile.path.with_file_name(format!("{name}.yaml"));
     let (repository, tag) = chart_change::image(profile, &old.inventory.version);
     let mut answers = InitAnswers::default()
-        .with(InitField::Namespace, &old.target.namespace)
+        .with(InitField::Namespace, &old.release.target.namespace)
         .with(InitField::Repository, repository)
         .with(InitField::Tag, tag)
         .with(InitField::Replicas, profile.replicas.to_string())

@@ -3,30 +3,28 @@
 use anyhow::Result;
 
 use crate::cluster::ClusterState;
-use crate::cluster::observe::require_rights;
-use crate::commands::read_release_when_free;
+use crate::cluster::observe::{StateQuery, fetch_state, require_rights};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials, broker_check};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{Failure, failure_of};
+use crate::execute::lease;
 use crate::execute::transfer::silent;
 use crate::plan::preconditions::require_brokers;
 use crate::plan::transfer::ClusterEndpoint;
 use crate::plan::{AdditionalLease, LeaseRequest, Step, migrate};
-use crate::profile::{Profile, listeners};
+use crate::profile::{Profile, Release, listeners};
 use crate::tools::kubectl::Permission;
 use crate::tools::rabbitmq::inventory::{self, ClusterInventory};
 use crate::tools::secret::{SecretKind, SecretStore};
-use crate::tools::target::Target;
 use crate::tools::units::show_messages;
 
 /// The permissions that a migration needs for the old release.
 const PERMISSIONS: [Permission; 2] = [("create", "", "pods/exec"), ("patch", "apps", "statefulsets")];
 
 pub(super) struct OldRelease<'a> {
-    pub(super) profile: &'a Profile,
-    pub(super) target: &'a Target,
+    pub(super) release: &'a Release,
     pub(super) observed: ClusterState,
     pub(super) credentials: ResolvedCredentials,
     pub(super) endpoint: ClusterEndpoint,
@@ -35,48 +33,50 @@ pub(super) struct OldRelease<'a> {
 
 impl<'a> OldRelease<'a> {
     /// Reads the release, checks its credentials against the brokers, and counts its messages.
-    pub(super) fn read(context: &Context, profile: &'a Profile, target: &'a Target) -> Result<Self> {
-        let mut observed = read_release_when_free(context, profile, target, &PERMISSIONS)?;
+    pub(super) fn read(context: &Context, release: &'a Release) -> Result<Self> {
+        let Release { profile, target, .. } = release;
+        let mut observed = lease::fetch_when_free(context, &StateQuery::new(release, &PERMISSIONS), fetch_state)?;
         require_rights(&observed, target)?;
         let local = credentials::local(context, profile)?;
         let credentials = credentials::check_against_cluster(local, profile, &mut observed)?;
-        let endpoint = ready_endpoint(profile, target, &observed)?;
+        let endpoint = ready_endpoint(release, &observed)?;
         // The shovels log in with the password.
         let user = &profile.credentials.username;
         let answers = broker_check::ask(context, target, user, observed.running(), &credentials.vault)?;
-        credentials::check_against_brokers(&credentials, (profile, target), &answers, &SecretKind::BOTH)?;
+        credentials::check_against_brokers(&credentials, release, &answers, &SecretKind::BOTH)?;
         let inventory = fetch_inventory(context, &endpoint)?;
-        Ok(Self { profile, target, observed, credentials, endpoint, inventory })
+        Ok(Self { release, observed, credentials, endpoint, inventory })
     }
 
     /// Returns the name of mqctl's own Service for external clients, if it exists.
     pub(super) fn external_service(&self) -> Option<String> {
         let has_service = self.observed.external.as_ref().is_some_and(|service| service.ours);
-        has_service.then(|| self.profile.names().external_service)
+        has_service.then(|| self.release.names.external_service.clone())
     }
 
     pub(super) fn lease(&self) -> AdditionalLease {
-        let claim = LeaseRequest::on(self.profile, &self.observed);
-        AdditionalLease { target: self.target.clone(), lease: self.profile.names().lease, claim }
+        let claim = LeaseRequest::on(&self.release.profile, &self.observed);
+        AdditionalLease { target: self.release.target.clone(), lease: self.release.names.lease.clone(), claim }
     }
 }
 
 /// Returns the endpoint of the old cluster, which mqctl reaches through a ready pod.
-pub(super) fn ready_endpoint(profile: &Profile, target: &Target, observed: &ClusterState) -> Result<ClusterEndpoint> {
-    require_brokers(profile, observed)?;
+pub(super) fn ready_endpoint(release: &Release, observed: &ClusterState) -> Result<ClusterEndpoint> {
+    require_brokers(&release.profile, observed)?;
     let Some(pod) = observed.ready().next() else {
-        let text = format!("no broker of `{}` is ready, so its messages cannot be moved", profile.release);
+        let text = format!("no broker of `{}` is ready, so its messages cannot be moved", release.profile.release);
         return Err(Failure::before_changes(ExitCode::Mismatch, text)
-            .hint(format!("mqctl doctor {}", profile.name))
+            .hint(format!("mqctl doctor {}", release.profile.name))
             .into());
     };
-    Ok(endpoint(profile, target, pod))
+    Ok(endpoint(release, pod))
 }
 
 /// Returns the endpoint of a cluster, which mqctl reaches through this pod.
-pub(super) fn endpoint(profile: &Profile, target: &Target, pod: &str) -> ClusterEndpoint {
+pub(super) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {
+    let Release { profile, target, names } = release;
     let port = listeners::Listeners::of(profile).amqp().1;
-    let host = format!("{}.{}.svc:{port}", profile.names().client_service(), target.namespace);
+    let host = format!("{}.{}.svc:{port}", names.client_service(), target.namespace);
     let user = profile.credentials.username.clone();
     ClusterEndpoint { name: profile.name.clone(), target: target.clone(), pod: pod.to_owned(), user, host }
 }
@@ -107,12 +107,13 @@ pub(super) fn is_half_stopped(profile: &Profile, observed: &ClusterState) -> boo
 /// changed. With `--purge`, a confirmation does not help.
 pub(crate) fn first_step_of_delete(
     context: &Context,
-    (profile, target): (&Profile, &Target),
+    release: &Release,
     observed: &ClusterState,
     purge: bool,
 ) -> Result<Option<Step>> {
+    let Release { profile, target, .. } = release;
     let Some(mark) = observed.migration().filter(|_| !is_half_stopped(profile, observed)) else { return Ok(None) };
-    let inventory = ready_endpoint(profile, target, observed).and_then(|endpoint| fetch_inventory(context, &endpoint));
+    let inventory = ready_endpoint(release, observed).and_then(|endpoint| fetch_inventory(context, &endpoint));
     let is_confirmed = !purge && context.globals.confirm.as_deref() == Some(target.release.as_str());
     if !is_confirmed {
         context.stop_if_interrupted()?;

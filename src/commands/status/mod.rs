@@ -14,7 +14,7 @@ use crate::doctor::unknown::unknown;
 use crate::doctor::unread;
 use crate::error::exit_code::ExitCode;
 use crate::plan::drift::{self, DriftInput};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::profile::definitions::DefinitionsFile;
 use crate::terminal::{command_name, output};
 use crate::tools::process::CommandOutput;
@@ -25,10 +25,10 @@ use crate::tools::{helm, kubectl, rabbitmq};
 use page::Page;
 
 pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
-    let (profile, target) = context.load(args.name.as_deref())?;
+    let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let found = credentials::to_compare(context, &profile, &target)?;
-    let page = read_page(context, &profile, &target, &found.vault)?;
+    let found = credentials::to_compare(context, &release)?;
+    let page = read_page(context, &release, &found.vault)?;
     output::print_result(&if context.json() {
         output::to_json_text(&page.to_json())
     } else {
@@ -39,37 +39,27 @@ pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
 
 /// Asks Helm, Kubernetes and the brokers in parallel. The pods' names are known beforehand, so no broker waits for a
 /// list of pods.
-fn fetch(
-    context: &Context,
-    query: &StateQuery<'_>,
-    profile: &Profile,
-    vault: &SecretStore,
-    more: &str,
-) -> Result<Vec<CommandOutput>> {
-    let (pods, user) = (query.names.pods.iter().map(String::as_str), &profile.credentials.username);
+fn fetch(context: &Context, query: &StateQuery<'_>, vault: &SecretStore, more: &str) -> Result<Vec<CommandOutput>> {
+    let Release { profile, target, names } = query.release;
+    let (pods, user) = (names.pods.iter().map(String::as_str), &profile.credentials.username);
     let mut calls = query.calls();
-    calls.extend(rabbitmq::status_commands_with(query.target, pods, user, vault, more));
-    calls.extend(helm_records::call(profile, query.target));
+    calls.extend(rabbitmq::status_commands_with(target, pods, user, vault, more));
+    calls.extend(helm_records::call(query.release));
     context.tools.run_all(&calls, vault).into_iter().collect()
 }
 
 /// Reads the release, and notes each read that failed.
-fn read_page<'a>(
-    context: &Context,
-    profile: &'a Profile,
-    target: &'a Target,
-    vault: &'a SecretStore,
-) -> Result<Page<'a>> {
-    let names = profile.names();
-    let query = StateQuery { target, names: &names, storage_class: None, rights: &[] };
+fn read_page<'a>(context: &Context, release: &'a Release, vault: &'a SecretStore) -> Result<Page<'a>> {
+    let Release { profile, target, names } = release;
+    let query = StateQuery::new(release, &[]);
     let definitions = DefinitionsFile::readable(profile);
-    let replies = fetch(context, &query, profile, vault, drift::questions(definitions.as_ref()))?;
-    let [release, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
+    let replies = fetch(context, &query, vault, drift::questions(definitions.as_ref()))?;
+    let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());
 
     let (mut observed, mut failed) =
         query.read_objects(objects, brokers).map_err(|error| unknown(context, "Status", target, error))?;
-    match helm::read_list(release) {
+    match helm::read_list(list) {
         Ok(release) => {
             observed.release = release;
             failed.extend(observed.lost_release(target));
@@ -94,9 +84,8 @@ fn read_page<'a>(
     let scaled_to_zero = scaled_to_zero(context, target, &observed)?;
     let answers: Vec<_> = brokers.iter().map(rabbitmq::read).collect();
     let heard = names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
-    let drift =
-        DriftInput { profile, target, observed: &observed, answers: heard.collect(), definitions }.differences();
-    Ok(Page { profile, target, observed, records: unusable_records, answers, vault, drift, scaled_to_zero, failed })
+    let drift = DriftInput { release, observed: &observed, answers: heard.collect(), definitions }.differences();
+    Ok(Page { release, observed, records: unusable_records, answers, vault, drift, scaled_to_zero, failed })
 }
 
 /// Returns who scaled the release to zero. A recovery does that too, but it has its own line on the page.

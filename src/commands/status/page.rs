@@ -7,12 +7,11 @@ use serde_json::{Value, json};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, ExternalService, Pod, PodState, ScaledToZero};
 use crate::plan::drift::{self, Difference, DriftKind};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::terminal::output::{format_age, format_bytes, table};
-use crate::tools::helm::Release;
+use crate::tools::helm::HelmRelease;
 use crate::tools::rabbitmq::{self, BrokerStatus, alarm};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
-use crate::tools::target::Target;
 use crate::tools::verdict::{self, FailedRead, Verdict};
 
 /// The state of the release, as Kubernetes and its brokers report it.
@@ -43,8 +42,7 @@ impl State {
 
 /// The input of the page. The answers are in the order of the pods' names.
 pub(crate) struct Page<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
+    pub(crate) release: &'a Release,
     pub(crate) observed: ClusterState,
     pub(crate) records: HelmRecords,
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
@@ -104,7 +102,7 @@ impl Page<'_> {
                 results.push(ours.fingerprint() == theirs.fingerprint());
             }
         }
-        let is_cookie_known = !self.profile.is_kept_by_broker(SecretKind::ErlangCookie);
+        let is_cookie_known = !self.release.profile.is_kept_by_broker(SecretKind::ErlangCookie);
         let cookie = self.vault.get(SecretKind::ErlangCookie).filter(|_| is_cookie_known).map(Secret::fingerprint);
         for answer in self.running() {
             let running = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
@@ -124,7 +122,7 @@ impl Page<'_> {
             Verdict::Unhealthy => format!("unhealthy: {}", self.state().word()),
             verdict => verdict.word().to_owned(),
         };
-        let mut lines = vec![format!("{}     {summary}     {}", self.target.headline(), self.about())];
+        let mut lines = vec![format!("{}     {summary}     {}", self.release.target.headline(), self.about())];
         if self.state() == State::NotInstalled {
             lines.extend(self.leftovers());
         } else {
@@ -144,19 +142,19 @@ impl Page<'_> {
     fn about(&self) -> String {
         let versions: BTreeSet<&str> = self.running().filter_map(|a| a.version.as_deref()).collect();
         let versions: Vec<&str> = versions.into_iter().collect();
-        let version = if versions.is_empty() { self.profile.image.tag.clone() } else { versions.join(" and ") };
+        let version = if versions.is_empty() { self.release.profile.image.tag.clone() } else { versions.join(" and ") };
         let store = self.running().max_by_key(|a| a.khepri != Some(true));
         let store = store.map_or_else(String::new, |a| format!(" ({})", a.store()));
         let revision = match &self.observed.release {
             Some(release) => format!("revision {}, {}", release.revision, release.status),
             None => "no release".to_owned(),
         };
-        format!("{} · RabbitMQ {version}{store} · {revision}", self.profile.chart_title())
+        format!("{} · RabbitMQ {version}{store} · {revision}", self.release.profile.chart_title())
     }
 
     /// Lists what a deleted release has left, and suggests the next command.
     fn leftovers(&self) -> Vec<String> {
-        let (names, name) = (self.profile.names(), &self.profile.name);
+        let (names, name) = (&self.release.names, &self.release.profile.name);
         let mut lines = Vec::new();
         let claims: Vec<&str> = self.observed.claims.iter().map(|c| c.name.as_str()).collect();
         if !claims.is_empty() {
@@ -170,7 +168,7 @@ impl Page<'_> {
         }
         lines.extend(self.locked().map(|holder| format!("locked: {holder}")));
         // An interrupted upgrade may have deleted the StatefulSet to recreate it.
-        let is_deployed = self.observed.release.as_ref().is_some_and(Release::deployed);
+        let is_deployed = self.observed.release.as_ref().is_some_and(HelmRelease::deployed);
         lines.push(match self.recovery() {
             Some(recovery) => format!("recovery: {recovery}"),
             None if is_deployed && !self.observed.pods.is_empty() => {
@@ -190,7 +188,9 @@ impl Page<'_> {
     fn exposed(&self) -> Option<String> {
         match self.external() {
             Some(service) => Some(service.in_words(&self.observed.nodes)),
-            None if self.profile.expose.is_some() => Some(format!("not yet: mqctl expose {}", self.profile.name)),
+            None if self.release.profile.expose.is_some() => {
+                Some(format!("not yet: mqctl expose {}", self.release.profile.name))
+            }
             None => None,
         }
     }
@@ -204,7 +204,7 @@ impl Page<'_> {
 
     /// Describes an interrupted recovery, whose changes are still in place.
     fn recovery(&self) -> Option<String> {
-        Some(format!("{} was interrupted: mqctl recover {}", self.observed.recovery()?, self.profile.name))
+        Some(format!("{} was interrupted: mqctl recover {}", self.observed.recovery()?, self.release.profile.name))
     }
 
     /// Returns the objects in Helm's release records whose API the cluster does not serve.
@@ -223,7 +223,7 @@ impl Page<'_> {
 
     fn brokers(&self) -> Vec<Vec<String>> {
         let mut rows = vec![["broker", "state", "up", "memory", "disk free", "leaders"].map(str::to_owned).to_vec()];
-        for (name, answer) in self.profile.names().pods.into_iter().zip(&self.answers) {
+        for (name, answer) in self.release.names.pods.iter().cloned().zip(&self.answers) {
             let state = match self.pod_state(&name) {
                 PodState::Missing if self.scaled_to_zero.is_some() => "stopped".to_owned(),
                 state => shortened(&state.to_string()),
@@ -242,7 +242,7 @@ impl Page<'_> {
     }
 
     fn facts(&self) -> Vec<Vec<String>> {
-        let name = &self.profile.name;
+        let name = &self.release.profile.name;
         let queues = self.running().filter_map(|a| a.queues).max().map(|count| count.to_string());
         let mut facts = vec![
             ("queues", or_dash(queues)),
@@ -290,7 +290,7 @@ impl Page<'_> {
     fn credentials(&self) -> String {
         let external = self.running().find_map(BrokerStatus::external_login);
         match (self.credentials_agree(), external) {
-            (Some(false), _) => format!("they differ: mqctl credentials verify {}", self.profile.name),
+            (Some(false), _) => format!("they differ: mqctl credentials verify {}", self.release.profile.name),
             (_, Some(backends)) => rabbitmq::not_tested(&backends),
             (Some(true), None) if self.running().next().is_none() => {
                 "profile and Secret agree; no broker answered".to_owned()
@@ -301,13 +301,13 @@ impl Page<'_> {
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let names = self.profile.names().pods;
+        let names = &self.release.names.pods;
         let nodes = names.iter().zip(&self.answers).map(|(name, answer)| self.node_json(name, answer));
         let release = self.observed.release.as_ref();
         let lease = self.observed.lease.as_ref();
         let count = |messages: fn(&BrokerStatus) -> Option<u64>| self.sum(messages).filter(|_| self.uncounted() == 0);
         json!({
-            "apiVersion": "mqctl/v1", "kind": "Status", "target": self.target, "verdict": self.verdict().word(),
+            "apiVersion": "mqctl/v1", "kind": "Status", "target": &self.release.target, "verdict": self.verdict().word(),
             "state": self.state().word(), "failedReads": self.failed,
             "release": release.map(|r| json!({"revision": r.revision, "status": r.status, "chart": r.chart})),
             "nodes": nodes.collect::<Vec<_>>(),
@@ -326,7 +326,7 @@ impl Page<'_> {
 
     fn exposed_json(&self, service: &ExternalService) -> Value {
         let mut json = match service.way(&self.observed.nodes) {
-            Some(way) => way.to_json(&self.profile.credentials.username),
+            Some(way) => way.to_json(&self.release.profile.credentials.username),
             None => json!({"type": service.kind, "addresses": [], "ports": [], "connections": []}),
         };
         json["sourceRanges"] = json!(service.source_ranges);

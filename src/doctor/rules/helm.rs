@@ -6,7 +6,7 @@ use crate::cluster::ownership;
 use crate::doctor::finding::{Finding, Layer, pods_do};
 use crate::doctor::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
-use crate::tools::helm::Release;
+use crate::tools::helm::HelmRelease;
 use crate::tools::helm::manifest_diff::object_name;
 
 /// Seconds after which a pending operation of Helm counts as interrupted, if the profile has no longer time limit.
@@ -57,7 +57,7 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let title =
         format!("Helm's record contains {} of {}, which this cluster does not serve", removed.object, removed.api);
     // After a failed uninstall or an interrupted Helm operation, every further command fails, although the brokers run.
-    let is_stuck = snapshot.cluster.release.as_ref().is_some_and(Release::pending);
+    let is_stuck = snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending);
     Some(
         Finding::error(ErrorCode::RecordApi, title)
             .warning_if(!is_stuck)
@@ -119,7 +119,7 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
 pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     let lease = snapshot.cluster.lease.as_ref()?;
     // Another finding names the process already.
-    if snapshot.cluster.recovery().is_some() || snapshot.cluster.release.as_ref().is_some_and(Release::pending) {
+    if snapshot.cluster.recovery().is_some() || snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending) {
         return None;
     }
     let (holder, name) = (lease.in_words(), &snapshot.profile.name);

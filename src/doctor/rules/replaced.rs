@@ -6,7 +6,7 @@ use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::recovery::last_run::LastRun;
 use crate::recovery::node_reading::PeerEvent;
-use crate::tools::helm::Release;
+use crate::tools::helm::HelmRelease;
 use crate::tools::timestamp::Timestamp;
 
 /// Seconds that may pass between the creation of two volumes in the same installation: each broker may wait until the
@@ -69,7 +69,7 @@ fn proof_of_replacement(snapshot: &Snapshot, broker: &BrokerSnapshot, own: Times
 
 /// Returns whether a revision of the release has added the broker.
 fn was_added(snapshot: &Snapshot, own: Timestamp) -> bool {
-    let revision = snapshot.cluster.release.as_ref().and_then(Release::started_at);
+    let revision = snapshot.cluster.release.as_ref().and_then(HelmRelease::started_at);
     revision.is_some_and(|began| (-CLOCKS..APART).contains(&(own.0 - began.as_second())))
 }
 

@@ -9,8 +9,8 @@ use crate::tools::rabbitmq::{BrokerStatus, BrokerUser};
 
 /// Returns a `rabbitmqctl` command that runs in a broker's container, for the user to paste.
 fn rabbitmqctl(input: &DriftInput<'_>, exec: &str, pod: &str, args: &[&str]) -> String {
-    let (container, args) = (&input.target.container, shell_words::join(args));
-    input.target.kubectl(&format!("{exec} {pod} --container {container} -- rabbitmqctl {args}"))
+    let (container, args) = (&input.release.target.container, shell_words::join(args));
+    input.release.target.kubectl(&format!("{exec} {pod} --container {container} -- rabbitmqctl {args}"))
 }
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
@@ -42,10 +42,10 @@ fn versions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option
         return None;
     }
     let message = format!("the brokers run different versions ({})", pods.join(", "));
-    let subject = format!("StatefulSet/{}", input.target.stateful_set);
-    let end = Remedy::Command(format!("mqctl upgrade {}", input.profile.name));
+    let subject = format!("StatefulSet/{}", input.release.target.stateful_set);
+    let end = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
     let found = versions.into_iter().collect::<Vec<_>>().join(", ");
-    Some(Difference::new(DriftKind::Versions, subject, message, end).between(&input.profile.image.tag, found))
+    Some(Difference::new(DriftKind::Versions, subject, message, end).between(&input.release.profile.image.tag, found))
 }
 
 fn feature_flags(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option<Difference> {
@@ -56,13 +56,13 @@ fn feature_flags(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> O
     }
     let off = off.into_iter().collect::<Vec<_>>().join(", ");
     let message = format!("stable feature flags are disabled ({off}), and the next version requires them");
-    let end = Remedy::Command(format!("mqctl upgrade {} --enable-feature-flags", input.profile.name));
+    let end = Remedy::Command(format!("mqctl upgrade {} --enable-feature-flags", input.release.profile.name));
     Some(Difference::new(DriftKind::FeatureFlags, "featureFlags", message, end).between("all stable ones", off))
 }
 
 fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Difference> {
     const TAG: &str = "administrator";
-    let name = input.profile.credentials.username.as_str();
+    let name = input.release.profile.credentials.username.as_str();
     // An external authentication backend decides who is an administrator.
     if input.answers.iter().any(|(_, answer)| answer.external_login().is_some()) {
         return None;
@@ -104,7 +104,7 @@ fn definitions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Vec
     let missing = missing.map(|names| format!("the brokers lack {names} of `definitions`"));
     let other = other.map(|names| format!("the brokers have {names} with other values than `definitions`"));
     let to_difference = |message| {
-        let end = Remedy::Command(format!("mqctl upgrade {}", input.profile.name));
+        let end = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
         Difference::new(DriftKind::Definitions, "definitions", message, end)
     };
     missing.into_iter().chain(other).map(to_difference).collect()

@@ -4,14 +4,12 @@ use std::fmt::{self, Display, Formatter};
 
 use serde::Serialize;
 
-use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
 use crate::plan::drift::{broker, objects, upgrade};
-use crate::profile::Profile;
 use crate::profile::definitions::Definitions;
+use crate::profile::{Profile, Release};
 use crate::terminal::command_name;
 use crate::tools::rabbitmq::BrokerStatus;
-use crate::tools::target::Target;
 
 /// The property that differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -130,8 +128,7 @@ impl Display for Difference {
 
 /// A profile, and the state of the cluster that it is compared with.
 pub(crate) struct DriftInput<'a> {
-    pub(crate) profile: &'a Profile,
-    pub(crate) target: &'a Target,
+    pub(crate) release: &'a Release,
     pub(crate) observed: &'a ClusterState,
     /// The answer of each broker that could be asked, by pod name.
     pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
@@ -140,10 +137,6 @@ pub(crate) struct DriftInput<'a> {
 }
 
 impl DriftInput<'_> {
-    pub(crate) fn names(&self) -> ResourceNames {
-        self.profile.names()
-    }
-
     /// Returns all differences. There are none if the release is not installed.
     pub(crate) fn differences(&self) -> Vec<Difference> {
         if self.observed.stateful_set.is_none() {

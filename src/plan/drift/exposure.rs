@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::chart::ResourceNames;
 use crate::cluster::external_service::{EXPOSURE_DIGEST, ServicePort};
 use crate::cluster::{ClusterState, ExternalService};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::profile::exposure::{ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::tools::digest;
-use crate::tools::target::Target;
 
 /// The default time limit for an external address. A load balancer gets one within seconds, and on some clouds within a
 /// minute.
@@ -18,8 +16,7 @@ pub const LIMIT: Duration = Duration::from_secs(120);
 
 /// The input of the planner.
 pub struct ExposeInput<'a> {
-    pub profile: &'a Profile,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub observed: &'a ClusterState,
     pub exposure: &'a Exposure,
     /// The time limit for the external address.
@@ -28,15 +25,11 @@ pub struct ExposeInput<'a> {
 
 /// Returns how mqctl's external Service differs from the profile. The list is empty if the Service is missing. `None`
 /// means no difference: the Service matches, the profile wants none, or the Service has another owner.
-pub(crate) fn differences_to_profile(
-    profile: &Profile,
-    target: &Target,
-    observed: &ClusterState,
-) -> Option<Vec<String>> {
-    let exposure = profile.expose.as_ref()?;
-    let input = ExposeInput { profile, target, observed, exposure, limit: LIMIT };
+pub(crate) fn differences_to_profile(release: &Release, observed: &ClusterState) -> Option<Vec<String>> {
+    let exposure = release.profile.expose.as_ref()?;
+    let input = ExposeInput { release, observed, exposure, limit: LIMIT };
     let Some(live) = &observed.external else { return Some(Vec::new()) };
-    let found = differences(live, &input, &manifest(&input, &profile.names()));
+    let found = differences(live, &input, &manifest(&input));
     Some(found).filter(|found| live.ours && !found.is_empty())
 }
 
@@ -50,11 +43,11 @@ pub(crate) fn is_exposed(port: &str, exposure: &Exposure) -> bool {
 
 /// Returns the manifest of the external Service. It refers to the brokers' ports by number, so that a listener can be
 /// exposed even if the chart gives its port no name.
-pub(crate) fn manifest(input: &ExposeInput<'_>, names: &ResourceNames) -> Value {
+pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     let exposure = input.exposure;
     let port = |port: &ExposedPort| json!({"name": port.name(), "port": port.number(), "protocol": "TCP", "targetPort": port.number()});
     let mut spec = json!({
-        "type": exposure.kind.name(), "selector": input.profile.pod_labels(),
+        "type": exposure.kind.name(), "selector": input.release.profile.pod_labels(),
         "ports": exposure.ports.iter().map(port).collect::<Vec<_>>(), "publishNotReadyAddresses": false,
     });
     if exposure.kind == ServiceType::LoadBalancer {
@@ -63,13 +56,13 @@ pub(crate) fn manifest(input: &ExposeInput<'_>, names: &ResourceNames) -> Value 
     if let Some(ip) = exposure.ip {
         spec["loadBalancerIP"] = json!(ip);
     }
-    let labels = input.target.own_labels();
+    let labels = input.release.target.own_labels();
     let mut annotations = json!(exposure.annotations);
     annotations[EXPOSURE_DIGEST] =
         json!(digest::sha256_prefix([spec.to_string().as_bytes(), annotations.to_string().as_bytes()], 16));
     json!({
         "apiVersion": "v1", "kind": "Service", "spec": spec,
-        "metadata": {"name": names.external_service, "namespace": input.target.namespace, "labels": labels, "annotations": annotations},
+        "metadata": {"name": input.release.names.external_service, "namespace": input.release.target.namespace, "labels": labels, "annotations": annotations},
     })
 }
 

@@ -4,10 +4,9 @@
 use serde_json::{Value, json};
 
 use crate::cluster::ClusterState;
-use crate::profile::Profile;
 use crate::profile::definitions::Definitions;
+use crate::profile::{Profile, Release};
 use crate::tools::rabbitmq;
-use crate::tools::target::Target;
 
 pub(crate) use crate::plan::drift::difference::DriftInput;
 pub use crate::plan::drift::difference::{Difference, DriftKind, Remedy};
@@ -28,8 +27,8 @@ pub(crate) fn questions(definitions: Option<&Definitions>) -> &'static str {
 }
 
 /// Returns whether an upgrade would remove a difference that the comparison of the values does not show.
-pub(crate) fn upgrade_fixes_drift(profile: &Profile, target: &Target, observed: &ClusterState) -> bool {
-    let compared = DriftInput { profile, target, observed, answers: Vec::new(), definitions: None };
+pub(crate) fn upgrade_fixes_drift(release: &Release, observed: &ClusterState) -> bool {
+    let compared = DriftInput { release, observed, answers: Vec::new(), definitions: None };
     let all = compared.differences();
     all.iter().any(|one| one.is_fixed_by_upgrade() && !matches!(one.kind, DriftKind::Values | DriftKind::Secret))
 }

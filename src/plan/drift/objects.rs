@@ -29,20 +29,20 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
 
 /// Returns a difference in the StatefulSet.
 fn in_set(input: &DriftInput<'_>, kind: DriftKind, message: String, end: Remedy) -> Difference {
-    Difference::new(kind, format!("StatefulSet/{}", input.target.stateful_set), message, end)
+    Difference::new(kind, format!("StatefulSet/{}", input.release.target.stateful_set), message, end)
 }
 
 /// Reports that the last revision was made with other values. The built-in chart stores a digest of them. The checks
 /// below report the image, the replicas and the storage, so a digest that differs only in these is accepted.
 fn values(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
-    let profile = input.profile;
+    let profile = &input.release.profile;
     let live = set.values_digest.as_deref().filter(|_| profile.chart == ChartRef::Builtin)?;
     let digest = |profile: &Profile| expected_digest(&profile.chart_values()).unwrap_or_default().to_owned();
     if live == digest(profile) || live == digest(&as_deployed(profile, set)) {
         return None;
     }
     let message = "the last revision has other values, or comes from another mqctl version";
-    let release = format!("release/{}", input.target.release);
+    let release = format!("release/{}", input.release.target.release);
     Some(Difference::new(DriftKind::Values, release, message, upgrade(profile)).between(digest(profile), live))
 }
 
@@ -62,7 +62,7 @@ fn as_deployed(profile: &Profile, set: &StatefulSet) -> Profile {
 
 /// Reports another first user. RabbitMQ creates it on blank volumes only, so the profile has to change.
 pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
-    let desired = &input.profile.credentials.username;
+    let desired = &input.release.profile.credentials.username;
     let live = input.observed.secret_annotations.username.as_ref().filter(|live| *live != desired)?;
     let message = format!("the release was installed with the user `{live}`, the profile wants `{desired}`");
     let end = Remedy::Profile(format!("credentials: {{username: {live}}}"));
@@ -73,12 +73,12 @@ pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
 /// stopped cluster, the number before the stop counts.
 pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
     let live = set.stopped.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
-    let desired = input.profile.replicas;
+    let desired = input.release.profile.replicas;
     if desired == live || live == 0 || set.recovery.is_some() {
         return None;
     }
     let mut message = format!("the StatefulSet has {}, the profile wants {desired}", format_nodes(live));
-    let mut end = upgrade(input.profile);
+    let mut end = upgrade(&input.release.profile);
     if live > desired {
         // A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.
         message += ", and mqctl cannot remove brokers";
@@ -103,10 +103,10 @@ fn split(image: &str) -> Option<(&str, &str)> {
 /// Reports another image. External charts add a registry of their own, so for them only the last part of the repository
 /// and the tag are compared.
 fn image(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
-    let Image { repository, tag } = &input.profile.image;
-    let live = image_of(set, &input.target.container)?;
+    let Image { repository, tag } = &input.release.profile.image;
+    let live = image_of(set, &input.release.target.container)?;
     let (live_repository, live_tag) = split(live)?;
-    let is_same_repository = match input.profile.chart {
+    let is_same_repository = match input.release.profile.chart {
         ChartRef::Builtin => live_repository == repository,
         ChartRef::External(_) => live_repository.rsplit('/').next() == repository.rsplit('/').next(),
     };
@@ -115,23 +115,26 @@ fn image(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
     }
     let desired = format!("{repository}:{tag}");
     let message = format!("the StatefulSet runs {live}, the profile wants {desired}");
-    Some(in_set(input, DriftKind::Image, message, upgrade(input.profile)).between(desired, live))
+    Some(in_set(input, DriftKind::Image, message, upgrade(&input.release.profile)).between(desired, live))
 }
 
 /// Reports another `podManagementPolicy`. Either a recovery has set it to `Parallel` and the profile does not say so
 /// yet, or the profile has changed since the installation.
 pub(crate) fn policy(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
-    let desired = if input.profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
+    let desired = if input.release.profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
     let live = set.manifest.pointer("/spec/podManagementPolicy").and_then(Value::as_str)?;
     if live == desired {
         return None;
     }
-    let message = match input.profile.parallel_reason() {
+    let message = match input.release.profile.parallel_reason() {
         Some(why) => format!("the StatefulSet is {live}, and {why}"),
         None => format!("the StatefulSet is {live}, the profile wants {desired}"),
     };
-    let end =
-        if set.parallel { Remedy::Profile(input.profile.parallel_setting()) } else { recreate_set(input.profile) };
+    let end = if set.parallel {
+        Remedy::Profile(input.release.profile.parallel_setting())
+    } else {
+        recreate_set(&input.release.profile)
+    };
     Some(in_set(input, DriftKind::PodManagementPolicy, message, end).between(desired, live))
 }
 
@@ -147,7 +150,7 @@ fn claim_field<'a>(set: &'a StatefulSet, path: &str) -> Option<&'a str> {
 
 /// Reports another storage size: of the existing volumes or, if there are none, of the volume claim template.
 pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Option<Difference> {
-    let desired = &input.profile.storage.size;
+    let desired = &input.release.profile.storage.size;
     let bytes = |size: &str| size.parse().ok().map(|size: Quantity| size.bytes());
     let differs = |size: &str| bytes(size).is_some_and(|bytes| bytes != desired.bytes());
     let mut claims: Vec<&VolumeClaim> = input.observed.claims.iter().filter(|claim| differs(&claim.size)).collect();
@@ -167,7 +170,7 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
         [first, ..] => (first.size.as_str(), format!("volumes {} have", names.join(", "))),
     };
     let mut message = format!("{volumes} {live}, the profile wants {}", desired.as_str());
-    let mut end = recreate_set(input.profile);
+    let mut end = recreate_set(&input.release.profile);
     if bytes(live).is_some_and(|bytes| bytes > desired.bytes()) {
         message += ", and volumes cannot shrink";
         end = Remedy::Profile(format!("storage: {{size: {live}}}"));
@@ -181,18 +184,18 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
 
 /// Reports another StorageClass. If the profile names none, the built-in chart uses the cluster's default.
 pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Option<Difference> {
-    let (subject, live) = match &input.profile.storage.class {
+    let (subject, live) = match &input.release.profile.storage.class {
         Some(desired) => {
             let differs = |claim: &&VolumeClaim| !claim.class.is_empty() && claim.class != *desired;
             let claim = input.observed.claims.iter().find(differs)?;
             (format!("PersistentVolumeClaim/{}", claim.name), claim.class.as_str())
         }
-        None if input.profile.chart == ChartRef::Builtin => {
-            (format!("StatefulSet/{}", input.target.stateful_set), claim_field(set?, "storageClassName")?)
+        None if input.release.profile.chart == ChartRef::Builtin => {
+            (format!("StatefulSet/{}", input.release.target.stateful_set), claim_field(set?, "storageClassName")?)
         }
         None => return None,
     };
-    let desired = input.profile.storage.class.as_deref().unwrap_or("the cluster's default");
+    let desired = input.release.profile.storage.class.as_deref().unwrap_or("the cluster's default");
     let message = format!("the volumes have class {live}, the profile wants {desired}");
     let end = Remedy::Profile(format!("storage: {{class: {live}}}"));
     Some(Difference::new(DriftKind::StorageClass, subject, message, end).between(desired, live))
@@ -201,43 +204,48 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -
 /// Reports a headless Service that publishes only ready pods. For external charts this depends on their values, and a
 /// lint warning reports it.
 fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
-    if input.profile.chart != ChartRef::Builtin || !input.observed.hides_not_ready_pods {
+    if input.release.profile.chart != ChartRef::Builtin || !input.observed.hides_not_ready_pods {
         return None;
     }
-    let service = input.names().headless_service().to_owned();
+    let service = input.release.names.headless_service().to_owned();
     let message = format!("Service {service} publishes ready pods only, so brokers that wait cannot find each other");
     let kind = DriftKind::PublishedAddresses;
-    let difference = Difference::new(kind, format!("Service/{service}"), message, upgrade(input.profile));
+    let difference = Difference::new(kind, format!("Service/{service}"), message, upgrade(&input.release.profile));
     Some(difference.between("all pods", "ready pods"))
 }
 
 fn services(input: &DriftInput<'_>) -> Vec<Difference> {
-    let mut missing = input.names().services;
+    let mut missing = input.release.names.services.clone();
     missing.retain(|name| !input.observed.services.contains(name));
     missing.iter().map(|name| missing_object(input, DriftKind::Service, "Service", name)).collect()
 }
 
 fn missing_object(input: &DriftInput<'_>, kind: DriftKind, object: &str, name: &str) -> Difference {
-    Difference::new(kind, format!("{object}/{name}"), format!("{object} {name} is missing"), upgrade(input.profile))
+    Difference::new(
+        kind,
+        format!("{object}/{name}"),
+        format!("{object} {name} is missing"),
+        upgrade(&input.release.profile),
+    )
 }
 
 /// Reports that mqctl's Secret is missing, which contains the cluster's copy of password and Erlang cookie.
 fn secret(input: &DriftInput<'_>) -> Option<Difference> {
     let is_missing = !input.observed.secret_annotations.there;
-    is_missing.then(|| missing_object(input, DriftKind::Secret, "Secret", &input.names().secret))
+    is_missing.then(|| missing_object(input, DriftKind::Secret, "Secret", &input.release.names.secret))
 }
 
 /// Reports an external Service that is missing or differs from the profile.
 fn exposure(input: &DriftInput<'_>) -> Option<Difference> {
-    let DriftInput { profile, target, observed, .. } = *input;
-    let name = input.names().external_service;
-    let words = crate::plan::drift::exposure::differences_to_profile(profile, target, observed)?;
+    let DriftInput { release, observed, .. } = *input;
+    let name = &input.release.names.external_service;
+    let words = crate::plan::drift::exposure::differences_to_profile(release, observed)?;
     let message = if words.is_empty() {
         format!("Service {name} is missing")
     } else {
         format!("the profile wants Service {name} with {}", words.join("; "))
     };
-    let end = Remedy::Command(format!("mqctl expose {}", profile.name));
+    let end = Remedy::Command(format!("mqctl expose {}", release.profile.name));
     Some(Difference::new(DriftKind::Exposure, format!("Service/{name}"), message, end))
 }
 

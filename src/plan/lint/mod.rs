@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::ClusterState;
 use crate::error::code::ErrorCode;
-use crate::profile::{Profile, Warning};
+use crate::profile::{Release, Warning};
 use crate::terminal::command_name;
 use crate::tools::target::Target;
 
@@ -40,8 +40,8 @@ pub fn forecast(manifests: &Manifests<'_>) -> Vec<LintWarning> {
 }
 
 /// Returns the warnings for the objects of a profile's release.
-pub(crate) fn of_profile(profile: &Profile, target: &Target, objects: &[Value]) -> Vec<LintWarning> {
-    let names = profile.names();
+pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarning> {
+    let Release { profile, target, names } = release;
     let mut all = forecast(&Manifests {
         objects,
         name: &names.stateful_set,
@@ -70,14 +70,13 @@ fn in_namespace(name: &str) -> Target {
 /// Adapts the warnings to the existing cluster. If the headless Service already publishes pods that are not ready, that
 /// warning is dropped, because Helm keeps the field. Fixes that change an immutable field get the command that
 /// recreates the StatefulSet.
-pub(crate) fn beside(mut forecast: Vec<LintWarning>, observed: &ClusterState, profile: &Profile) -> Vec<LintWarning> {
-    let names = profile.names();
+pub(crate) fn beside(mut forecast: Vec<LintWarning>, observed: &ClusterState, release: &Release) -> Vec<LintWarning> {
     let published =
-        observed.services.iter().any(|name| name == names.headless_service()) && !observed.hides_not_ready_pods;
+        observed.services.iter().any(|name| name == release.names.headless_service()) && !observed.hides_not_ready_pods;
     forecast.retain(|one| !(published && one.code == ErrorCode::Dns));
     for one in &mut forecast {
         if observed.stateful_set.is_some() && matches!(one.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
-            one.fix = recreate_fix(&profile.name, &one.fix, profile.is_parallel());
+            one.fix = recreate_fix(&release.profile.name, &one.fix, release.profile.is_parallel());
         }
     }
     forecast

@@ -22,7 +22,7 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     for step in steps.iter_mut().filter(|_| loss.is_some()) {
         step.impact = Impact::Destructive;
     }
-    let name = &input.profile.name;
+    let name = &input.release.profile.name;
     Ok(Plan {
         summary: "abandon the interrupted recovery".to_owned(),
         warnings: loss.into_iter().collect(),

@@ -75,14 +75,14 @@ impl Recovery<'_> {
         let helpers: Vec<(&str, StdinPart)> =
             scripts.iter().filter_map(|(pod, script)| self.helper(pod, script, seconds)).collect();
         let names: Vec<String> = helpers.iter().map(|(name, _)| format!("pod/{name}")).collect();
-        let remove = kubectl::delete(self.input.target, &names);
+        let remove = kubectl::delete(self.target, &names);
         // A helper pod that an earlier run has left would not run again.
         let mut step = step.action(Action::Run(remove.clone()));
         let limit = Duration::from_secs((seconds + TO_START).into());
         let completed: Vec<Condition> =
             helpers.iter().map(|(name, _)| Condition::Completed((*name).to_owned(), limit)).collect();
         for (_, manifest) in helpers {
-            step = step.action(Action::Run(kubectl::apply(self.input.target, vec![manifest])));
+            step = step.action(Action::Run(kubectl::apply(self.target, vec![manifest])));
         }
         completed.into_iter().fold(step, |step, ended| step.action(Action::Wait(ended))).action(Action::Run(remove))
     }
@@ -92,7 +92,7 @@ impl Recovery<'_> {
         let claim = &self.names.claims[n];
         let helper = HelperPod {
             name: &self.names.volume_readers[n],
-            release: &self.input.target.release,
+            release: &self.target.release,
             claim,
             // The broker's own pod may be gone by then, while its volume is still attached to the node.
             machine: self.input.observed.node_for_helper_pod(pod, claim).ok().flatten(),
@@ -117,7 +117,7 @@ impl Recovery<'_> {
             let remove = format!("exec {pod} --container {} -- sh -c 'rm -r {folder}'", self.names.container);
             format!(
                 "copies of the old folders are on the volumes; if no data is missing, delete them in each pod:\n    {}",
-                self.input.target.kubectl(&remove)
+                self.target.kubectl(&remove)
             )
         })
     }

@@ -22,7 +22,7 @@ pub(super) struct OrdinalRange {
 /// Returns the error for a missing StatefulSet. Only an installation recreates it, and that starts all brokers
 /// together. If this could lose data, the hints say how to hold the brokers back first.
 pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>, names: &ResourceNames) -> Failure {
-    let (set, name, pods) = (&names.stateful_set, &input.profile.name, names.pods.join(" "));
+    let (set, name, pods) = (&names.stateful_set, &input.release.profile.name, names.pods.join(" "));
     let failure = |more: &str| {
         let text = format!("StatefulSet `{set}` does not exist, and mqctl has no saved copy{more}");
         Failure::before_changes(ExitCode::Mismatch, text)
@@ -32,16 +32,16 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>, names: &Resou
     };
     let failure = failure(&format!(", and an installation {why}"));
     let then = format!("mqctl install {name} --timeout 1m; mqctl recover {name}");
-    if input.profile.chart != ChartRef::Builtin {
+    if input.release.profile.chart != ChartRef::Builtin {
         return failure
             .hint(format!(
                 "{}   # in the profile: then only {} starts",
-                input.profile.in_order_setting(),
+                input.release.profile.in_order_setting(),
                 names.pods[0]
             ))
             .hint(then);
     }
-    let hold = input.target.kubectl(&format!("create configmap {}", names.start_gate));
+    let hold = input.release.target.kubectl(&format!("create configmap {}", names.start_gate));
     failure
         .hint(format!("printf '%s\\n' {pods} | {hold} --from-file=pods=/dev/stdin   # holds all brokers back"))
         .hint(format!("{then}   # starts the newest first"))
@@ -104,8 +104,8 @@ impl Recovery<'_> {
     }
 
     pub(super) fn close_start_gate(&self, pods: &[String]) -> CommandSpec {
-        let object = recovery::start_gate_config_map(&self.names.start_gate, self.input.target, pods);
-        kubectl::apply(self.input.target, vec![StdinPart::Text(object.to_string())])
+        let object = recovery::start_gate_config_map(&self.names.start_gate, self.target, pods);
+        kubectl::apply(self.target, vec![StdinPart::Text(object.to_string())])
     }
 
     /// Adds the deletion of pods that have already started, so that their successors stop at the closed gate. Pods that
@@ -116,7 +116,7 @@ impl Recovery<'_> {
             self.pods_where(|pod| pod.state.needs_recreation() || (pod.state != PodState::HeldBack && !first(pod)));
         let mut step = self.delete_pods(step, &again);
         if self.input.observed.stateful_set.as_ref().is_some_and(|set| set.replicas < self.replicas()) {
-            step = step.action(Action::Run(kubectl::scale(self.input.target, self.replicas())));
+            step = step.action(Action::Run(kubectl::scale(self.target, self.replicas())));
         }
         step
     }
@@ -156,7 +156,7 @@ impl Recovery<'_> {
         let claims = self.input.way.separate_brokers.iter().filter(stranger).filter_map(claim);
         claims.fold(step, |mut step, claim| {
             step.impact = Impact::Destructive;
-            step.action(Action::Run(recovery::delete_claim(self.input.target, claim)))
+            step.action(Action::Run(recovery::delete_claim(self.target, claim)))
         })
     }
 
@@ -186,7 +186,7 @@ impl Recovery<'_> {
     /// server that does not know the field `ordinals` would start the pods that must be held back.
     fn by_ordinals(&self, block: &OrdinalRange, mut part: Value) -> Step {
         part["spec"]["replicas"] = json!(0);
-        let (target, set) = (self.input.target, &self.names.stateful_set);
+        let (target, set) = (self.target, &self.names.stateful_set);
         let title = format!("hold back {}", self.held().join(", "));
         let step =
             Step::new(Impact::Modifying, title, format!("StatefulSet {set} recreated from ordinal {} on", block.start));
@@ -204,7 +204,7 @@ impl Recovery<'_> {
             "open the start gate",
             format!("ConfigMap {} is deleted", self.names.start_gate),
         )
-        .action(Action::Run(kubectl::delete(self.input.target, &[hold])));
+        .action(Action::Run(kubectl::delete(self.target, &[hold])));
         self.release_pods(step, &self.held()).done("the start gate is open")
     }
 
@@ -212,14 +212,14 @@ impl Recovery<'_> {
     /// minute, until the kubelet shows them the change of the ConfigMap.
     pub(super) fn release_pods(&self, step: Step, pods: &[String]) -> Step {
         let open = |step: Step, pod: &String| {
-            step.action(Action::RunIgnoringErrors(recovery::open_start_gate(self.input.target, pod)))
+            step.action(Action::RunIgnoringErrors(recovery::open_start_gate(self.target, pod)))
         };
         pods.iter().fold(step, open)
     }
 
     /// Returns the step that recreates the StatefulSet with all its ordinals.
     pub(super) fn restore_ordinals(&self) -> Step {
-        let (target, set) = (self.input.target, &self.names.stateful_set);
+        let (target, set) = (self.target, &self.names.stateful_set);
         let mut whole = self.desired.clone();
         if self.uses_force_boot() {
             // The pod with the force boot must not be replaced before the others have joined its broker.

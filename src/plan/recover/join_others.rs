@@ -59,7 +59,7 @@ impl Recovery<'_> {
     }
 
     fn forget(&self, pod: &str) -> Step {
-        let (target, through, node) = (self.input.target, self.through(), self.input.evidence.name_of(pod));
+        let (target, through, node) = (self.target, self.through(), self.input.evidence.name_of(pod));
         Step::new(Impact::Destructive, format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
             .action(Action::RunIgnoringErrors(recovery::forget(target, through, &node)))
             .action(Action::Wait(Condition::Succeeds(recovery::is_forgotten(target, through, &node))))
@@ -83,7 +83,7 @@ impl Recovery<'_> {
         }
         let detail = format!("to their member on {pod}, the only one with data");
         let step = Step::new(Impact::Destructive, "shrink quorum queues", detail)
-            .action(Action::RunIgnoringErrors(recovery::shrink_queues(input.target, pod)))
+            .action(Action::RunIgnoringErrors(recovery::shrink_queues(&input.release.target, pod)))
             .done("quorum queues shrunk");
         Some(step)
     }
@@ -101,7 +101,7 @@ impl Recovery<'_> {
     /// another way. The file would then do harm at a later start.
     fn without_file(&self, pod: &str) -> Step {
         let node = self.input.evidence.name_of(pod);
-        let remove = recovery::remove_force_load(self.input.target, pod, &self.names.data_dir, &node);
+        let remove = recovery::remove_force_load(self.target, pod, &self.names.data_dir, &node);
         Step::new(Impact::Modifying, format!("delete file force_load in {pod}"), "in case no start has used it")
             .action(Action::Wait(Condition::Succeeds(remove)))
             .done(format!("no force_load left in {pod}"))
@@ -151,11 +151,7 @@ impl Recovery<'_> {
 
     fn grow(&self, pod: &str) -> Step {
         Step::new(Impact::Modifying, format!("quorum queues on {pod}"), "adds it as a member again")
-            .action(Action::Run(recovery::grow_queues(
-                self.input.target,
-                self.through(),
-                &self.input.evidence.name_of(pod),
-            )))
+            .action(Action::Run(recovery::grow_queues(self.target, self.through(), &self.input.evidence.name_of(pod))))
             .done(format!("quorum queues have {pod} again"))
     }
 }

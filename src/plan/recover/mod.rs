@@ -11,7 +11,7 @@ use super::{Action, Condition, ExpectedHealth, Impact, Plan, Step};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
 use crate::error::Failure;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::recovery::evidence::Evidence;
 use crate::recovery::in_progress::{self, RecoveryInProgress, clear_note};
 use crate::recovery::strategy::{Strategy, StrategyDetails};
@@ -34,8 +34,7 @@ mod upgrade_lock;
 /// The input of the planner.
 pub struct RecoveryInput<'a> {
     pub verb: &'static str,
-    pub profile: &'a Profile,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub observed: &'a ClusterState,
     pub evidence: &'a Evidence,
     pub strategy: Strategy,
@@ -57,7 +56,8 @@ pub struct RecoveryInput<'a> {
 /// What the steps are planned from.
 struct Recovery<'a> {
     input: &'a RecoveryInput<'a>,
-    names: ResourceNames,
+    target: &'a Target,
+    names: &'a ResourceNames,
     /// The StatefulSet as it has to be at the end.
     desired: Value,
 }
@@ -98,18 +98,20 @@ fn before_the_step(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failu
     let mut damaged = input.evidence.damaged();
     let pod = damaged.next().and_then(|node| input.observed.pods.iter().find(|pod| pod.name == node.pod));
     match pod.and_then(|pod| pod.image.as_deref()) {
-        Some(image) => Ok(repair_metadata::with_image(set, &input.target.container, image)),
-        None if input.way.repair.is_some() => {
-            repair_metadata::with_booted(set, input.observed.secret_annotations.booted.as_deref(), input.target)
-        }
+        Some(image) => Ok(repair_metadata::with_image(set, &input.release.target.container, image)),
+        None if input.way.repair.is_some() => repair_metadata::with_booted(
+            set,
+            input.observed.secret_annotations.booted.as_deref(),
+            &input.release.target,
+        ),
         None => Ok(set),
     }
 }
 
 /// Returns the step that makes the headless Service publish pods that are not ready, because waiting brokers must find
 /// each other. The setting stays, as the next full shutdown needs it too.
-pub(super) fn publish(target: &Target, observed: &ClusterState, names: &ResourceNames) -> Option<Step> {
-    let headless = names.headless_service();
+pub(super) fn publish(release: &Release, observed: &ClusterState) -> Option<Step> {
+    let headless = release.names.headless_service();
     let title = format!("Service {headless}");
     observed.hides_not_ready_pods.then(|| {
         Step::new(
@@ -117,19 +119,17 @@ pub(super) fn publish(target: &Target, observed: &ClusterState, names: &Resource
             title.clone(),
             "publishes pods that are not ready, so that waiting brokers find each other",
         )
-        .action(Action::Run(recovery::publish_not_ready_addresses(target, headless)))
+        .action(Action::Run(recovery::publish_not_ready_addresses(&release.target, headless)))
         .done(format!("{title} publishes pods that are not ready"))
     })
 }
 
 impl<'a> Recovery<'a> {
     fn new(input: &'a RecoveryInput<'a>) -> Result<Self, Failure> {
-        let names = input.profile.names();
-        Ok(Self { input, desired: desired(input, &names)?, names })
+        let Release { names, target, .. } = input.release;
+        Ok(Self { input, target, names, desired: desired(input, names)? })
     }
-}
 
-impl Recovery<'_> {
     fn steps(&self) -> Result<Vec<Step>, Failure> {
         let mut steps: Vec<Step> = self.count().into_iter().chain(self.delete_failed_revision()).collect();
         steps.extend(self.restored_secrets()?);
@@ -202,7 +202,7 @@ impl Recovery<'_> {
     }
 
     fn published(&self) -> Option<Step> {
-        publish(self.input.target, self.input.observed, &self.names)
+        publish(self.input.release, self.input.observed)
     }
 
     /// Returns the step that recreates pods that do not start by themselves. It recreates them together, so that none
@@ -213,19 +213,19 @@ impl Recovery<'_> {
         let pods = self.pods_where(|pod| pod.state.needs_recreation() || lost(pod) || self.is_locked(&pod.name));
         (!pods.is_empty()).then(|| {
             Step::new(Impact::Modifying, format!("recreate {}", pods.join(", ")), "ends their back-off; volumes stay")
-                .action(Action::Run(recovery::delete_pods_and_wait(self.input.target, &pods)))
+                .action(Action::Run(recovery::delete_pods_and_wait(self.target, &pods)))
                 .done(format!("{} recreated", pods.join(", ")))
         })
     }
 
     fn start_all(&self) -> Step {
         Step::new(Impact::Modifying, "start all brokers", "")
-            .action(Action::Run(kubectl::scale(self.input.target, self.replicas())))
+            .action(Action::Run(kubectl::scale(self.target, self.replicas())))
             .done("all brokers started")
     }
 
     fn replicas(&self) -> u32 {
-        self.input.profile.replicas
+        self.input.release.profile.replicas
     }
 
     fn all_ready(&self) -> Step {
@@ -236,7 +236,7 @@ impl Recovery<'_> {
 
     /// Returns the steps that ask the brokers and the queues whether the recovery has worked.
     fn verify(&self) -> [Step; 2] {
-        let desired = ExpectedHealth::of(self.input.profile, &self.names);
+        let desired = ExpectedHealth::of(self.input.release);
         let login = Step::new(
             Impact::ReadOnly,
             format!("login as {}", desired.username),
@@ -256,7 +256,7 @@ impl Recovery<'_> {
     }
 
     fn note(&self) -> Step {
-        let (input, names) = (self.input, &self.names);
+        let (input, names) = (self.input, self.names);
         let noted = RecoveryInProgress {
             strategy: input.strategy,
             way: input.way.clone(),
@@ -264,19 +264,19 @@ impl Recovery<'_> {
             by_chart: self.uses_chart_value(),
             copies: self.input.noted.map_or_else(|| self.wants_copies(), |noted| noted.copies),
         };
-        let object = noted.object(&names.evidence, &input.target.release);
+        let object = noted.object(&names.evidence, &input.release.target.release);
         Step::new(Impact::Modifying, self.note_title(), "saves the progress and the final StatefulSet")
-            .action(Action::Run(recovery::apply_note(input.target, &object)))
+            .action(Action::Run(recovery::apply_note(&input.release.target, &object)))
             .action(Action::RunIgnoringErrors(self.mark()))
             .done(format!("progress saved in ConfigMap {}", names.evidence))
     }
 
     fn mark(&self) -> process::CommandSpec {
-        recovery::annotate_recovery(self.input.target, &self.names.stateful_set, Some(self.input.strategy.word()))
+        recovery::annotate_recovery(self.target, &self.names.stateful_set, Some(self.input.strategy.word()))
     }
 
     fn forget_note(&self) -> Step {
-        let (target, names) = (self.input.target, &self.names);
+        let (target, names) = (self.target, self.names);
         Step::new(Impact::Modifying, "delete the saved progress", "")
             .action(Action::Run(recovery::annotate_recovery(target, &names.stateful_set, None)))
             .action(Action::Run(recovery::apply_note(target, &clear_note(&names.evidence, &target.release))))
@@ -299,8 +299,8 @@ impl Recovery<'_> {
     /// which `stays` is true.
     fn recreate_statefulset(&self, step: Step, manifest: &Value, stays: impl Fn(&Pod) -> bool) -> Step {
         let go = self.pods_where(|pod| pod.state != PodState::Ready && !stays(pod));
-        let step = step
-            .action(Action::Run(recovery::delete_statefulset_keep_pods(self.input.target, &self.names.stateful_set)));
+        let step =
+            step.action(Action::Run(recovery::delete_statefulset_keep_pods(self.target, &self.names.stateful_set)));
         self.delete_pods(step, &go)
             .action(Action::Run(self.put(manifest)))
             .action(Action::RunIgnoringErrors(self.mark()))
@@ -311,29 +311,25 @@ impl Recovery<'_> {
     }
 
     fn delete_pods(&self, step: Step, pods: &[String]) -> Step {
-        if pods.is_empty() {
-            step
-        } else {
-            step.action(Action::Run(recovery::delete_pods_and_wait(self.input.target, pods)))
-        }
+        if pods.is_empty() { step } else { step.action(Action::Run(recovery::delete_pods_and_wait(self.target, pods))) }
     }
 
     /// Returns the command that applies the manifest as the field manager `helm`, so that the next Helm upgrade finds
     /// no conflict.
     fn put(&self, manifest: &Value) -> process::CommandSpec {
-        kubectl::reclaim_fields(self.input.target, vec![StdinPart::Text(manifest.to_string())])
+        kubectl::reclaim_fields(self.target, vec![StdinPart::Text(manifest.to_string())])
     }
 
     /// Returns the line that the user has to add to the profile, so that the StatefulSet stays `Parallel`. mqctl does
     /// not change the profile itself.
     fn keep_it_so(&self) -> Option<String> {
-        let (path, line) = (self.input.profile.path.display(), self.input.profile.parallel_setting());
+        let (path, line) = (self.input.release.profile.path.display(), self.input.release.profile.parallel_setting());
         let text = format!("the StatefulSet is Parallel now; to keep it so, add to {path}\n    {line}");
-        (!self.input.profile.is_parallel()).then_some(text)
+        (!self.input.release.profile.is_parallel()).then_some(text)
     }
 
     fn plan(self, steps: Vec<Step>) -> Plan {
-        let (input, name) = (self.input, &self.input.profile.name);
+        let (input, name) = (self.input, &self.input.release.profile.name);
         let cut_short = input.noted.map(|noted| interrupted(noted.strategy, input.strategy));
         let mut farewell = vec![format!("{name} is back.   mqctl status {name}")];
         farewell.extend(self.keep_it_so());
@@ -343,7 +339,7 @@ impl Recovery<'_> {
             warnings: cut_short.into_iter().chain(self.other_tag()).chain(self.not_copied()).collect(),
             next_steps: farewell,
             limit: input.limit,
-            ..Plan::new(input.verb, input.profile, input.target, input.observed, steps)
+            ..Plan::new(input.verb, input.release, input.observed, steps)
         }
     }
 }

@@ -4,21 +4,15 @@ use serde_json::{Value, json};
 
 use crate::cluster::ClusterState;
 use crate::plan::{Action, Impact, Plan, Step};
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::target::Target;
 
 /// Plans to create these helper pods. `pods` are the brokers' pods whose volumes they read.
-pub(crate) fn read_volumes(
-    (profile, target): (&Profile, &Target),
-    observed: &ClusterState,
-    pods: &[&str],
-    helpers: &[Value],
-) -> Plan {
+pub(crate) fn read_volumes(release: &Release, observed: &ClusterState, pods: &[&str], helpers: &[Value]) -> Plan {
     let names = helpers.iter().filter_map(|helper| helper["metadata"]["name"].as_str().map(str::to_owned)).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": helpers}).to_string();
-    let create = kubectl::create(target, vec![StdinPart::Text(list)]);
+    let create = kubectl::create(&release.target, vec![StdinPart::Text(list)]);
     let title =
         if helpers.len() == 1 { "create a helper pod" } else { &format!("create {} helper pods", helpers.len()) };
     let step = Step::new(Impact::Modifying, title, "deleted afterwards; no data is changed")
@@ -27,6 +21,6 @@ pub(crate) fn read_volumes(
         summary: format!("read the volumes of {} through helper pods", pods.join(", ")),
         // The release does not change. The names of helper pods are fixed, so a second mqctl process cannot create them.
         lease: None,
-        ..Plan::new("reading volumes", profile, target, observed, vec![step])
+        ..Plan::new("reading volumes", release, observed, vec![step])
     }
 }

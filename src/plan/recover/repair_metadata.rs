@@ -49,7 +49,7 @@ impl Recovery<'_> {
         let title = format!("feature flag khepri_db on {}", pods(nodes));
         let step =
             Step::new(Impact::Modifying, title.clone(), "writes the file feature_flags; the old one stays as *.mqctl");
-        let target = self.input.target;
+        let target = self.target;
         let lay = |step: Step, node: &&String| {
             let script = recovery::write_feature_flags_script(&self.names.data_dir, node, &repair.file());
             let call = kubectl::exec_script(target, &pod_of(node), &target.container, vec![StdinPart::Text(script)]);
@@ -66,7 +66,7 @@ impl Recovery<'_> {
         let detail = format!("sets {} in StatefulSet {}", self.image(), self.names.stateful_set);
         let step = Step::new(Impact::Modifying, "stop all brokers", detail);
         self.put_parallel(step, &none)
-            .action(Action::Run(recovery::delete_pods_with_short_grace(self.input.target, &self.names.pods)))
+            .action(Action::Run(recovery::delete_pods_with_short_grace(self.target, &self.names.pods)))
             .action(Action::Wait(Condition::Deleted(self.names.pods.clone())))
             .done("all brokers stopped")
     }
@@ -91,7 +91,7 @@ impl Recovery<'_> {
     /// immutable. It is also recreated if an earlier force boot has left out ordinals: they are not Helm's field, so an
     /// apply would keep them.
     fn put_parallel(&self, step: Step, manifest: &Value) -> Step {
-        let target = self.input.target;
+        let target = self.target;
         let may_stay = |set: &StatefulSet| set.parallel && set.manifest.pointer("/spec/ordinals").is_none();
         if self.input.observed.stateful_set.as_ref().is_some_and(may_stay) {
             return step.action(Action::Run(self.put(manifest)));
@@ -109,7 +109,7 @@ impl Recovery<'_> {
     /// it again.
     pub(super) fn other_tag(&self) -> Option<String> {
         self.input.way.repair.as_ref()?;
-        let (image, tag) = (self.image(), &self.input.profile.image.tag);
+        let (image, tag) = (self.image(), &self.input.release.profile.image.tag);
         let text = format!(
             "the profile has `image.tag` {tag}, but {image} runs again: the next upgrade would repeat the refused one"
         );

@@ -2,7 +2,6 @@
 //! to when a recovery creates a revision. Pure.
 
 use super::Recovery;
-use crate::chart::ResourceNames;
 use crate::cluster::pod_secrets;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -18,7 +17,7 @@ impl Recovery<'_> {
     /// # Errors
     /// The pods need other keys from a missing Secret than those of the release's credentials.
     pub(super) fn restored_secrets(&self) -> Result<Option<Step>, Failure> {
-        let (target, missing) = (self.input.target, self.input.missing_secrets);
+        let (target, missing) = (self.target, self.input.missing_secrets);
         if let Some(secret) = missing.iter().find(|secret| !self.knows_keys_of(secret)) {
             return Err(unknown_secret(target, secret));
         }
@@ -42,15 +41,15 @@ impl Recovery<'_> {
         let (own, missing) = (&self.names.secret, self.input.missing_secrets);
         let others: Vec<String> = missing.iter().filter(|secret| *secret != own).cloned().collect();
         let own_exists = self.input.observed.secret_annotations.there || missing.contains(own);
-        let replaced = own_exists && self.input.profile.chart.plain_secrets().is_empty();
+        let replaced = own_exists && self.input.release.profile.chart.plain_secrets().is_empty();
         (replaced && !others.is_empty()).then(|| {
             let all = [self.input.observed.secret_annotations.outgoing.clone(), others].concat();
-            Action::Run(replaced_secrets::note(&all, self.input.target, &self.names))
+            Action::Run(replaced_secrets::note(&all, self.input.release))
         })
     }
 
     fn knows_keys_of(&self, secret: &str) -> bool {
-        let own = self.input.profile.secret_keys();
+        let own = self.input.release.profile.secret_keys();
         let known = |key: &&str| KEYS.iter().any(|(one, _)| one == key) || own.iter().any(|(one, _)| one == key);
         let keys = pod_secrets::required_keys(&self.desired, secret).unwrap_or_default();
         *secret == *self.names.secret || (!keys.is_empty() && keys.iter().all(known))
@@ -58,22 +57,22 @@ impl Recovery<'_> {
 
     /// Returns the manifest of a Secret with this name and the content of mqctl's own.
     fn secret_named(&self, secret: &str) -> Vec<process::StdinPart> {
-        let (profile, target) = (self.input.profile, self.input.target);
-        let names = ResourceNames { secret: secret.to_owned(), ..self.names.clone() };
-        let tag = self.input.observed.image_tag().unwrap_or(&profile.image.tag);
-        credentials_secret::Object { profile, target, names: &names, tag, next: None, ahead: None }.manifest()
+        let mut release = self.input.release.clone();
+        secret.clone_into(&mut release.names.secret);
+        let tag = self.input.observed.image_tag().unwrap_or(&release.profile.image.tag);
+        credentials_secret::Object { release: &release, tag, next: None, ahead: None }.manifest()
     }
 
     /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.
     pub(super) fn kept_secrets(&self) -> Option<Step> {
-        replaced_secrets::keep_these(self.input.outgoing, self.input.target, &self.names)
+        replaced_secrets::keep_these(self.input.outgoing, self.input.release)
     }
 
     /// Returns the step that deletes replaced Secrets. It comes after the last revision, when every pod has been
     /// replaced.
     pub(super) fn deleted_secrets(&self) -> Option<Step> {
         let all = [self.input.observed.secret_annotations.outgoing.as_slice(), self.input.outgoing].concat();
-        self.uses_chart_value().then(|| replaced_secrets::delete_secrets(all, self.input.target, &self.names)).flatten()
+        self.uses_chart_value().then(|| replaced_secrets::delete_secrets(all, self.input.release)).flatten()
     }
 }
 

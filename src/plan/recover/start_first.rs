@@ -67,14 +67,14 @@ impl Recovery<'_> {
             "without a restart, when it waits for its peers: it loads its own copy",
         )
         .action(Action::Wait(Condition::WaitingForPeers(first.clone())))
-        .action(Action::Run(recovery::force_load_running(self.input.target, pod)))
+        .action(Action::Run(recovery::force_load_running(self.target, pod)))
         .done(format!("{pod} released"))
     }
 
     /// Returns the step that writes the file `force_load` and restarts the container. If the container keeps crashing,
     /// mqctl tries until the file is written.
     fn by_file(&self) -> Step {
-        let (pod, target) = (self.one(), self.input.target);
+        let (pod, target) = (self.one(), self.target);
         let lay =
             recovery::create_force_load_file(target, pod, &self.names.data_dir, &self.input.evidence.name_of(pod));
         Step::new(
@@ -89,7 +89,7 @@ impl Recovery<'_> {
     }
 
     fn by_stateful_set(&self) -> Result<Step, Failure> {
-        let (pod, target) = (self.one(), self.input.target);
+        let (pod, target) = (self.one(), self.target);
         let title = format!("StatefulSet {}", self.names.stateful_set);
         let detail = format!("writes the file force_load before the next start of {pod}, once");
         let step = Step::new(Impact::Destructive, title, detail)
@@ -123,11 +123,11 @@ impl Recovery<'_> {
     /// after it. A rollback would start pods that are held back.
     pub(super) fn delete_failed_revision(&self) -> Option<Step> {
         let release = self.input.observed.release.as_ref().filter(|release| release.is_interrupted_upgrade())?;
-        let record = helm::record_name(self.input.target, &release.revision);
+        let record = helm::record_name(self.target, &release.revision);
         let detail = format!("of the interrupted revision {}; no other object is changed", release.revision);
         Some(
             Step::new(Impact::Modifying, "delete Helm's record", detail)
-                .action(Action::Run(kubectl::delete(self.input.target, &[record])))
+                .action(Action::Run(kubectl::delete(self.target, &[record])))
                 .done(format!("Helm's record of revision {} deleted", release.revision)),
         )
     }
@@ -135,7 +135,7 @@ impl Recovery<'_> {
     /// Returns the step that switches the chart's force boot on. The revision only has the replicas that are not held
     /// back, because Helm would start the others too.
     fn by_value(&self) -> Step {
-        let (pod, target, set) = (self.one(), self.input.target, &self.names.stateful_set);
+        let (pod, target, set) = (self.one(), self.target, &self.names.stateful_set);
         let start = self.names.pods.iter().position(|known| known == pod).unwrap_or(0);
         let step =
             Step::new(Impact::Destructive, "helm upgrade", format!("switches the chart's force boot on, for {pod}"))
@@ -147,12 +147,12 @@ impl Recovery<'_> {
 
     /// Adds a Helm upgrade that switches the chart's force boot on or off. Charts without such a value never get here.
     pub(super) fn revision(&self, step: Step, replicas: usize, forced: bool) -> Step {
-        let profile = self.input.profile;
+        let profile = &self.input.release.profile;
         let values = profile.force_boot_values(replicas, forced);
         let located = profile.chart_source(Path::new(""));
         values.into_iter().fold(step, |step, values| {
             let fed = profile.values_for_stdin(&values);
-            let call = helm::upgrade_install(self.input.target, &located, fed, profile.timeouts.install);
+            let call = helm::upgrade_install(self.target, &located, fed, profile.timeouts.install);
             step.action(Action::Run(call))
         })
     }
@@ -166,7 +166,7 @@ impl Recovery<'_> {
             format!("{pod} goes on alone"),
             "rabbitmqctl force_standalone_khepri_boot, repeated until it succeeds",
         )
-        .action(Action::Wait(Condition::Succeeds(recovery::boot_standalone(self.input.target, pod))))
+        .action(Action::Wait(Condition::Succeeds(recovery::boot_standalone(self.target, pod))))
         .done(format!("{pod} goes on alone"))
     }
 }

@@ -46,7 +46,7 @@ impl Recovery<'_> {
         let step = if again.is_empty() {
             step
         } else {
-            step.action(Action::Run(recovery::delete_pods_and_wait(self.input.target, &again)))
+            step.action(Action::Run(recovery::delete_pods_and_wait(self.target, &again)))
         };
         Ok(Some(step.done(format!("lock file removed on {}", locked.join(", ")))))
     }

@@ -11,7 +11,7 @@ use super::{Action, Condition, Plan, Step, credentials_secret, delete};
 use crate::cluster::ClusterState;
 use crate::cluster::probe_login::{self, PasswordDelivery, ProbeLogin};
 use crate::credentials::rotation::Next;
-use crate::profile::Profile;
+use crate::profile::Release;
 use crate::tools::process::CommandSpec;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
@@ -22,8 +22,7 @@ mod with_probe_login;
 
 /// The input of the planner.
 pub struct RotationInput<'a> {
-    pub profile: &'a Profile,
-    pub target: &'a Target,
+    pub release: &'a Release,
     pub observed: &'a ClusterState,
     /// The secret to rotate.
     pub what: SecretKind,
@@ -59,22 +58,27 @@ pub(super) fn new_password(input: &RotationInput<'_>) -> Vec<Step> {
     if let Some(delivery) = probe_password(input) {
         return with_probe_login::new_password(input, &delivery);
     }
-    let (call, step) = change_password_call(input.target, input.observed, &input.profile.credentials.username);
-    let steps = [step.run(call), activate(input), finish(input), log_in(input.profile)];
+    let (call, step) =
+        change_password_call(&input.release.target, input.observed, &input.release.profile.credentials.username);
+    let steps = [step.run(call), activate(input), finish(input), log_in(input.release)];
     store_next(input).into_iter().chain(steps).collect()
 }
 
 /// Returns which password the pods' probes log in with, if they log in.
-pub(crate) fn probe_login(profile: &Profile, observed: &ClusterState) -> Option<ProbeLogin> {
-    let names = profile.names();
-    let keys = profile.password_keys();
-    probe_login::find_probe_login(&observed.stateful_set.as_ref()?.pod_spec, &names.container, &keys, &names.secret)
+pub(crate) fn probe_login(release: &Release, observed: &ClusterState) -> Option<ProbeLogin> {
+    let keys = release.profile.password_keys();
+    probe_login::find_probe_login(
+        &observed.stateful_set.as_ref()?.pod_spec,
+        &release.names.container,
+        &keys,
+        &release.names.secret,
+    )
 }
 
 /// Returns how the pods get the password for their probes, if it comes from mqctl's Secret.
 fn probe_password(input: &RotationInput<'_>) -> Option<PasswordDelivery> {
-    let own = input.profile.names().secret;
-    probe_login(input.profile, input.observed).filter(|found| found.secret == own).map(|found| found.shown)
+    let own = &input.release.names.secret;
+    probe_login(input.release, input.observed).filter(|found| found.secret == *own).map(|found| found.shown)
 }
 
 /// Returns the steps for a new password if no broker runs. It is stored, and the brokers get it after the next boot.
@@ -84,13 +88,13 @@ pub(super) fn store_pending_password(input: &RotationInput<'_>) -> Vec<Step> {
 
 fn new_cookie(input: &RotationInput<'_>) -> Vec<Step> {
     let mut steps: Vec<Step> = store_next(input).into_iter().collect();
-    steps.extend(delete::stop(input.target, input.observed));
-    steps.extend([activate(input), finish(input), start(input), log_in(input.profile)]);
+    steps.extend(delete::stop(&input.release.target, input.observed));
+    steps.extend([activate(input), finish(input), start(input), log_in(input.release)]);
     steps
 }
 
 fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
-    let (name, what) = (&input.profile.name, input.what);
+    let (name, what) = (&input.release.profile.name, input.what);
     let how = match probe_password(input).filter(|_| input.next != Next::NotYetApplied) {
         _ if what == SecretKind::ErlangCookie => "; requires a full shutdown of all brokers",
         Some(PasswordDelivery::Variable) => "; pods restart one by one, because their probes log in",
@@ -104,7 +108,7 @@ fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
             _ => format!("the {what} is rotated.     mqctl credentials show {name} --reveal"),
         }],
         limit: input.limit,
-        ..Plan::new("credentials rotate", input.profile, input.target, input.observed, steps)
+        ..Plan::new("credentials rotate", input.release, input.observed, steps)
     }
 }
 
@@ -139,10 +143,10 @@ fn generated(input: &RotationInput<'_>, step: Step) -> Step {
 /// Returns the step that writes mqctl's Secret. `with_next`: it also contains the new secret. `ahead`: see
 /// [`credentials_secret::Object::ahead`].
 fn write_secret(input: &RotationInput<'_>, detail: &str, with_next: bool, ahead: Option<&[String]>) -> Step {
-    let RotationInput { profile, target, observed, what, .. } = *input;
-    let tag = observed.image_tag().unwrap_or(&profile.image.tag);
+    let RotationInput { release, observed, what, .. } = *input;
+    let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
     let next = with_next.then(|| what.next());
-    credentials_secret::Object { profile, target, names: &profile.names(), tag, next, ahead }.write(detail)
+    credentials_secret::Object { release, tag, next, ahead }.write(detail)
 }
 
 /// Returns the command that changes the password in the broker, and the step for it. Open connections stay open,
@@ -174,10 +178,10 @@ fn finish(input: &RotationInput<'_>) -> Step {
 }
 
 fn start(input: &RotationInput<'_>) -> Step {
-    let count = input.profile.replicas;
+    let count = input.release.profile.replicas;
     let detail = format!("with the new cookie, up to {}", format_duration(input.limit));
     Step::changes("start all brokers", detail)
-        .run(kubectl::scale(input.target, count))
+        .run(kubectl::scale(&input.release.target, count))
         .wait(Condition::AllReady)
         .done(format!("{} ready", format_nodes(count)))
 }

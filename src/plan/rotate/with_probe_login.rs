@@ -40,7 +40,7 @@ pub(super) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDeliver
     };
     let detail = format!("{}; pods that start from now on use it", new_secret(input));
     let first = generated(input, write_secret(input, &detail, true, Some(&old)));
-    let last = [activate(input), finish(input), log_in(input.profile)];
+    let last = [activate(input), finish(input), log_in(input.release)];
     std::iter::once(first).chain(between).chain(last).collect()
 }
 
@@ -55,8 +55,8 @@ fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a Pod> {
 }
 
 fn restart_pods(input: &RotationInput<'_>, old: &[&Pod]) -> Vec<Step> {
-    let names = input.profile.names();
-    let published = recover::publish(input.target, input.observed, &names).filter(|_| names.pods.len() > 1);
+    let names = &input.release.names;
+    let published = recover::publish(input.release, input.observed).filter(|_| names.pods.len() > 1);
     let mut steps: Vec<Step> = published.into_iter().collect();
     if input.observed.ready().next().is_none() {
         // All probes fail already. Pods that are created in order have to become ready from the lowest ordinal on.
@@ -77,7 +77,8 @@ fn restart_pods(input: &RotationInput<'_>, old: &[&Pod]) -> Vec<Step> {
 
 /// Returns the step that changes the password in the broker, and then waits until these pods are ready.
 fn change_password(input: &RotationInput<'_>, ready: &[String]) -> Step {
-    let (call, step) = super::change_password_call(input.target, input.observed, &input.profile.credentials.username);
+    let (call, step) =
+        super::change_password_call(&input.release.target, input.observed, &input.release.profile.credentials.username);
     // A broker that an earlier run has restarted may still be booting.
     let step = step.wait(Condition::AcceptedByBootingNode(call));
     if ready.is_empty() { step } else { step.wait(Condition::Ready(ready.to_vec())) }
@@ -86,21 +87,21 @@ fn change_password(input: &RotationInput<'_>, ready: &[String]) -> Step {
 /// Returns the step that restarts a pod. It first waits until all members run, and until no queue needs this broker for
 /// its majority.
 fn restart(input: &RotationInput<'_>, pod: &str, condition: Condition) -> Step {
-    let call = restart::wait_until_not_quorum_critical(input.target, pod, input.profile.replicas);
+    let call = restart::wait_until_not_quorum_critical(&input.release.target, pod, input.release.profile.replicas);
     Step::changes(format!("restart {pod}"), "its probes still use the old password")
         .wait(Condition::Succeeds(call))
-        .run(restart::restart_pod(input.target, pod))
+        .run(restart::restart_pod(&input.release.target, pod))
         .wait(condition)
         .done(format!("{pod} restarted"))
 }
 
 fn refresh(input: &RotationInput<'_>, file: &str) -> Step {
     let mut step = Step::changes("update the password files", "in all pods, without a restart")
-        .action(Action::RunIgnoringErrors(restart::refresh_secret_mounts(input.target)))
-        .action(Action::RunIgnoringErrors(restart::untouch_pods(input.target)))
+        .action(Action::RunIgnoringErrors(restart::refresh_secret_mounts(&input.release.target)))
+        .action(Action::RunIgnoringErrors(restart::untouch_pods(&input.release.target)))
         .done("password files updated");
-    for pod in input.profile.names().pods {
-        step = step.wait(Condition::Succeeds(has_new_password(input, &pod, file)));
+    for pod in &input.release.names.pods {
+        step = step.wait(Condition::Succeeds(has_new_password(input, pod, file)));
     }
     step
 }
@@ -112,5 +113,5 @@ fn has_new_password(input: &RotationInput<'_>, pod: &str, file: &str) -> Command
         StdinPart::Secret(SecretPlaceholder(SecretKind::NextPassword)),
         StdinPart::Text("\" ]\n".to_owned()),
     ];
-    kubectl::exec_script(input.target, pod, &input.target.container, script)
+    kubectl::exec_script(&input.release.target, pod, &input.release.target.container, script)
 }

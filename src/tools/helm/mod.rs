@@ -33,7 +33,7 @@ use crate::tools::target::Target;
 
 /// A release as `helm list -o json` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct Release {
+pub struct HelmRelease {
     #[serde(default)]
     pub name: String,
     pub revision: String,
@@ -42,7 +42,7 @@ pub struct Release {
     pub updated: String,
 }
 
-impl Release {
+impl HelmRelease {
     /// Returns whether the last operation has not finished: helm still runs, or helm or its computer was stopped.
     pub fn pending(&self) -> bool {
         self.status.starts_with("pending-") || self.status == "uninstalling"
@@ -109,7 +109,7 @@ pub fn list_all(target: &Target) -> CommandSpec {
 ///
 /// # Errors
 /// Helm 2, an unreachable cluster, a missing permission, an answer that is not JSON.
-pub fn read_list(reply: &CommandOutput) -> Result<Option<Release>> {
+pub fn read_list(reply: &CommandOutput) -> Result<Option<HelmRelease>> {
     Ok(read_list_of_all(reply)?.into_iter().next())
 }
 
@@ -117,7 +117,7 @@ pub fn read_list(reply: &CommandOutput) -> Result<Option<Release>> {
 ///
 /// # Errors
 /// As `read_list`.
-pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<Release>> {
+pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<HelmRelease>> {
     if !reply.success() && reply.stderr.contains("unknown flag: --filter") {
         let failure = Failure::new(ExitCode::Unreachable, "`helm` is Helm 2; mqctl needs Helm 3.8 or later");
         return Err(failure.hint("install Helm 3 or 4, then move the release: helm 2to3 convert RELEASE").into());

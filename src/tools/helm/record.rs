@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::Release;
+use super::HelmRelease;
 use crate::tools::digest;
 use crate::tools::process::StdinSource;
 use crate::tools::target::Target;
@@ -77,12 +77,12 @@ impl ReleaseRecord {
     }
 
     /// Returns the release as `helm list` would print it.
-    pub fn listed(&self) -> Release {
+    pub fn listed(&self) -> HelmRelease {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let chart = &self.release["chart"]["metadata"];
         // The record contains the time as RFC 3339, but `helm list` prints another format.
         let updated: Option<Timestamp> = text(&self.release["info"]["last_deployed"]).parse().ok();
-        Release {
+        HelmRelease {
             name: text(&self.release["name"]),
             revision: self.revision().to_string(),
             status: self.status().to_owned(),

@@ -10,8 +10,8 @@ use mqctl::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::plan::install::install;
 use mqctl::plan::release_change::{Operation, OptIns, ReleaseChange};
 use mqctl::plan::{Impact, Plan, delete};
-use mqctl::profile::{self, Profile};
-use mqctl::tools::helm::Release;
+use mqctl::profile::{self, Profile, Release};
+use mqctl::tools::helm::HelmRelease;
 use mqctl::tools::process::{CommandSpec, Program};
 use mqctl::tools::secret::{SecretKind, SecretStore};
 use mqctl::tools::secrets_file;
@@ -103,7 +103,7 @@ impl Made {
     }
 
     fn delete(&self) -> Plan {
-        delete::delete(&self.profile(), &target(), &self.observed(), self.purge, LIMIT)
+        delete::delete(&Release::new(self.profile(), target()), &self.observed(), self.purge, LIMIT)
     }
 }
 
@@ -122,8 +122,8 @@ fn target() -> Target {
     }
 }
 
-fn release(status: &str) -> Release {
-    Release {
+fn release(status: &str) -> HelmRelease {
+    HelmRelease {
         name: "q".to_owned(),
         revision: "3".into(),
         status: status.into(),
@@ -159,10 +159,9 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet 
 }
 
 fn planned(profile: &Profile, observed: &ClusterState, found: &ResolvedCredentials) -> Result<Plan, String> {
-    let (chart, target) = (mqctl::tools::helm::ChartSource { reference: "/chart".into(), version: None }, target());
+    let chart = mqctl::tools::helm::ChartSource { reference: "/chart".into(), version: None };
     let given = ReleaseChange {
-        profile,
-        target: &target,
+        release: &Release::new(profile.clone(), target()),
         observed,
         credentials: found,
         chart,

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::tools::helm::{Release, Revision};
+use crate::tools::helm::{HelmRelease, Revision};
 use crate::tools::target::Target;
 
 fn refusal(text: &str) -> Failure {
@@ -17,7 +17,7 @@ const OPERATORS: &str = "RabbitmqCluster";
 
 /// Returns the error for a release that does not exist. It lists the existing ones, or names the cluster operator as
 /// the owner.
-pub(super) fn not_found(target: &Target, releases: &[Release], sets: &[Value]) -> Failure {
+pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value]) -> Failure {
     let Target { release, namespace, .. } = target;
     if sets.iter().any(|set| owned_by_operator(set, release)) {
         return operator(target);
@@ -41,7 +41,7 @@ fn operator(target: &Target) -> Failure {
 }
 
 /// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.
-pub(super) fn busy(target: &Target, release: &Release) -> Result<(), Failure> {
+pub(super) fn busy(target: &Target, release: &HelmRelease) -> Result<(), Failure> {
     if !release.pending() {
         return Ok(());
     }
@@ -59,7 +59,7 @@ pub(super) fn busy(target: &Target, release: &Release) -> Result<(), Failure> {
 }
 
 /// Returns the error for an uninstalled release, of which only the history is left.
-pub(super) fn uninstalled(target: &Target, release: &Release) -> Failure {
+pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
     refusal(&format!("`{}` is {}: none of its revisions is deployed", target.release, release.status))
         .hint(target.helm(&format!("history {}", target.release)))
 }
