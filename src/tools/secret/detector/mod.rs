@@ -117,6 +117,7 @@ fn is_in(text: &str, encoded: bool) -> bool {
             .iter()
             .any(|network| text.match_indices(network).any(|(at, _)| ends_in_login(&text[..at])))
         || has_secret_parameter(text)
+        || text.split(ends_url).any(has_token_in_path)
         || is_assigned(text)
         || (text.contains('%') && is_assigned(&without_comments(text)))
         || is_an_argument(text)
@@ -145,7 +146,7 @@ fn is_encoded(word: &str) -> bool {
 /// Returns whether a URL contains `USER:PASSWORD@HOST` or, for HTTP, a long `TOKEN@HOST`. `behind` is the text after
 /// `://`. A password may contain a `/`, but a number before the first `/` is a port.
 fn has_login(scheme: &str, behind: &str) -> bool {
-    let address = behind.split(|c: char| c.is_whitespace() || "\"'`<>".contains(c)).next().unwrap_or_default();
+    let address = behind.split(ends_url).next().unwrap_or_default();
     let Some((login, _)) = address.rsplit_once('@') else { return false };
     let Some((_, password)) = login.split_once(':') else {
         return scheme.ends_with("http") | scheme.ends_with("https") && login.len() >= 16 && !login.contains('/');
@@ -155,9 +156,33 @@ fn has_login(scheme: &str, behind: &str) -> bool {
     !is_port && !is_harmless(password)
 }
 
+fn ends_url(c: char) -> bool {
+    c.is_whitespace() || "\"'`<>".contains(c)
+}
+
+/// Returns whether a URL has a token in its path, as in `https://hooks.example/services/…` or `https://host/token/…`.
+/// A random segment alone does not count: links to documents and commits have one too, and a profile may contain them.
+fn has_token_in_path(url: &str) -> bool {
+    let Some((_, address)) = url.split_once("://") else { return false };
+    let segments: Vec<&str> = address.split(['?', '#']).next().unwrap_or_default().split('/').collect();
+    let mut is_webhook = false;
+    for (previous, segment) in segments.iter().zip(&segments[1..]) {
+        is_webhook |= previous.split('.').any(|word| lists("hook hooks webhook webhooks telegram", word));
+        if (is_webhook || names_secret(previous)) && looks_random(segment) && !is_harmless(segment) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns whether a segment of a path looks generated, unlike `restart-after-upgrade-v2`.
+fn looks_random(segment: &str) -> bool {
+    segment.len() >= 16 && segment.chars().filter(|c| c.is_ascii_digit() || c.is_ascii_uppercase()).count() >= 4
+}
+
 /// Returns whether the query of a URL contains a secret, as in `https://host/hook?code=…` or `…?sv=2024-11-04&sig=…`.
 fn has_secret_parameter(text: &str) -> bool {
-    let addresses = text.split(|c: char| c.is_whitespace() || "\"'`<>".contains(c));
+    let addresses = text.split(ends_url);
     let queries = addresses.filter_map(|address| Some(address.split_once(['?', '#'])?.1));
     let mut parameters =
         queries.flat_map(|query| query.split(['&', ';', '?', '#'])).filter_map(|one| one.split_once('='));

@@ -124,6 +124,29 @@ fn finds_secrets_in_url_parameters() {
 }
 
 #[test]
+fn finds_tokens_in_url_paths() {
+    for url in [
+        "hooks.example/services/T01/B02/canaryQ7xK2mP9vL4nR8",
+        "chat.example/api/webhooks/12/canary-Q7xK2mP9_vL4nR8?wait=true",
+        "team.webhook.example/v2/0b1f6c1e-7a52-4c0e-9d3b-5f2a8e4c7d10",
+        "api.telegram.example/bot1234:canaryQ7xK2mP9/sendMessage",
+        "host:8443/auth/token/canary0123456789/user",
+    ] {
+        assert!(contains_secret(&format!("curl 'https://{url}'")), "{url}");
+    }
+    for url in [
+        "docs.example/document/d/1Q7xK2mP9vL4nR8sT3wY6/edit",
+        "login.example/0b1f6c1e-7a52-4c0e-9d3b-5f2a8e4c7d10/oauth2/token",
+        "hooks.example/services/$(ALERT_WEBHOOK_PATH)",
+        "host/hooks/restart-after-upgrade-v2",
+        "host/password/reset",
+        "",
+    ] {
+        assert!(!contains_secret(&format!("https://{url}")), "{url}");
+    }
+}
+
+#[test]
 fn accepts_text_without_a_secret() {
     for text in [
         "",
