@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::chart::families::table::Path;
 use crate::chart::{
-    BUILTIN_VERSION, Contents, CustomChart, ExternalChart, VALUES_DIGEST, ValuesLayout, builtin_contents,
+    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, ExternalChart, VALUES_DIGEST, ValuesLayout, builtin_contents,
     builtin_digest,
 };
 use crate::tools::secret::SecretKind;
@@ -39,6 +39,11 @@ impl ChartRef {
         if let Self::External(chart) = self { Some(chart) } else { None }
     }
 
+    /// Returns `None` for the built-in chart and for a custom chart.
+    pub(crate) fn family(&self) -> Option<ChartFamily> {
+        self.external()?.family()
+    }
+
     /// Returns the chart if it belongs to no known family.
     pub(crate) fn custom(&self) -> Option<&CustomChart> {
         if let ValuesLayout::Custom(custom) = &self.external()?.dialect { Some(custom) } else { None }
@@ -53,13 +58,13 @@ impl ChartRef {
     /// Returns the paths of values that the chart accepts but ignores.
     pub(crate) fn unread(&self) -> Vec<Path> {
         let table = self.external().and_then(|chart| Some((chart.at(), chart.family()?.table())));
-        table.map_or_else(Vec::new, |(version, table)| table.unread(version).collect())
+        table.map_or_else(Vec::new, |(version, table)| table.ignored(version).collect())
     }
 
     /// Returns the value that can name the first user in a chart that also reads the name from a Secret, as mqctl does.
     /// The second part is the user that the chart creates if neither contains a name.
     pub(crate) fn other_user(&self) -> Option<(Path, &'static str)> {
-        self.external()?.family()?.table().other_user
+        self.family()?.table().other_user
     }
 
     /// Returns the paths of values that mqctl sets itself, each with the field of the profile that it comes from.

@@ -24,9 +24,6 @@ pub struct CustomChart {
 }
 
 impl CustomChart {
-    /// The user id of the official image. Helper pods use it if the StatefulSet sets no user.
-    pub(crate) const USER: u32 = 999;
-
     /// Returns the path of the value that forces a boot.
     ///
     /// A recovery recreates the StatefulSet so that it creates all pods at once. The chart must be able to render it in

@@ -29,17 +29,9 @@ impl Contents {
     pub(crate) fn remove_defaults(&self, values: &mut Map<String, Value>) {
         remove_equal(values, &self.defaults);
     }
-
-    /// Adds the defaults of the family if values.yaml was not read.
-    pub(crate) fn or_of_family(self, family: Option<ChartFamily>, volume: &str) -> Self {
-        match family {
-            Some(family) if self.defaults.is_null() => Self { defaults: defaults(family, volume), ..self },
-            _ => self,
-        }
-    }
 }
 
-fn find<'a>(values: &'a Value, path: &[&str]) -> Option<&'a Value> {
+pub(super) fn find<'a>(values: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(values, |at, key| at.get(key))
 }
 
@@ -76,7 +68,7 @@ fn is_empty(value: &Value) -> bool {
 
 /// Returns the defaults, if not empty, of the keys that `values:` of a profile must not set.
 /// Source: values.yaml of stable 6.18.2, bitnami 16.0.16, cloudpirates 0.21.18, groundhog2k 2.3.6.
-fn defaults(family: ChartFamily, volume: &str) -> Value {
+pub(super) fn family_defaults(family: ChartFamily, volume: &str) -> Value {
     match family {
         ChartFamily::Stable => json!({
             "image": {"registry": "docker.io", "repository": "bitnami/rabbitmq"}, "replicas": 1,

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use include_dir::{Dir, include_dir};
+use include_dir::{Dir, File, include_dir};
 
 use super::default_values::Contents;
 use super::external::first_document;
@@ -17,38 +17,33 @@ static BUILTIN: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/src/chart/built
 
 /// Returns the built-in chart's values.yaml, with its comments.
 pub(crate) fn builtin_values() -> &'static str {
-    BUILTIN.get_file("values.yaml").and_then(include_dir::File::contents_utf8).unwrap_or_default()
+    file_text("values.yaml")
 }
 
 /// Returns the built-in chart's default values, and the schema for its values.
 pub(crate) fn builtin_contents() -> Contents {
-    let read = |file: &str| BUILTIN.get_file(file).and_then(include_dir::File::contents_utf8).map(first_document);
-    let read = |file: &str| read(file).unwrap_or_default();
-    Contents { defaults: read("values.yaml"), schema: read("values.schema.json") }
+    Contents { defaults: first_document(builtin_values()), schema: first_document(file_text("values.schema.json")) }
 }
 
 /// Returns the environment variables that the built-in chart refuses under `extraEnv`, because it sets them itself.
 pub(crate) fn builtin_variables() -> impl Iterator<Item = &'static str> {
     let is_variable = |word: &&str| word.len() > 3 && word.chars().all(|c| c.is_ascii_uppercase() || c == '_');
-    template("_checks.tpl").split('"').filter(is_variable)
+    file_text("templates/_checks.tpl").split('"').filter(is_variable)
 }
 
-fn template(name: &str) -> &'static str {
-    BUILTIN.get_file(format!("templates/{name}")).and_then(include_dir::File::contents_utf8).unwrap_or_default()
+fn file_text(path: &str) -> &'static str {
+    BUILTIN.get_file(path).and_then(File::contents_utf8).unwrap_or_default()
 }
 
 /// Returns the first twelve hexadecimal digits of a hash of the built-in chart's files.
 pub fn builtin_digest() -> String {
-    let mut pieces = Vec::new();
-    collect(&BUILTIN, &mut pieces);
+    let pieces =
+        files_in(&BUILTIN).into_iter().flat_map(|file| [file.path().as_os_str().as_encoded_bytes(), file.contents()]);
     digest::sha256_prefix(pieces, 12)
 }
 
-fn collect(folder: &'static Dir<'static>, pieces: &mut Vec<&'static [u8]>) {
-    for file in folder.files() {
-        pieces.extend([file.path().as_os_str().as_encoded_bytes(), file.contents()]);
-    }
-    folder.dirs().for_each(|inner| collect(inner, pieces));
+fn files_in(folder: &Dir<'static>) -> Vec<&'static File<'static>> {
+    folder.files().chain(folder.dirs().flat_map(files_in)).collect()
 }
 
 /// Returns the cache folder of the built-in chart. Its name contains the digest, so that mqctl versions with different
@@ -59,9 +54,6 @@ pub(crate) fn cache_dir(cache: &Path) -> PathBuf {
 
 /// Writes the built-in chart to this folder, for Helm. The folder is complete or missing, even if mqctl is killed. A
 /// folder with different files is replaced, because Helm would install them.
-///
-/// # Errors
-/// The cache folder cannot be written.
 #[expect(clippy::disallowed_methods, reason = "door: writes the chart, which holds no secret, for helm to read")]
 pub fn extract(folder: &Path) -> Result<()> {
     if is_builtin(folder) {
@@ -70,10 +62,10 @@ pub fn extract(folder: &Path) -> Result<()> {
     if folder.symlink_metadata().is_ok() {
         fs_err::remove_dir_all(folder)?;
     }
-    let whole = whole_beside(folder)?;
+    let temporary = extract_temporary(folder)?;
     // If two mqctl processes do this at once, the second rename fails: the folder exists, with the same content.
-    match fs_err::rename(&whole, folder) {
-        Err(_) if is_builtin(folder) => Ok(fs_err::remove_dir_all(&whole)?),
+    match fs_err::rename(&temporary, folder) {
+        Err(_) if is_builtin(folder) => Ok(fs_err::remove_dir_all(&temporary)?),
         other => Ok(other?),
     }
 }
@@ -85,30 +77,28 @@ fn is_builtin(folder: &Path) -> bool {
         let entries = fs_err::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
         entries.map(|entry| if entry.path().is_dir() { count(&entry.path()) } else { 1 }).sum()
     }
-    let files = files();
-    let same = |file: &&Path| {
-        let built_in = BUILTIN.get_file(file).map(include_dir::File::contents);
-        fs_err::read(folder.join(file)).ok().as_deref() == built_in
-    };
-    files.iter().all(same) && count(folder) == files.len()
+    let files = files_in(&BUILTIN);
+    let is_unchanged =
+        |file: &&File| fs_err::read(folder.join(file.path())).is_ok_and(|bytes| bytes == file.contents());
+    files.iter().all(is_unchanged) && count(folder) == files.len()
 }
 
 /// Writes the complete chart to a temporary folder next to `folder`. The caller only has to rename it.
 #[expect(clippy::disallowed_methods, reason = "door: makes the folder that becomes the chart")]
-fn whole_beside(folder: &Path) -> Result<PathBuf> {
+fn extract_temporary(folder: &Path) -> Result<PathBuf> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    let beginning = format!(".{name}.mqctl-new-");
-    clear_leftovers(folder.parent().unwrap_or(Path::new("")), &beginning);
-    let whole = folder.with_file_name(format!("{beginning}{}", std::process::id()));
-    fs_err::create_dir_all(&whole)?;
-    BUILTIN.extract(&whole)?;
-    Ok(whole)
+    let prefix = format!(".{name}.mqctl-new-");
+    clear_leftovers(folder.parent().unwrap_or(Path::new("")), &prefix);
+    let temporary = folder.with_file_name(format!("{prefix}{}", std::process::id()));
+    fs_err::create_dir_all(&temporary)?;
+    BUILTIN.extract(&temporary)?;
+    Ok(temporary)
 }
 
 /// Deletes the temporary folders of mqctl processes that were killed, and keeps those of running processes. Without
 /// /proc nothing is deleted, because mqctl cannot find out which processes run.
 #[expect(clippy::disallowed_methods, reason = "door: clears away what became no chart")]
-fn clear_leftovers(parent: &Path, beginning: &str) {
+fn clear_leftovers(parent: &Path, prefix: &str) {
     let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
     let processes = Path::new("/proc");
     if !processes.join("self").exists() {
@@ -116,7 +106,7 @@ fn clear_leftovers(parent: &Path, beginning: &str) {
     }
     for entry in fs_err::read_dir(parent).into_iter().flatten().filter_map(Result::ok) {
         let name = entry.file_name();
-        let process = name.to_str().and_then(|name| name.strip_prefix(beginning)?.parse::<u32>().ok());
+        let process = name.to_str().and_then(|name| name.strip_prefix(prefix)?.parse::<u32>().ok());
         if process.is_some_and(|process| !processes.join(process.to_string()).exists()) {
             fs_err::remove_dir_all(entry.path()).ok();
         }
@@ -125,15 +115,9 @@ fn clear_leftovers(parent: &Path, beginning: &str) {
 
 /// Returns the paths of the built-in chart's files, sorted.
 pub fn files() -> Vec<&'static Path> {
-    let mut files = Vec::new();
-    paths(&BUILTIN, &mut files);
+    let mut files: Vec<&Path> = files_in(&BUILTIN).into_iter().map(File::path).collect();
     files.sort();
     files
-}
-
-fn paths(folder: &'static Dir<'static>, into: &mut Vec<&'static Path>) {
-    into.extend(folder.files().map(include_dir::File::path));
-    folder.dirs().for_each(|inner| paths(inner, into));
 }
 
 /// Checks that the chart can be exported to this folder, which must be missing or empty.
@@ -142,29 +126,26 @@ fn paths(folder: &'static Dir<'static>, into: &mut Vec<&'static Path>) {
 /// The path is a file, a folder with content, or a folder without a name such as `.`; exit 64.
 #[expect(clippy::disallowed_methods, reason = "door: looks whether the folder is empty")]
 pub fn require_empty(folder: &Path) -> Result<()> {
-    let taken = match fs_err::read_dir(folder) {
+    let problem = match fs_err::read_dir(folder) {
         Ok(mut entries) => entries.next().is_some().then_some("is not empty"),
         Err(error) if error.kind() == ErrorKind::NotFound => None,
         Err(error) if error.kind() == ErrorKind::NotADirectory => Some("is not a folder"),
         Err(error) => return Err(error.into()),
     };
     // The export ends with a rename, which cannot create `.` or `..`.
-    let taken = taken.or_else(|| folder.file_name().is_none().then_some("has no name"));
-    let Some(why) = taken else { return Ok(()) };
+    let problem = problem.or_else(|| folder.file_name().is_none().then_some("has no name"));
+    let Some(why) = problem else { return Ok(()) };
     let text = format!("`{}` {why}; nothing was written", folder.display());
     Err(Failure::new(ExitCode::Usage, text).hint("name a new folder").into())
 }
 
 /// Writes the built-in chart to a folder that the user names. The folder is complete or missing. No existing file is
 /// overwritten: the operating system lets a rename replace only an empty folder.
-///
-/// # Errors
-/// The folder has content, or cannot be written.
 #[expect(clippy::disallowed_methods, reason = "door: writes the chart, which holds no secret, for its new owner")]
 pub fn export(folder: &Path) -> Result<()> {
     require_empty(folder)?;
-    let whole = whole_beside(folder)?;
-    fs_err::rename(&whole, folder).inspect_err(|_| drop(fs_err::remove_dir_all(&whole)))?;
+    let temporary = extract_temporary(folder)?;
+    fs_err::rename(&temporary, folder).inspect_err(|_| drop(fs_err::remove_dir_all(&temporary)))?;
     Ok(())
 }
 
@@ -188,8 +169,13 @@ mod tests {
     #[test]
     fn chart_rejects_each_variable_that_it_sets() {
         let refused: Vec<&str> = builtin_variables().collect();
-        let env =
-            template("_pod.tpl").split_once("define \"mqctl-rabbitmq.env\"").unwrap().1.split("define").next().unwrap();
+        let env = file_text("templates/_pod.tpl")
+            .split_once("define \"mqctl-rabbitmq.env\"")
+            .unwrap()
+            .1
+            .split("define")
+            .next()
+            .unwrap();
         let set: Vec<&str> = env.split("- {name: ").skip(1).map(|entry| entry.split(',').next().unwrap()).collect();
         assert!(set.len() > 7 && set.iter().all(|name| refused.contains(name)), "{set:?} {refused:?}");
     }

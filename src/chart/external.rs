@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::POLICY;
 use super::custom::steps;
-use super::default_values::Contents;
+use super::default_values::{Contents, family_defaults};
 use super::families::table::ForceBoot;
 use super::families::{ChartFamily, ProfileField, ValuesLayout};
 use super::reference::ChartLocation;
@@ -32,9 +32,11 @@ pub struct ExternalChart {
 impl ExternalChart {
     /// Adds the family's defaults if mqctl has not read the chart's own.
     pub(crate) fn with_usual_defaults(mut self) -> Self {
-        let (family, at) = (self.family(), self.at());
-        let volume = family.map_or("", |family| family.table().place(at).0);
-        self.contents = self.contents.or_of_family(family, volume);
+        if let Some(family) = self.family()
+            && self.contents.defaults.is_null()
+        {
+            self.contents.defaults = family_defaults(family, family.table().paths(self.at()).volume);
+        }
         self
     }
 
@@ -69,7 +71,7 @@ impl ExternalChart {
 
     /// Returns the chart's key for a field of the profile, such as `replicaCount` for `replicas`.
     pub(crate) fn key(&self, field: &str) -> Option<String> {
-        self.profile_values().into_iter().find(|(_, value)| value.says(field)).map(|(path, _)| path.join("."))
+        self.profile_values().into_iter().find(|(_, value)| value.contains(field)).map(|(path, _)| path.join("."))
     }
 
     /// Returns the paths that `values:` of the profile must not contain, each with the reason.
@@ -107,14 +109,6 @@ impl ExternalChart {
     pub(crate) fn secret_values(&self) -> Vec<(Vec<&str>, SecretKind)> {
         self.profile_values().into_iter().filter_map(|(path, field)| Some((path, field.secret()?))).collect()
     }
-
-    /// Returns the label that all objects of a release have. Its value is the release's name.
-    pub(crate) fn label(&self) -> &str {
-        match &self.dialect {
-            ValuesLayout::Family(dialect) => dialect.table().labels.1,
-            ValuesLayout::Custom(custom) => &custom.names.release_label,
-        }
-    }
 }
 
 /// The metadata of a chart, from its own files or from its reference.
@@ -129,16 +123,16 @@ pub struct ChartMetadata {
 }
 
 impl ChartMetadata {
-    /// Reads the metadata from the content of Chart.yaml (`about`) and from the values files.
-    pub(crate) fn read(about: &Value, contents: Contents) -> Result<Self, String> {
-        let text = |key: &str| about[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+    /// Reads the metadata from the content of Chart.yaml and from the values files.
+    pub(crate) fn read(chart_yaml: &Value, contents: Contents) -> Result<Self, String> {
+        let text = |key: &str| chart_yaml[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let (Some(name), Some(version)) = (text("name"), text("version")) else {
             return Err("its Chart.yaml lacks `name` or `version`".to_owned());
         };
         Ok(Self {
             name,
             version,
-            dialect: ChartFamily::detect_from_chart(about, &contents.defaults),
+            dialect: ChartFamily::detect_from_chart(chart_yaml, &contents.defaults),
             metadata_error: None,
             contents,
         })
@@ -152,12 +146,16 @@ impl ChartMetadata {
 pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
     let read = |file: &str| input_file::read_text(&path.join(file), Kind::Settings).map(|text| first_document(&text));
     let unreadable = |file: &str, error: &Error| input_file::named(&path.join(file), error).to_string();
-    let about = read("Chart.yaml").map_err(|error| format!("no chart found: {}", unreadable("Chart.yaml", &error)))?;
-    let other = |file: &str| match read(file) {
+    let chart_yaml =
+        read("Chart.yaml").map_err(|error| format!("no chart found: {}", unreadable("Chart.yaml", &error)))?;
+    let read_optional = |file: &str| match read(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Value::Null),
         content => content.map_err(|error| unreadable(file, &error)),
     };
-    ChartMetadata::read(&about, Contents { defaults: other("values.yaml")?, schema: other("values.schema.json")? })
+    ChartMetadata::read(
+        &chart_yaml,
+        Contents { defaults: read_optional("values.yaml")?, schema: read_optional("values.schema.json")? },
+    )
 }
 
 /// Returns the first document of a YAML text, or null if it has none.

@@ -57,60 +57,57 @@ pub(crate) struct ChartLookup<'a> {
 
 impl ChartLookup<'_> {
     /// Returns the metadata of the chart. Runs Helm only if the policy and the kind of chart require it.
-    ///
-    /// # Errors
-    /// See [`LookupError`].
-    pub(crate) fn look(&self, wanted: &ChartRequest) -> Result<ChartMetadata, LookupError> {
-        match (&wanted.location, self.asking, wanted.inferred.clone()) {
-            (ChartLocation::Local(path), ..) if !wanted.location.is_packed() => {
-                self.without_doubt(wanted, describe(path).map_err(LookupError::Mistake)?)
+    pub(crate) fn look(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
+        match (&request.location, self.asking, request.inferred.clone()) {
+            (ChartLocation::Local(path), ..) if !request.location.is_packed() => {
+                self.settle_family(request, describe(path).map_err(LookupError::Mistake)?)
             }
-            (_, LookupPolicy::IfNeeded, Some(described)) => Ok(described),
-            (_, LookupPolicy::IfReachable, Some(described)) => match self.asked(wanted) {
+            (_, LookupPolicy::IfNeeded, Some(metadata)) => Ok(metadata),
+            (_, LookupPolicy::IfReachable, Some(metadata)) => match self.fetch(request) {
                 Err(LookupError::Failed(error)) => {
-                    Ok(ChartMetadata { metadata_error: Some(error.to_string()), ..described })
+                    Ok(ChartMetadata { metadata_error: Some(error.to_string()), ..metadata })
                 }
-                seen => seen,
+                result => result,
             },
-            _ => self.asked(wanted),
+            _ => self.fetch(request),
         }
     }
 
     /// Returns what `helm show` prints about a packed or a remote chart.
-    fn asked(&self, wanted: &ChartRequest) -> Result<ChartMetadata, LookupError> {
-        if let ChartLocation::Local(path) = &wanted.location {
-            readable(path)?;
+    fn fetch(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
+        if let ChartLocation::Local(path) = &request.location {
+            require_readable(path)?;
         }
         self.tools.require_installed(&Program::Helm)?;
-        let located = ChartSource {
-            reference: wanted.location.name(),
-            version: wanted.version.clone().filter(|_| wanted.location.is_remote()),
+        let source = ChartSource {
+            reference: request.location.name(),
+            version: request.version.clone().filter(|_| request.location.is_remote()),
         };
-        let calls = [helm::show("chart", &located), helm::show("values", &located)];
+        let calls = [helm::show("chart", &source), helm::show("values", &source)];
         let replies = self.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
         if let Some(refused) = replies.iter().find(|reply| !reply.success()) {
-            return Err(unavailable(wanted, refused));
+            return Err(helm_error(request, refused));
         }
-        let [about, defaults] = [0, 1].map(|which| first_document(&replies[which].stdout));
+        let [chart_yaml, defaults] = [0, 1].map(|which| first_document(&replies[which].stdout));
         // Helm prints no schema; it checks the values itself when it renders them.
         let contents = Contents { defaults, schema: Value::Null };
-        self.without_doubt(wanted, ChartMetadata::read(&about, contents).map_err(LookupError::Mistake)?)
+        self.settle_family(request, ChartMetadata::read(&chart_yaml, contents).map_err(LookupError::Mistake)?)
     }
 
-    fn without_doubt(&self, wanted: &ChartRequest, described: ChartMetadata) -> Result<ChartMetadata, LookupError> {
-        match (doubt(wanted, &described), self.person) {
-            (None, _) => Ok(described),
-            (Some(doubt), Interactivity::Interactive) => {
-                Ok(ChartMetadata { dialect: Some(chosen(wanted, &doubt)?), ..described })
+    fn settle_family(&self, request: &ChartRequest, metadata: ChartMetadata) -> Result<ChartMetadata, LookupError> {
+        match (family_ambiguity(request, &metadata), self.person) {
+            (None, _) => Ok(metadata),
+            (Some(ambiguity), Interactivity::Interactive) => {
+                Ok(ChartMetadata { dialect: Some(ask_for_family(request, &ambiguity)?), ..metadata })
             }
-            (Some(doubt), Interactivity::NonInteractive) => Err(LookupError::UnknownFamily(doubt)),
+            (Some(ambiguity), Interactivity::NonInteractive) => Err(LookupError::UnknownFamily(ambiguity)),
         }
     }
 }
 
 /// Rejects a file that cannot be read, because Helm would wait for ever for a pipe or a device. A missing file is
 /// accepted here: Helm reports it itself.
-fn readable(path: &Path) -> Result<(), LookupError> {
+fn require_readable(path: &Path) -> Result<(), LookupError> {
     match input_file::read_start(path, 1) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(LookupError::Mistake(input_file::named(path, &error).to_string()))
@@ -121,18 +118,16 @@ fn readable(path: &Path) -> Result<(), LookupError> {
 
 /// Returns the metadata of a chart without running Helm: from the reference, the profile and the files on this
 /// computer.
-///
-/// # Errors
-/// See [`LookupError`].
-pub(crate) fn lookup_offline(wanted: &ChartRequest) -> Result<ChartMetadata, LookupError> {
-    match (&wanted.location, wanted.inferred.clone()) {
-        (ChartLocation::Local(path), _) if !wanted.location.is_packed() => {
-            let described = describe(path).map_err(LookupError::Mistake)?;
-            doubt(wanted, &described).map_or(Ok(described), |doubt| Err(LookupError::UnknownFamily(doubt)))
+pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
+    match (&request.location, request.inferred.clone()) {
+        (ChartLocation::Local(path), _) if !request.location.is_packed() => {
+            let metadata = describe(path).map_err(LookupError::Mistake)?;
+            family_ambiguity(request, &metadata)
+                .map_or(Ok(metadata), |ambiguity| Err(LookupError::UnknownFamily(ambiguity)))
         }
-        (_, Some(described)) => Ok(described),
+        (_, Some(metadata)) => Ok(metadata),
         (_, None) => {
-            let text = format!("only Helm can read chart `{}`", wanted.location.name());
+            let text = format!("only Helm can read chart `{}`", request.location.name());
             Err(LookupError::Failed(Failure::new(ExitCode::Unreachable, text).into()))
         }
     }
@@ -140,12 +135,12 @@ pub(crate) fn lookup_offline(wanted: &ChartRequest) -> Result<ChartMetadata, Loo
 
 /// Returns why the family of the chart is unclear. The chart's default values must show a family, and the reference
 /// must not name another one. If the profile names the family, nothing is unclear.
-fn doubt(wanted: &ChartRequest, described: &ChartMetadata) -> Option<String> {
-    if wanted.declared.is_some() {
+fn family_ambiguity(request: &ChartRequest, metadata: &ChartMetadata) -> Option<String> {
+    if request.declared.is_some() {
         return None;
     }
-    let by_name = wanted.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);
-    match (by_name, described.dialect.map(ChartFamily::as_str)) {
+    let by_name = request.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);
+    match (by_name, metadata.dialect.map(ChartFamily::as_str)) {
         (None, None) => Some("mqctl does not recognize the values of this chart".to_owned()),
         (Some(one), None) => Some(format!("the chart has the name of a `{one}` chart, but other values")),
         (Some(one), Some(other)) if one != other => {
@@ -156,12 +151,13 @@ fn doubt(wanted: &ChartRequest, described: &ChartMetadata) -> Option<String> {
 }
 
 /// Asks the user which family the chart belongs to.
-fn chosen(wanted: &ChartRequest, doubt: &str) -> Result<ChartFamily, LookupError> {
+fn ask_for_family(request: &ChartRequest, ambiguity: &str) -> Result<ChartFamily, LookupError> {
     let words = ChartFamily::ALL.map(ChartFamily::as_str);
     let items: Vec<String> = words.into_iter().chain(["none of these"]).map(str::to_owned).collect();
-    output::print_status(&format!("`{}`: {doubt}", wanted.location.name()));
+    output::print_status(&format!("`{}`: {ambiguity}", request.location.name()));
     let choice = prompt::select("Which family does the chart belong to", &items)?;
-    let dialect = ChartFamily::ALL.get(choice).copied().ok_or_else(|| LookupError::UnknownFamily(doubt.to_owned()))?;
+    let dialect =
+        ChartFamily::ALL.get(choice).copied().ok_or_else(|| LookupError::UnknownFamily(ambiguity.to_owned()))?;
     output::print_status(&format!(
         "to skip this question, add to the profile: chart: {{dialect: {}}}",
         dialect.as_str()
@@ -171,16 +167,16 @@ fn chosen(wanted: &ChartRequest, doubt: &str) -> Result<ChartFamily, LookupError
 
 /// Returns Helm's error message, with a hint for a remote chart. For a chart on this computer the error is a mistake in
 /// the profile, which names its path.
-fn unavailable(wanted: &ChartRequest, reply: &CommandOutput) -> LookupError {
-    let name = wanted.location.name();
+fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
+    let name = request.location.name();
     let words = kubectl::last_error_line(reply);
-    let ChartLocation::Remote(reference) = &wanted.location else {
+    let ChartLocation::Remote(reference) = &request.location else {
         return LookupError::Mistake(format!("helm: {words}"));
     };
-    let version = wanted.version.as_deref().unwrap_or_default();
+    let version = request.version.as_deref().unwrap_or_default();
     let text = format!("no chart `{name}` {version}: helm: {words}");
     let failure = Failure::before_changes(ExitCode::Unreachable, text);
-    let Some(repository) = wanted.location.repository() else {
+    let Some(repository) = request.location.repository() else {
         let host = reference.split('/').nth(2).unwrap_or_default();
         return LookupError::Failed(
             failure.hint(format!("helm registry login {host}   # if the registry requires a login")).into(),

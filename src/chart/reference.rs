@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{ChartFamily, ChartMetadata, parted};
+use crate::tools::units::is_name_char;
 use crate::tools::yaml::sanitize;
 
 /// Where a chart is.
@@ -36,15 +37,6 @@ pub enum DeclaredFamily {
 
 /// Short references. Each one stands for the chart `rabbitmq` in the Helm repository of the same name.
 const SHORT: [&str; 2] = ["cloudpirates", "groundhog2k"];
-
-/// The known publishers of charts: the path element before the chart's name, and the family of the chart.
-const KEEPERS: [(&str, &str); 5] = [
-    ("bitnami", "bitnami"),
-    ("bitnamicharts", "bitnami"),
-    ("stable", "stable"),
-    ("cloudpirates", "cloudpirates"),
-    ("groundhog2k", "groundhog2k"),
-];
 
 /// The chart's name, which is the same for all known publishers.
 const CHART: &str = "rabbitmq";
@@ -94,8 +86,8 @@ impl ChartLocation {
             // Helm uses the last path element as the name of a remote chart.
             Self::Remote(reference) => {
                 let (before, name) = reference.rsplit_once('/')?;
-                let keeper = before.rsplit('/').next().unwrap_or_default();
-                (name, version?, family(keeper, name, version?))
+                let publisher = before.rsplit('/').next().unwrap_or_default();
+                (name, version?, family(publisher, version?).filter(|_| name == CHART))
             }
             Self::Local(path) => {
                 let (name, version) = packed(path)?;
@@ -136,10 +128,12 @@ fn packed(path: &Path) -> Option<(&str, &str)> {
 }
 
 /// Returns the family of a publisher's chart. bitnami/rabbitmq 6 has the keys of stable/rabbitmq.
-fn family(keeper: &str, name: &str, version: &str) -> Option<ChartFamily> {
-    let (_, word) = KEEPERS.into_iter().find(|(known, _)| *known == keeper && name == CHART)?;
-    let early = word == "bitnami" && major(version) < Some(7);
-    ChartFamily::from_name(if early { "stable" } else { word })
+fn family(publisher: &str, version: &str) -> Option<ChartFamily> {
+    match publisher {
+        "bitnami" | "bitnamicharts" if major(version) < Some(7) => Some(ChartFamily::Stable),
+        "bitnamicharts" => Some(ChartFamily::Bitnami),
+        _ => ChartFamily::from_name(publisher),
+    }
 }
 
 fn major(version: &str) -> Option<u64> {
@@ -153,7 +147,7 @@ pub(crate) fn is_exact(version: &str) -> bool {
 
 /// Returns a hint for the end of the error message, or an empty text. It corrects common mistakes and typing errors.
 fn advice(scheme: &str, text: &str) -> String {
-    let meant = |what: String| format!("; did you mean `{}`?", sanitize(&what));
+    let suggest = |what: String| format!("; did you mean `{}`?", sanitize(&what));
     match scheme {
         "http" | "https" | "file" => return "; add the repository to Helm first: `helm repo add`".to_owned(),
         "" | "oci" => {}
@@ -163,9 +157,9 @@ fn advice(scheme: &str, text: &str) -> String {
     match text {
         _ if last.contains([':', '@']) => "; the version goes into `chart.version`".to_owned(),
         _ if text.starts_with('~') => "; `~` is not expanded".to_owned(),
-        "bitnami" | "stable" => meant(format!("{text}/{CHART}")),
-        _ if scheme.is_empty() && (is_packed(text) || text.matches('/').count() > 1) => meant(format!("./{text}")),
-        _ => nearest(text).map(|word| meant(word.to_owned())).unwrap_or_default(),
+        "bitnami" | "stable" => suggest(format!("{text}/{CHART}")),
+        _ if scheme.is_empty() && (is_packed(text) || text.matches('/').count() > 1) => suggest(format!("./{text}")),
+        _ => nearest(text).map(|word| suggest(word.to_owned())).unwrap_or_default(),
     }
 }
 
@@ -178,8 +172,7 @@ fn is_packed(text: &str) -> bool {
 }
 
 fn is_word(text: &str) -> bool {
-    let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(inner)
+    text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_name_char)
 }
 
 /// Returns whether the text is a host name, with or without a port.
@@ -219,7 +212,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_references_with_a_suggestion() {
-        for (text, told) in [
+        for (text, expected) in [
             ("", "``"),
             ("rabbitmq", "`rabbitmq`"),
             ("buildin", "`buildin`; did you mean `builtin`?"),
@@ -238,7 +231,7 @@ mod tests {
             ("git://h/mq", "`git://h/mq`"),
             ("--post-renderer/x", "`--post-renderer/x`"),
         ] {
-            assert_eq!(read(text), told);
+            assert_eq!(read(text), expected);
         }
     }
 
@@ -256,33 +249,33 @@ mod tests {
 
     #[test]
     fn detects_the_publisher_from_the_reference() {
-        let of = |reference: &str, version| {
+        let infer = |reference: &str, version| {
             let described = ChartLocation::Remote(reference.to_owned()).infer_metadata(Some(version), None);
             described.and_then(|described| described.dialect).map(ChartFamily::as_str)
         };
-        assert_eq!(of("bitnami/rabbitmq", "16.0.16"), Some("bitnami"));
-        assert_eq!(of("bitnami/rabbitmq", "6.28.1"), Some("stable"), "the keys of its predecessor");
-        assert_eq!(of("stable/rabbitmq", "6.18.2"), Some("stable"));
-        assert_eq!(of("oci://registry.example/bitnamicharts/rabbitmq", "16.0.16"), Some("bitnami"));
-        assert_eq!(of("bitnami/rabbitmq-cluster-operator", "4.0.0"), None);
-        assert_eq!(of("acme/rabbitmq", "16.0.16"), None);
+        assert_eq!(infer("bitnami/rabbitmq", "16.0.16"), Some("bitnami"));
+        assert_eq!(infer("bitnami/rabbitmq", "6.28.1"), Some("stable"), "the keys of its predecessor");
+        assert_eq!(infer("stable/rabbitmq", "6.18.2"), Some("stable"));
+        assert_eq!(infer("oci://registry.example/bitnamicharts/rabbitmq", "16.0.16"), Some("bitnami"));
+        assert_eq!(infer("bitnami/rabbitmq-cluster-operator", "4.0.0"), None);
+        assert_eq!(infer("acme/rabbitmq", "16.0.16"), None);
     }
 
     #[test]
     fn needs_no_chart_if_the_profile_is_complete() {
         let stable = Some(DeclaredFamily::Family(ChartFamily::Stable));
-        let of = |home: ChartLocation, version, declared| {
-            home.infer_metadata(version, declared).map(|d| (d.name, d.version, d.dialect))
+        let infer = |location: ChartLocation, version, declared| {
+            location.infer_metadata(version, declared).map(|d| (d.name, d.version, d.dialect))
         };
         let remote = || ChartLocation::Remote("acme/mq".to_owned());
         let mq = |version: &str, dialect| Some(("mq".to_owned(), version.to_owned(), dialect));
-        assert_eq!(of(remote(), Some("1.0.0"), stable), mq("1.0.0", Some(ChartFamily::Stable)));
-        assert_eq!(of(remote(), Some("1.0.0"), Some(DeclaredFamily::Custom)), mq("1.0.0", None));
-        assert_eq!(of(remote(), None, stable), None);
+        assert_eq!(infer(remote(), Some("1.0.0"), stable), mq("1.0.0", Some(ChartFamily::Stable)));
+        assert_eq!(infer(remote(), Some("1.0.0"), Some(DeclaredFamily::Custom)), mq("1.0.0", None));
+        assert_eq!(infer(remote(), None, stable), None);
         let file = |name: &str| ChartLocation::Local(format!("./charts/{name}").into());
-        assert_eq!(of(file("mq-1.0.0-rc.1.tgz"), None, stable), mq("1.0.0-rc.1", Some(ChartFamily::Stable)));
-        assert_eq!(of(file("mq-1.0.0.tgz"), None, None), None, "helm has to be asked what is in it");
-        assert_eq!(of(file("mq.tgz"), None, stable), None);
-        assert_eq!(of(file("mq"), None, stable), None);
+        assert_eq!(infer(file("mq-1.0.0-rc.1.tgz"), None, stable), mq("1.0.0-rc.1", Some(ChartFamily::Stable)));
+        assert_eq!(infer(file("mq-1.0.0.tgz"), None, None), None, "helm has to be asked what is in it");
+        assert_eq!(infer(file("mq.tgz"), None, stable), None);
+        assert_eq!(infer(file("mq"), None, stable), None);
     }
 }

@@ -54,17 +54,17 @@ impl<'a> Checker<'a> {
         }
         schema["allOf"].as_array().into_iter().flatten().for_each(|one| self.check(one, value));
         match value {
-            Value::Object(map) => self.object(schema, map),
+            Value::Object(map) => self.check_object(schema, map),
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.below(&index.to_string(), &schema["items"], item);
+                    self.check_child(&index.to_string(), &schema["items"], item);
                 }
             }
             _ => {}
         }
     }
 
-    fn object(&mut self, schema: &'a Value, map: &Map<String, Value>) {
+    fn check_object(&mut self, schema: &'a Value, map: &Map<String, Value>) {
         let (known, others) = (schema["properties"].as_object(), &schema["additionalProperties"]);
         let patterns = schema["patternProperties"].as_object();
         // Helm deletes a key whose value is null before it compares the values.
@@ -72,18 +72,18 @@ impl<'a> Checker<'a> {
             let matches = |(pattern, _): &(&String, &Value)| is_match(pattern, key);
             let pattern = patterns.into_iter().flatten().find(matches).map(|(_, schema)| schema);
             if let Some(schema) = known.and_then(|known| known.get(key)).or(pattern) {
-                self.below(key, schema, value);
+                self.check_child(key, schema, value);
             } else if *others == false {
                 self.path.push(key.clone());
                 self.refuse(Refused::Key(known.into_iter().flat_map(Map::keys).cloned().collect()));
                 self.path.pop();
             } else {
-                self.below(key, others, value);
+                self.check_child(key, others, value);
             }
         }
     }
 
-    fn below(&mut self, step: &str, schema: &'a Value, value: &Value) {
+    fn check_child(&mut self, step: &str, schema: &'a Value, value: &Value) {
         self.path.push(step.to_owned());
         self.check(schema, value);
         self.path.pop();
@@ -119,10 +119,10 @@ fn expected(schema: &Value, value: &Value) -> Option<String> {
             choices.iter().map(|one| one.as_str().map_or(one.to_string(), str::to_owned)).collect();
         return Some(words.join(" or "));
     }
-    text(schema, value).or_else(|| number(schema, value)).or_else(|| list(schema, value))
+    expected_text(schema, value).or_else(|| expected_number(schema, value)).or_else(|| expected_list(schema, value))
 }
 
-fn text(schema: &Value, value: &Value) -> Option<String> {
+fn expected_text(schema: &Value, value: &Value) -> Option<String> {
     let text = value.as_str()?;
     let length = text.chars().count() as u64;
     match (&schema["pattern"], &schema["minLength"], &schema["maxLength"]) {
@@ -135,7 +135,7 @@ fn text(schema: &Value, value: &Value) -> Option<String> {
     }
 }
 
-fn number(schema: &Value, value: &Value) -> Option<String> {
+fn expected_number(schema: &Value, value: &Value) -> Option<String> {
     let (number, limit) = (value.as_f64()?, |key: &str| schema[key].as_f64());
     if limit("minimum").is_some_and(|least| number < least) {
         return Some(format!("{} or more", schema["minimum"]));
@@ -143,7 +143,7 @@ fn number(schema: &Value, value: &Value) -> Option<String> {
     limit("maximum").is_some_and(|most| number > most).then(|| format!("{} or less", schema["maximum"]))
 }
 
-fn list(schema: &Value, value: &Value) -> Option<String> {
+fn expected_list(schema: &Value, value: &Value) -> Option<String> {
     let items = value.as_array()?;
     if schema["minItems"].as_u64().is_some_and(|least| (items.len() as u64) < least) {
         return Some(format!("{} items or more", schema["minItems"]));

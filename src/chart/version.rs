@@ -1,6 +1,8 @@
 //! Versions of charts and brokers, and ranges of versions. A table row that does not apply to all versions has a range.
 //! Pure.
 
+use std::fmt;
+
 /// A version as major, minor and patch number. Suffixes are ignored, because no table depends on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(u64, u64, u64);
@@ -37,14 +39,15 @@ impl VersionRange {
     pub(crate) fn starts_after(self, version: Version) -> bool {
         version < self.from
     }
+}
 
-    /// Returns the range as text for messages, such as `7.0.0 to 16` or `0.3.0 and later`. `before` is the first major version
-    /// that the table does not cover yet.
-    pub(crate) fn in_words(self) -> String {
+/// Prints `7.0.0 to 16` or `0.3.0 and later`.
+impl fmt::Display for VersionRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Version(major, minor, patch) = self.from;
         match self.before {
-            Version(next, 0, 0) if next > major + 1 => format!("{major}.{minor}.{patch} to {}", next - 1),
-            _ => format!("{major}.{minor}.{patch} and later"),
+            Version(next, 0, 0) if next > major + 1 => write!(f, "{major}.{minor}.{patch} to {}", next - 1),
+            _ => write!(f, "{major}.{minor}.{patch} and later"),
         }
     }
 }
@@ -86,8 +89,8 @@ mod tests {
         assert_eq!(["8.5.9", "8.6.0", "10.1.13", "10.1.14"].map(has), [false, true, true, false]);
         assert!(ALL.contains(Version(0, 0, 0)) && !NONE.contains(Version(1, 0, 0)) && !NONE.contains(Version::LAST));
         assert!(from(1, 0, 0).starts_after(Version(0, 9, 9)) && before(1, 0, 0).contains(Version(0, 9, 9)));
-        assert_eq!(between((7, 0, 0), (17, 0, 0)).in_words(), "7.0.0 to 16");
-        assert_eq!(between((1, 0, 0), (3, 0, 0)).in_words(), "1.0.0 to 2");
-        assert_eq!(between((0, 3, 0), (1, 0, 0)).in_words(), "0.3.0 and later");
+        assert_eq!(between((7, 0, 0), (17, 0, 0)).to_string(), "7.0.0 to 16");
+        assert_eq!(between((1, 0, 0), (3, 0, 0)).to_string(), "1.0.0 to 2");
+        assert_eq!(between((0, 3, 0), (1, 0, 0)).to_string(), "0.3.0 and later");
     }
 }

@@ -137,7 +137,7 @@ impl ExternalAddress {
     /// Returns address and port for a connection test, and whether the port speaks AMQP. The plain AMQP port is used if
     /// it is open.
     pub fn test_address(&self) -> (&str, u16, bool) {
-        let amqp = self.ports.iter().find(|(name, _)| name == ExposedPort::Amqp.name());
+        let amqp = self.ports.iter().find(|(name, _)| name == ExposedPort::AMQP.name());
         let number = amqp.or(self.ports.first()).map_or(0, |(_, number)| *number);
         (self.address(), number, amqp.is_some())
     }

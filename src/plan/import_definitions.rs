@@ -19,7 +19,7 @@ impl Import {
         let when = if self.growth.is_some() { "nothing is deleted" } else { "after the first boot" };
         let detail = format!("{file}: {}; {when}", self.summary);
         let import = rabbitmq::import(definitions.clone());
-        let left_out = self.left_out.in_short().map_or_else(String::new, |words| format!("; {words}"));
+        let left_out = self.left_out.summary().map_or_else(String::new, |words| format!("; {words}"));
         let step = Step::changes("import definitions", detail)
             .notes(self.growth.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
             .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, &change.release.target, &pod, import))

@@ -1,16 +1,16 @@
 //! The text of a new profile: the user's answers, and a comment on each field. Pure.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Map, Value};
 use similar::TextDiff;
 
 use super::{ChartLookupFn, Credentials, Image, InvalidProfile, Profile, Storage, read_with};
-use crate::chart::{ChartRequest, LookupError};
 use crate::tools::yaml;
 
 /// A field that `mqctl init` asks for or has a flag for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InitField {
     Namespace,
     Context,
@@ -73,8 +73,8 @@ pub struct ProfileDraft {
 /// The answers for one profile. A field without an answer keeps its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InitAnswers {
-    fields: Vec<(InitField, String)>,
-    made: Option<ImportedRelease>,
+    fields: BTreeMap<InitField, String>,
+    imported: Option<ImportedRelease>,
 }
 
 /// The part of a profile that does not come from answers. It describes an existing Helm release, or the new release of
@@ -93,20 +93,19 @@ pub struct ImportedRelease {
 
 impl InitAnswers {
     pub fn get(&self, field: InitField) -> Option<&str> {
-        self.fields.iter().find(|(f, _)| *f == field).map(|(_, text)| text.as_str())
+        self.fields.get(&field).map(String::as_str)
     }
 
     #[must_use]
     pub fn with(mut self, field: InitField, text: impl Into<String>) -> Self {
-        self.fields.retain(|(f, _)| *f != field);
-        self.fields.push((field, text.into()));
+        self.fields.insert(field, text.into());
         self
     }
 
     /// Adds the part of the profile that describes a release.
     #[must_use]
-    pub fn of(mut self, made: ImportedRelease) -> Self {
-        self.made = Some(made);
+    pub fn of(mut self, imported: ImportedRelease) -> Self {
+        self.imported = Some(imported);
         self
     }
 
@@ -114,16 +113,16 @@ impl InitAnswers {
     ///
     /// # Errors
     /// Some answers are not valid. The error lists all of them.
-    pub fn draft(&self, path: &Path, look: ChartLookupFn<'_>) -> Result<ProfileDraft, InvalidProfile> {
+    pub fn draft(&self, path: &Path, lookup: ChartLookupFn<'_>) -> Result<ProfileDraft, InvalidProfile> {
         let text = self.text(&super::name_of(path));
-        let profile = read_with(&text, path, look).map_err(|error| error.into_invalid(path))?;
+        let profile = read_with(&text, path, lookup).map_err(|error| error.into_invalid(path))?;
         Ok(ProfileDraft { profile, text })
     }
 
     /// Returns why the field cannot have this answer, or `None` if it can.
     pub fn refusal(&self, field: InitField, text: &str) -> Option<String> {
-        let no_lookup = |_: &ChartRequest| Err(LookupError::Mistake(String::new()));
-        let error = self.clone().with(field, text).draft(Path::new("draft.yaml"), &no_lookup).err()?;
+        let text = self.clone().with(field, text).text("draft");
+        let error = super::read(&text, Path::new("draft.yaml")).err()?;
         error.mistakes.into_iter().find(|mistake| mistake.path == field.path()).map(|mistake| mistake.message)
     }
 
@@ -144,20 +143,20 @@ impl InitAnswers {
             }
         }
         let mut values = String::new();
-        if let Some(made) = &self.made {
-            if made.release != name {
-                set(&mut lines, "release", &yaml::scalar(&made.release), true);
+        if let Some(imported) = &self.imported {
+            if imported.release != name {
+                set(&mut lines, "release", &yaml::scalar(&imported.release), true);
             }
-            set(&mut lines, "chart.ref", &yaml::scalar(&made.chart), true);
-            if let Some(version) = &made.version {
+            set(&mut lines, "chart.ref", &yaml::scalar(&imported.chart), true);
+            if let Some(version) = &imported.version {
                 set(&mut lines, "chart.version", &yaml::scalar(version), true);
             }
-            if let Some(dialect) = made.dialect {
+            if let Some(dialect) = imported.dialect {
                 set(&mut lines, "chart.dialect", dialect, true);
             }
-            if !made.values.is_empty() {
+            if !imported.values.is_empty() {
                 set(&mut lines, "values", "", true);
-                values = yaml::block(&made.values, 2);
+                values = yaml::block(&imported.values, 2);
             }
         }
         // These two have no default to show.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::Warning;
-use crate::tools::yaml::{self, Diagnostic, Document};
+use crate::tools::yaml::{self, Diagnostic, Document, dotted};
 
 /// The error for a profile that cannot be used. It contains all mistakes of the profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,8 +85,7 @@ impl<'a> Diagnostics<'a> {
 
     /// Adds a mistake at a value. For a missing value, the position is that of the section that should contain it.
     pub(super) fn at_value(&mut self, path: &[&str], text: impl Into<String>) {
-        let place = Some(self.document.nearest_place(path));
-        self.list.push(Diagnostic { position: place, path: dotted(path), message: text.into() });
+        self.list.push(Diagnostic::at(self.document.nearest_place(path), path, text));
     }
 
     /// Adds a mistake at one line of a text with several lines.
@@ -95,8 +94,7 @@ impl<'a> Diagnostics<'a> {
         let line = line.trim();
         let mut lines = (1..).zip(self.text.lines()).skip(first.saturating_sub(1));
         let place = lines.find_map(|(number, text)| Some((number, text[..text.find(line)?].chars().count() + 1)));
-        let place = Some(place.unwrap_or((first, column)));
-        self.list.push(Diagnostic { position: place, path: dotted(path), message: text.into() });
+        self.list.push(Diagnostic::at(place.unwrap_or((first, column)), path, text));
     }
 
     /// Adds a mistake at a key that is not allowed.
@@ -134,10 +132,6 @@ impl<'a> Diagnostics<'a> {
     pub(super) fn into_list(self) -> Vec<Diagnostic> {
         self.list
     }
-}
-
-fn dotted(path: &[&str]) -> String {
-    path.iter().map(|step| yaml::sanitize(step)).collect::<Vec<_>>().join(".")
 }
 
 /// Returns the paths of all sections that contain a value: `a` and `a.b` for `a.b.c`.

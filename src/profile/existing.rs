@@ -22,9 +22,6 @@ pub enum ExistingFile {
 }
 
 /// Compares the existing file with the new profile.
-///
-/// # Errors
-/// The file exists, but cannot be read.
 pub fn compare(draft: &ProfileDraft) -> Result<ExistingFile> {
     let path = draft.profile.path.as_path();
     match load(path) {

@@ -40,76 +40,51 @@ impl FromStr for ServiceType {
 /// A port of the broker for clients. The ports between brokers (epmd, distribution) are missing on purpose: anyone who
 /// reaches them and has the Erlang cookie controls the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExposedPort {
-    Amqp,
-    Amqps,
-    Management,
-    ManagementTls,
-    Prometheus,
-    Stream,
-    Streams,
-    Mqtt,
-    Mqtts,
-    Stomp,
-    Stomps,
-    WebMqtt,
-    WebStomp,
+pub struct ExposedPort {
+    name: &'static str,
+    number: u16,
+    scheme: &'static str,
 }
 
 impl ExposedPort {
+    pub const AMQP: Self = Self { name: "amqp", number: 5672, scheme: "amqp" };
+    pub const AMQPS: Self = Self { name: "amqps", number: 5671, scheme: "amqps" };
+    pub const MANAGEMENT: Self = Self { name: "management", number: 15672, scheme: "http" };
+
+    /// The numbers are the defaults of RabbitMQ. The names are those in the Services of the RabbitMQ Cluster Operator.
     pub const ALL: [Self; 13] = [
-        Self::Amqp,
-        Self::Amqps,
-        Self::Management,
-        Self::ManagementTls,
-        Self::Prometheus,
-        Self::Stream,
-        Self::Streams,
-        Self::Mqtt,
-        Self::Mqtts,
-        Self::Stomp,
-        Self::Stomps,
-        Self::WebMqtt,
-        Self::WebStomp,
+        Self::AMQP,
+        Self::AMQPS,
+        Self::MANAGEMENT,
+        Self { name: "management-tls", number: 15671, scheme: "https" },
+        Self { name: "prometheus", number: 15692, scheme: "http" },
+        Self { name: "stream", number: 5552, scheme: "rabbitmq-stream" },
+        Self { name: "streams", number: 5551, scheme: "rabbitmq-stream+tls" },
+        Self { name: "mqtt", number: 1883, scheme: "mqtt" },
+        Self { name: "mqtts", number: 8883, scheme: "mqtts" },
+        Self { name: "stomp", number: 61613, scheme: "stomp" },
+        Self { name: "stomps", number: 61614, scheme: "stomps" },
+        Self { name: "web-mqtt", number: 15675, scheme: "ws" },
+        Self { name: "web-stomp", number: 15674, scheme: "ws" },
     ];
 
-    /// Returns name, number and URL scheme. The numbers are the defaults of RabbitMQ. The names are those in the Services
-    /// of the RabbitMQ Cluster Operator.
-    fn facts(self) -> (&'static str, u16, &'static str) {
-        match self {
-            Self::Amqp => ("amqp", 5672, "amqp"),
-            Self::Amqps => ("amqps", 5671, "amqps"),
-            Self::Management => ("management", 15672, "http"),
-            Self::ManagementTls => ("management-tls", 15671, "https"),
-            Self::Prometheus => ("prometheus", 15692, "http"),
-            Self::Stream => ("stream", 5552, "rabbitmq-stream"),
-            Self::Streams => ("streams", 5551, "rabbitmq-stream+tls"),
-            Self::Mqtt => ("mqtt", 1883, "mqtt"),
-            Self::Mqtts => ("mqtts", 8883, "mqtts"),
-            Self::Stomp => ("stomp", 61613, "stomp"),
-            Self::Stomps => ("stomps", 61614, "stomps"),
-            Self::WebMqtt => ("web-mqtt", 15675, "ws"),
-            Self::WebStomp => ("web-stomp", 15674, "ws"),
-        }
-    }
-
     pub fn name(self) -> &'static str {
-        self.facts().0
+        self.name
     }
 
     pub fn number(self) -> u16 {
-        self.facts().1
+        self.number
     }
 
     fn is_encrypted(self) -> bool {
-        let scheme = self.facts().2;
+        let scheme = self.scheme;
         scheme.ends_with('s') && scheme != "ws" || scheme.ends_with("+tls")
     }
 
     /// Returns the connection string without the password. The URL of a web page has no user name either, because the
     /// page asks for it.
     pub fn url(self, user: &str, address: &str, port: u16) -> String {
-        let scheme = self.facts().2;
+        let scheme = self.scheme;
         let user = if scheme.starts_with("http") { String::new() } else { format!("{user}@") };
         format!("{scheme}://{user}{}", host_port(address, port))
     }
@@ -164,15 +139,13 @@ pub fn ip(text: &str) -> Result<IpAddr, ParseError> {
 /// # Errors
 /// The key is not valid, or belongs to mqctl. The error says what was expected.
 pub fn annotation_key(key: &str) -> Result<(), ParseError> {
-    let (owner, name) = key.rsplit_once('/').map_or((None, key), |(owner, name)| (Some(owner), name));
-    let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let ends = |c: char| c.is_ascii_alphanumeric();
-    let named = name.len() <= 63 && name.starts_with(ends) && name.ends_with(ends) && name.chars().all(inner);
-    match owner {
-        Some("mqctl") => Err(ParseError("a key that does not belong to mqctl".to_owned())),
-        _ if named && owner.is_none_or(units::is_dns_name) => Ok(()),
-        _ => Err(ParseError("an annotation's key such as metallb.io/address-pool".to_owned())),
+    if key.starts_with("mqctl/") {
+        return Err(ParseError("a key that does not belong to mqctl".to_owned()));
     }
+    if !units::is_label_key(key) {
+        return Err(ParseError("an annotation's key such as metallb.io/address-pool".to_owned()));
+    }
+    Ok(())
 }
 
 /// The Service for clients outside the cluster, as a profile requests it.
@@ -194,7 +167,7 @@ impl Default for Exposure {
         Self {
             kind: ServiceType::LoadBalancer,
             ip: None,
-            ports: vec![ExposedPort::Amqp],
+            ports: vec![ExposedPort::AMQP],
             source_ranges: Vec::new(),
             annotations: BTreeMap::new(),
         }
@@ -243,9 +216,9 @@ mod tests {
 
     #[test]
     fn connection_strings_contain_no_password() {
-        assert_eq!(ExposedPort::Amqp.url("user", "192.168.1.39", 5672), "amqp://user@192.168.1.39:5672");
-        assert_eq!(ExposedPort::Management.url("user", "lb.example", 31567), "http://lb.example:31567");
-        assert_eq!(ExposedPort::Amqps.url("user", "fd00::9", 5671), "amqps://user@[fd00::9]:5671");
+        assert_eq!(ExposedPort::AMQP.url("user", "192.168.1.39", 5672), "amqp://user@192.168.1.39:5672");
+        assert_eq!(ExposedPort::MANAGEMENT.url("user", "lb.example", 31567), "http://lb.example:31567");
+        assert_eq!(ExposedPort::AMQPS.url("user", "fd00::9", 5671), "amqps://user@[fd00::9]:5671");
     }
 
     #[test]

@@ -50,9 +50,6 @@ impl KnownCluster {
     }
 
     /// Stores the cluster. mqctl calls this before it changes anything on the cluster.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub(crate) fn remember(&self) -> Result<()> {
         atomic_file::write(&self.note, &format!("{}\n", self.cluster), Readers::OwnerOnly)
     }

@@ -6,7 +6,7 @@ use regex::Regex;
 use serde_json::{Map, Value};
 
 use super::exposure::ExposedPort;
-use super::ports::{self, Closed};
+use super::ports::{self, PortSetting};
 use super::{Profile, Warning};
 use crate::chart::{self, ChartFamily, ChartRef};
 use crate::tools::pattern::pattern;
@@ -51,10 +51,10 @@ const SERVICE: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port
 
 impl Listeners {
     pub(crate) fn of(profile: &Profile) -> Self {
-        Self::among(&profile.values)
+        Self::from_values(&profile.values)
     }
 
-    pub(super) fn among(values: &Map<String, Value>) -> Self {
+    pub(super) fn from_values(values: &Map<String, Value>) -> Self {
         let port = |path: &&[&str]| chart::find_in(values, path)?.as_u64()?.try_into().ok();
         let mut found = Self {
             by_chart: BY_CHART.iter().any(|path| chart::find_in(values, path) == Some(&Value::Bool(true))),
@@ -79,10 +79,14 @@ impl Listeners {
 
     /// Returns the port for AMQP that clients use. It is the TLS port only if the port without TLS is closed.
     pub(crate) fn amqp(&self) -> (ExposedPort, u16) {
-        let tls = self.opened.iter().find(|one| one.setting.starts_with("listeners.ssl")).map(|one| one.port);
-        match tls.or_else(|| self.by_chart.then_some(ExposedPort::Amqps.number())) {
-            Some(port) if self.plain_is_off => (ExposedPort::Amqps, port),
-            _ => (ExposedPort::Amqp, self.service.unwrap_or(ExposedPort::Amqp.number())),
+        let tls = self
+            .opened
+            .iter()
+            .find(|listener| listener.setting.starts_with("listeners.ssl"))
+            .map(|listener| listener.port);
+        match tls.or_else(|| self.by_chart.then_some(ExposedPort::AMQPS.number())) {
+            Some(port) if self.plain_is_off => (ExposedPort::AMQPS, port),
+            _ => (ExposedPort::AMQP, self.service.unwrap_or(ExposedPort::AMQP.number())),
         }
     }
 
@@ -91,7 +95,7 @@ impl Listeners {
     }
 
     pub(crate) fn have_tls(&self) -> bool {
-        self.by_chart || self.opened.iter().any(|one| one.tls)
+        self.by_chart || self.opened.iter().any(|listener| listener.tls)
     }
 }
 
@@ -107,21 +111,21 @@ const SERVED: [u16; 5] = [4369, 5672, 25672, 15672, 15692];
 /// also returns warnings about what does not work then.
 pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
     let found = Listeners::of(profile);
-    let closed: Vec<Closed> = texts(&profile.values).flat_map(ports::closed).collect();
+    let closed: Vec<PortSetting> = texts(&profile.values).flat_map(ports::closed).collect();
     let is_builtin = profile.chart == ChartRef::Builtin;
     let mut warnings = Vec::new();
     let mut warn = |path: &str, text: String| warnings.push(Warning { path: path.to_owned(), text });
     for listener in &found.opened {
         let Listener { setting, port, .. } = listener;
-        let by_chart = found.by_chart && *port == ExposedPort::Amqps.number();
-        let refuses = |closed: &Closed| closed.refusal(&profile.chart, &profile.values).is_some();
+        let by_chart = found.by_chart && *port == ExposedPort::AMQPS.number();
+        let refuses = |closed: &PortSetting| closed.refusal(&profile.chart, &profile.values).is_some();
         let is_refused = closed.iter().any(|closed| closed.setting == *setting && refuses(closed));
         if !SERVED.contains(port) && !by_chart && !has_number(&profile.values, *port) && !is_refused {
             let fix = more_ports(&profile.chart, listener);
             warn("values", format!("`{setting}` opens port {port}, but no Service has this port; {fix}"));
         }
     }
-    if let Some(listener) = found.opened.iter().find(|one| one.tls)
+    if let Some(listener) = found.opened.iter().find(|listener| listener.tls)
         && !found.by_chart
         && !mounts_files(&profile.values)
     {
@@ -132,8 +136,8 @@ pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
         };
         warn("values", format!("`{}` needs a certificate: {why}", listener.setting));
     }
-    if found.amqp().0 == ExposedPort::Amqps {
-        if profile.expose.as_ref().is_some_and(|exposure| exposure.ports.contains(&ExposedPort::Amqp)) {
+    if found.amqp().0 == ExposedPort::AMQPS {
+        if profile.expose.as_ref().is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
             let text = "AMQP without TLS is off (`listeners.tcp = none`): use `amqps` instead of `amqp`";
             warn("expose.ports", text.to_owned());
         }

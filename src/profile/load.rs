@@ -35,7 +35,7 @@ impl SearchPath {
 pub struct ProfileNotFound {
     pub name: String,
     /// The files in which mqctl searched for the profile.
-    pub looked: Vec<PathBuf>,
+    pub searched: Vec<PathBuf>,
     /// The names of the existing profiles, sorted.
     pub found: Vec<String>,
 }
@@ -45,9 +45,9 @@ impl std::error::Error for ProfileNotFound {}
 impl fmt::Display for ProfileNotFound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "no profile `{}`", yaml::sanitize(&self.name))?;
-        if !self.looked.is_empty() {
-            let looked: Vec<String> = self.looked.iter().map(|path| path.display().to_string()).collect();
-            write!(f, "; looked for {}", looked.join(", "))?;
+        if !self.searched.is_empty() {
+            let searched: Vec<String> = self.searched.iter().map(|path| path.display().to_string()).collect();
+            write!(f, "; looked for {}", searched.join(", "))?;
         }
         if !self.found.is_empty() {
             write!(f, "\nexisting profiles: {}", self.found.join(", "))?;
@@ -59,7 +59,7 @@ impl fmt::Display for ProfileNotFound {
 impl ProfileNotFound {
     /// Suggests a similar name, the flag for a file, or the command that creates the profile.
     pub fn hint(&self) -> Option<String> {
-        if self.looked.is_empty() {
+        if self.searched.is_empty() {
             return Some("to use a file, pass --profile PATH".to_owned());
         }
         let names: Vec<&str> = self.found.iter().map(String::as_str).collect();
@@ -79,13 +79,14 @@ impl ProfileNotFound {
 #[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
 pub fn find(name: &str, explicit: Option<&Path>, places: &SearchPath) -> Result<PathBuf, ProfileNotFound> {
     if let Some(path) = explicit {
-        let not_found = || ProfileNotFound { name: name.to_owned(), looked: vec![path.to_owned()], found: Vec::new() };
+        let not_found =
+            || ProfileNotFound { name: name.to_owned(), searched: vec![path.to_owned()], found: Vec::new() };
         return if path.exists() { Ok(path.to_owned()) } else { Err(not_found()) };
     }
-    let looked = candidates(name, places);
-    match looked.iter().find(|path| path.exists() && !path.is_dir()) {
+    let searched = candidates(name, places);
+    match searched.iter().find(|path| path.exists() && !path.is_dir()) {
         Some(path) => Ok(path.clone()),
-        None => Err(ProfileNotFound { name: name.to_owned(), looked, found: names(places) }),
+        None => Err(ProfileNotFound { name: name.to_owned(), searched, found: names(places) }),
     }
 }
 
@@ -222,13 +223,13 @@ pub fn load(path: &Path) -> Result<Profile, LoadError> {
     load_with(path, &lookup_offline)
 }
 
-/// Reads and checks the profile in this file. `look` identifies its chart.
+/// Reads and checks the profile in this file. `lookup` identifies its chart.
 ///
 /// # Errors
-/// The file cannot be read or has mistakes, or `look` failed.
-pub fn load_with(path: &Path, look: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
-    let bytes = bytes_of(path).map_err(LoadError::Unreadable)?;
-    read_with(text_of(&bytes, path)?, path, look)
+/// The file cannot be read or has mistakes, or `lookup` failed.
+pub fn load_with(path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
+    let bytes = read_bytes(path).map_err(LoadError::Unreadable)?;
+    read_with(decode_text(&bytes, path)?, path, lookup)
 }
 
 /// Returns the positions of all fields in the file of a profile that was loaded before.
@@ -237,12 +238,12 @@ pub fn load_with(path: &Path, look: ChartLookupFn<'_>) -> Result<Profile, LoadEr
 /// The file cannot be read, or was changed since and is no longer valid.
 pub(crate) fn places(path: &Path) -> anyhow::Result<yaml::Document> {
     let changed = || anyhow::anyhow!("`{}` was changed while it was read", path.display());
-    let bytes = bytes_of(path)?;
+    let bytes = read_bytes(path)?;
     yaml::read(std::str::from_utf8(&bytes)?).map_err(|_| changed())
 }
 
 /// Reads at most one byte more than a profile may have, so that a large file does not fill the memory.
-fn bytes_of(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
+fn read_bytes(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
     let limit = u64::try_from(yaml::LARGEST).unwrap_or(u64::MAX).saturating_add(1);
     input_file::read_start(path, limit).map_err(|error| input_file::named(path, &error))
 }
@@ -252,10 +253,10 @@ fn bytes_of(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
 /// # Errors
 /// The content has mistakes. The error lists all of them.
 pub fn decode(bytes: &[u8], path: &Path) -> Result<Profile, InvalidProfile> {
-    read(text_of(bytes, path)?, path)
+    read(decode_text(bytes, path)?, path)
 }
 
-fn text_of<'b>(bytes: &'b [u8], path: &Path) -> Result<&'b str, InvalidProfile> {
+fn decode_text<'b>(bytes: &'b [u8], path: &Path) -> Result<&'b str, InvalidProfile> {
     if bytes.len() > yaml::LARGEST {
         return Err(InvalidProfile::new(path, vec![yaml::too_big()]));
     }
@@ -317,7 +318,7 @@ mod tests {
         write(&root.path().join("a"), "prodmq.secrets.yaml", "");
         for name in ["", "profiles/prodmq", "../prodmq", "prodmq.yaml", ".", "prodmq.secrets", "a\\b"] {
             let error = find(name, None, &places).unwrap_err();
-            assert_eq!(error.looked, Vec::<PathBuf>::new(), "{name}");
+            assert_eq!(error.searched, Vec::<PathBuf>::new(), "{name}");
             assert!(error.hint().unwrap().contains("--profile"));
         }
     }

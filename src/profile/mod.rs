@@ -23,19 +23,17 @@ pub mod spec;
 mod tests;
 mod validate;
 
-use crate::profile::relative_path::{A_PATH, joined};
-
-pub use crate::profile::parse::{read, read_with};
-pub(crate) use crate::profile::relative_path::name_of;
-pub use crate::profile::spec::{Credentials, FORMAT, Image, Profile, SecretSource, Storage, Timeouts, Warning};
 pub use crate::tools::yaml::{Diagnostic, Position};
 pub use errors::InvalidProfile;
 pub(crate) use load::places;
 pub use load::{
     LoadError, Namesake, ProfileEntry, ProfileNotFound, SearchPath, decode, find, list, load, load_with, namesake,
 };
+pub use parse::{read, read_with};
+pub(crate) use relative_path::name_of;
 pub(crate) use relative_path::relative_to_profile;
 pub use release::Release;
 pub use schema::schema;
+pub use spec::{Credentials, FORMAT, Image, Profile, SecretSource, Storage, Timeouts, Warning};
 pub use validate::chart::ChartLookupFn;
 pub(crate) use validate::values::remove;

@@ -22,26 +22,26 @@ pub fn read(text: &str, path: &Path) -> Result<Profile, InvalidProfile> {
     read_with(text, path, &no_lookup).map_err(|error| error.into_invalid(path))
 }
 
-/// Parses and checks the text of a profile. `look` identifies its chart.
+/// Parses and checks the text of a profile. `lookup` identifies its chart.
 ///
 /// # Errors
-/// The text has mistakes, or `look` failed.
-pub fn read_with(text: &str, path: &Path, look: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
+/// The text has mistakes, or `lookup` failed.
+pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
     let (document, found) = yaml::parse_with_diagnostics(text);
     let Some(document) = document else {
         return Err(InvalidProfile::new(path, found).into());
     };
-    let mut mistakes = Diagnostics::new(&document, text, found);
-    let file = RawProfile::read(&document, path, &mut mistakes);
-    let profile = validate::check(&file, path, look, &mut mistakes);
-    placeholders::refuse(&document, &mut mistakes);
-    mistakes.add_ambiguous();
-    match (profile, mistakes.chart_error.take()) {
-        (Some(profile), None) if mistakes.is_empty() => Ok(profile),
-        (_, Some(error)) if mistakes.is_empty() => Err(LoadError::ChartLookup(error)),
+    let mut errors = Diagnostics::new(&document, text, found);
+    let file = RawProfile::read(&document, path, &mut errors);
+    let profile = validate::check(&file, path, lookup, &mut errors);
+    placeholders::refuse(&document, &mut errors);
+    errors.add_ambiguous();
+    match (profile, errors.chart_error.take()) {
+        (Some(profile), None) if errors.is_empty() => Ok(profile),
+        (_, Some(error)) if errors.is_empty() => Err(LoadError::ChartLookup(error)),
         (profile, _) => {
             let warnings = profile.map(|profile| profile.warnings).unwrap_or_default();
-            Err(InvalidProfile { warnings, ..InvalidProfile::new(path, mistakes.into_list()) }.into())
+            Err(InvalidProfile { warnings, ..InvalidProfile::new(path, errors.into_list()) }.into())
         }
     }
 }

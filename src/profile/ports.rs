@@ -19,7 +19,7 @@ const DISTRIBUTION: u16 = 25672;
 
 /// A setting that closes a port, or opens another one instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Closed {
+pub(crate) struct PortSetting {
     /// The index of the line in the text, from 0.
     pub(crate) line: usize,
     pub(crate) setting: String,
@@ -28,22 +28,22 @@ pub(crate) struct Closed {
 }
 
 /// Returns the settings of rabbitmq.conf, and the Erlang terms and arguments, that close a port.
-pub(crate) fn closed(text: &str) -> Vec<Closed> {
+pub(crate) fn closed(text: &str) -> Vec<PortSetting> {
     let mut found = Vec::new();
     for (line, text) in text.lines().enumerate() {
         let Some((setting, value)) = text.split_once('=') else { continue };
         let (setting, value) = (setting.trim(), value.split('#').next().unwrap_or_default().trim());
         let Some(port) = port(setting) else { continue };
         // If a setting occurs more than once, its last line counts.
-        found.retain(|other: &Closed| other.setting != setting);
-        found.push(Closed { line, setting: setting.to_owned(), value: value.to_owned(), port });
+        found.retain(|other: &PortSetting| other.setting != setting);
+        found.push(PortSetting { line, setting: setting.to_owned(), value: value.to_owned(), port });
     }
-    if found.iter().any(Closed::is_off) {
-        found.retain(|one| one.port != AMQP || one.is_off());
+    if found.iter().any(PortSetting::is_off) {
+        found.retain(|entry| entry.port != AMQP || entry.is_off());
     }
-    let open: Vec<u16> = found.iter().filter(|one| one.is_open()).map(|one| one.port).collect();
-    found.retain(|one| !open.contains(&one.port));
-    found.extend(in_terms(&without_comments(text)).filter(|one| !one.is_open()));
+    let open: Vec<u16> = found.iter().filter(|entry| entry.is_open()).map(|entry| entry.port).collect();
+    found.retain(|entry| !open.contains(&entry.port));
+    found.extend(in_terms(&without_comments(text)).filter(|entry| !entry.is_open()));
     found
 }
 
@@ -68,7 +68,7 @@ static TERM: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-fn in_terms(text: &str) -> impl Iterator<Item = Closed> {
+fn in_terms(text: &str) -> impl Iterator<Item = PortSetting> {
     let mut application = "";
     TERM.captures_iter(text).filter_map(move |found| {
         if let Some(named) = found.name("application") {
@@ -85,7 +85,7 @@ fn in_terms(text: &str) -> impl Iterator<Item = Closed> {
             _ => return None,
         };
         let line = text[..key.start()].matches('\n').count();
-        Some(Closed { line, setting: setting.to_owned(), value: value.as_str().to_owned(), port })
+        Some(PortSetting { line, setting: setting.to_owned(), value: value.as_str().to_owned(), port })
     })
 }
 
@@ -96,11 +96,11 @@ pub(crate) fn closed_by_variable(name: &str, value: &str, chart: &ChartRef) -> O
         "RABBITMQ_DIST_PORT" | "DIST_PORT" => DISTRIBUTION,
         _ => return None,
     };
-    let closed = Closed { line: 0, setting: name.to_owned(), value: value.to_owned(), port };
+    let closed = PortSetting { line: 0, setting: name.to_owned(), value: value.to_owned(), port };
     if value == port.to_string() { None } else { closed.refusal(chart, &Map::new()) }
 }
 
-impl Closed {
+impl PortSetting {
     /// Returns whether the setting turns a listener off, as `listeners.tcp = none` does.
     fn is_off(&self) -> bool {
         self.value == "none"
@@ -137,7 +137,7 @@ impl Closed {
                  or choose another chart for TLS alone",
             ),
             (AMQP, Some(_)) if self.is_off() => {
-                let has_tls = Listeners::among(values).amqp().0 == ExposedPort::Amqps;
+                let has_tls = Listeners::from_values(values).amqp().0 == ExposedPort::AMQPS;
                 (!has_tls)
                     .then_some("this closes the only port for AMQP; turn on TLS in the chart's values, or delete this")
             }

@@ -43,15 +43,6 @@ fn in_same_checkout(profile: &Path, chart: &Path) -> Option<String> {
     })
 }
 
-/// The error message for an invalid path in a profile.
-pub(crate) const A_PATH: &str = "expected a path, absolute or relative to the profile; `~` is not expanded";
-
-/// Returns a path from the profile, joined to the profile's folder. Returns `None` if the path is not valid.
-pub(crate) fn joined(profile: &Path, path: &str) -> Option<PathBuf> {
-    let fits = !path.is_empty() && !path.starts_with('~') && !path.contains('\0');
-    fits.then(|| profile.parent().unwrap_or(Path::new("")).join(path))
-}
-
 /// Returns the name of the profile in this file: the file name without its extension.
 pub(crate) fn name_of(path: &Path) -> String {
     path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
@@ -63,18 +54,22 @@ mod tests {
 
     #[test]
     fn resolves_chart_paths_relative_to_the_profile() {
-        let said = |profile: &str, chart: &str| relative_to_profile(Path::new(profile), chart);
-        assert_eq!(said("profiles/prodmq.yaml", "./charts/mq"), "../charts/mq");
-        assert_eq!(said("./a/b/prodmq.yaml", "../mq-1.0.0.tgz"), "../../../mq-1.0.0.tgz");
-        assert_eq!(said("prodmq.yaml", "./mq"), "./mq");
-        assert_eq!(said("profiles/prodmq.yaml", "/charts/mq"), "/charts/mq");
+        let relative = |profile: &str, chart: &str| relative_to_profile(Path::new(profile), chart);
+        assert_eq!(relative("profiles/prodmq.yaml", "./charts/mq"), "../charts/mq");
+        assert_eq!(relative("./a/b/prodmq.yaml", "../mq-1.0.0.tgz"), "../../../mq-1.0.0.tgz");
+        assert_eq!(relative("prodmq.yaml", "./mq"), "./mq");
+        assert_eq!(relative("profiles/prodmq.yaml", "/charts/mq"), "/charts/mq");
         let absolute = std::path::absolute("charts/mq").unwrap();
-        assert_eq!(said("profiles/prodmq.yaml", &absolute.to_string_lossy()), "../charts/mq");
+        assert_eq!(relative("profiles/prodmq.yaml", &absolute.to_string_lossy()), "../charts/mq");
         let folder = tempfile::tempdir().unwrap();
         fs_err::create_dir(folder.path().join(".git")).unwrap();
         let elsewhere = |file: &str| folder.path().join(file).display().to_string();
-        assert_eq!(said(&elsewhere("a/profiles/q.yaml"), &elsewhere("charts/mq")), "../../charts/mq", "run anywhere");
-        assert!(said("../prodmq.yaml", "./mq").starts_with('/'), "it is not known what lies above");
-        assert_eq!(said("profiles/prodmq.yaml", "oci://hub.example/mq"), "oci://hub.example/mq");
+        assert_eq!(
+            relative(&elsewhere("a/profiles/q.yaml"), &elsewhere("charts/mq")),
+            "../../charts/mq",
+            "run anywhere"
+        );
+        assert!(relative("../prodmq.yaml", "./mq").starts_with('/'), "it is not known what lies above");
+        assert_eq!(relative("profiles/prodmq.yaml", "oci://hub.example/mq"), "oci://hub.example/mq");
     }
 }

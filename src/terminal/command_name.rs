@@ -26,31 +26,30 @@ pub(crate) fn is_plugin() -> bool {
 }
 
 /// The flags that select the cluster and the namespace of this run. The commands that mqctl prints need them, too.
-static PLACE: OnceLock<String> = OnceLock::new();
+static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
 
 /// Remembers the flags of a run that reads a profile. `init` does not need this, because it writes the values into the
 /// profile.
 pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
     let flags = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
     let words: Vec<String> = flags.map(|(flag, value)| format!(" --{flag} {}", shell_words::quote(value))).collect();
-    PLACE.get_or_init(|| words.concat());
+    TARGET_FLAGS.get_or_init(|| words.concat());
 }
 
 /// Adapts the mqctl commands in a text, so that the user can paste them: with the name that the user typed, and with
 /// the flags for the same cluster.
 pub(crate) fn localize(text: &str) -> Cow<'_, str> {
-    let place = PLACE.get().map(String::as_str).unwrap_or_default();
-    match (is_plugin(), place.is_empty()) {
-        (false, true) => Cow::Borrowed(text),
-        (true, _) => Cow::Owned(reworded(text, (PLUGIN_TYPED, PLUGIN), place)),
-        (false, false) => Cow::Owned(reworded(text, ("mqctl", "mqctl"), place)),
+    let flags = TARGET_FLAGS.get().map(String::as_str).unwrap_or_default();
+    if !is_plugin() && flags.is_empty() {
+        return Cow::Borrowed(text);
     }
+    Cow::Owned(rewrite_commands(text, if is_plugin() { PLUGIN_TYPED } else { "mqctl" }, flags))
 }
 
 /// Replaces `mqctl` with the plugin name in commands such as `mqctl install` and `mqctl-install`. Other text stays the
 /// same, such as `mqctl drives helm` and `rabbitmqctl status`: only the name before a command or a flag is replaced.
 pub(crate) fn to_plugin_syntax(text: &str) -> String {
-    reworded(text, (PLUGIN_TYPED, PLUGIN), "")
+    rewrite_commands(text, PLUGIN_TYPED, "")
 }
 
 /// All commands. A test compares this list with the command line.
@@ -83,23 +82,24 @@ pub(crate) const COMMANDS: [&str; 23] = [
 /// The commands that connect to no cluster.
 const OFFLINE: [&str; 7] = ["explain", "profile", "chart", "inspect", "completions", "man", "version"];
 
-fn reworded(text: &str, (typed, page): (&str, &str), place: &str) -> String {
+fn rewrite_commands(text: &str, program: &str, flags: &str) -> String {
+    let man_page = program.replace(' ', "-");
     let mut words = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("mqctl") {
         words.push_str(before);
         let alone = !words.ends_with(|c: char| c.is_ascii_alphanumeric() || c == '-');
         let is_verb = |word: &str| COMMANDS.contains(&first_word(word)) || word.starts_with("--");
-        let (name, place) = match after.split_at_checked(1) {
+        let (name, flags) = match after.split_at_checked(1) {
             Some((" ", word)) if alone && is_verb(word) => {
-                let asks_for_a_page = word.lines().next().is_some_and(|line| line.contains("--help"));
-                let reaches_one = !asks_for_a_page && !OFFLINE.contains(&first_word(word));
-                (typed, if reaches_one { place } else { "" })
+                let is_help = word.lines().next().is_some_and(|line| line.contains("--help"));
+                let uses_cluster = !is_help && !OFFLINE.contains(&first_word(word));
+                (program, if uses_cluster { flags } else { "" })
             }
-            Some(("-", word)) if alone && is_verb(word) => (page, ""),
+            Some(("-", word)) if alone && is_verb(word) => (man_page.as_str(), ""),
             _ => ("mqctl", ""),
         };
-        words.extend([name, place]);
+        words.extend([name, flags]);
         rest = after;
     }
     words + rest
@@ -125,7 +125,7 @@ mod tests {
         ] {
             assert_eq!(to_plugin_syntax(text), plugin);
         }
-        let placed = |text| reworded(text, ("mqctl", "mqctl"), " --context prod");
+        let placed = |text| rewrite_commands(text, "mqctl", " --context prod");
         assert_eq!(placed("hint: mqctl status a; mqctl explain"), "hint: mqctl --context prod status a; mqctl explain");
         for text in ["rabbitmqctl status", "prodmq-mqctl-credentials", "mqctl drives helm", "mqctl/v1", "mqctl", ""] {
             assert_eq!(to_plugin_syntax(text), text);

@@ -49,7 +49,7 @@ pub(crate) fn to_json_text(value: &Value) -> String {
 
 /// Prints an error and returns the exit code of the process.
 pub(crate) fn print_error(error: &anyhow::Error) -> ExitCode {
-    writeln!(anstream::stderr().lock(), "{}", printable(&render(error))).ok();
+    print_status_always(&render(error));
     error::outcome_of(error)
 }
 

@@ -12,16 +12,13 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
-        let behind = &rest[c.len_utf8()..];
-        rest = match c {
-            '\u{1b}' => after_colour(behind),
-            '\r' if behind.starts_with('\n') => Some(behind),
-            _ => None,
+        rest = &rest[c.len_utf8()..];
+        match (c, after_colour(rest)) {
+            ('\u{1b}', Some(after)) => rest = after,
+            ('\r', _) if rest.starts_with('\n') => {}
+            ('\n' | '\t', _) => clean.push(c),
+            _ => clean.push(replace_unprintable(c)),
         }
-        .unwrap_or_else(|| {
-            clean.push(if is_harmless(c) || matches!(c, '\n' | '\t') { c } else { char::REPLACEMENT_CHARACTER });
-            behind
-        });
     }
     Cow::Owned(clean)
 }

@@ -12,18 +12,18 @@ use super::output;
 use super::printable::printable;
 
 pub(crate) struct Progress {
-    begun: Instant,
+    started: Instant,
     /// The progress bars; `None` if mqctl runs non-interactively and prints lines instead.
     bars: Option<MultiProgress>,
     quiet: bool,
     pods: Mutex<BTreeMap<String, Line>>,
     spinner: Mutex<Option<ProgressBar>>,
-    away: AtomicBool,
+    unreachable: AtomicBool,
 }
 
 /// The displayed state of one pod.
 struct Line {
-    words: String,
+    text: String,
     bar: Option<ProgressBar>,
 }
 
@@ -32,12 +32,12 @@ impl Progress {
     pub(crate) fn new(bars: bool, quiet: bool) -> Self {
         let bars = bars.then(MultiProgress::new);
         Self {
-            begun: Instant::now(),
+            started: Instant::now(),
             bars,
             quiet,
             pods: Mutex::default(),
             spinner: Mutex::default(),
-            away: AtomicBool::new(false),
+            unreachable: AtomicBool::new(false),
         }
     }
 
@@ -46,8 +46,8 @@ impl Progress {
         let Some(bars) = &self.bars else { return };
         let spinner = bars.add(ProgressBar::new_spinner().with_message(printable(title).into_owned()));
         spinner.enable_steady_tick(Duration::from_millis(120));
-        if let Ok(mut place) = self.spinner.lock() {
-            *place = Some(spinner);
+        if let Ok(mut slot) = self.spinner.lock() {
+            *slot = Some(spinner);
         }
     }
 
@@ -62,31 +62,31 @@ impl Progress {
         }
     }
 
-    fn line(&self, words: &str) {
-        let elapsed = format!("{:.1}s", self.begun.elapsed().as_secs_f64());
-        output::print_status(&format!("{elapsed:>7} {words}"));
+    fn line(&self, text: &str) {
+        let elapsed = format!("{:.1}s", self.started.elapsed().as_secs_f64());
+        output::print_status(&format!("{elapsed:>7} {text}"));
     }
 
     /// Records whether the API server answers, and prints a message if this has changed.
     pub(crate) fn set_server_reachable(&self, answers: bool) {
-        if self.away.swap(!answers, Ordering::SeqCst) == answers {
-            let away = "the API server does not answer; mqctl keeps waiting";
-            self.message(if answers { "the API server answers again" } else { away });
+        if self.unreachable.swap(!answers, Ordering::SeqCst) == answers {
+            let unreachable = "the API server does not answer; mqctl keeps waiting";
+            self.message(if answers { "the API server answers again" } else { unreachable });
         }
     }
 
     pub(crate) fn is_server_unreachable(&self) -> bool {
-        self.away.load(Ordering::SeqCst)
+        self.unreachable.load(Ordering::SeqCst)
     }
 
     /// Prints a message about the current step.
-    pub(crate) fn message(&self, words: &str) {
+    pub(crate) fn message(&self, text: &str) {
         match &self.bars {
             // `println` of indicatif leaves the line without a line break, so that the next message would continue on
             // it.
-            Some(bars) => bars.suspend(|| output::print_status(words)),
+            Some(bars) => bars.suspend(|| output::print_status(text)),
             None if self.quiet => {}
-            None => self.line(words),
+            None => self.line(text),
         }
     }
 
@@ -94,15 +94,14 @@ impl Progress {
     /// changes.
     pub(crate) fn pod(&self, name: &str, state: &str, tenths: u64) {
         let Ok(mut pods) = self.pods.lock() else { return };
-        let line =
-            pods.entry(name.to_owned()).or_insert_with(|| Line { words: String::new(), bar: self.new_bar(name) });
+        let line = pods.entry(name.to_owned()).or_insert_with(|| Line { text: String::new(), bar: self.new_bar(name) });
         if let Some(bar) = &line.bar {
             bar.set_position(tenths);
             bar.set_message(printable(state).into_owned());
-        } else if line.words != state && !self.quiet {
+        } else if line.text != state && !self.quiet {
             self.line(&format!("{name} {state}"));
         }
-        state.clone_into(&mut line.words);
+        state.clone_into(&mut line.text);
     }
 
     fn new_bar(&self, name: &str) -> Option<ProgressBar> {
@@ -116,10 +115,8 @@ impl Progress {
     /// Removes the progress bars of all pods.
     pub(crate) fn clear_pods(&self) {
         let Ok(mut pods) = self.pods.lock() else { return };
-        for line in std::mem::take(&mut *pods).into_values() {
-            if let Some(bar) = line.bar {
-                bar.finish_and_clear();
-            }
+        for bar in std::mem::take(&mut *pods).into_values().filter_map(|line| line.bar) {
+            bar.finish_and_clear();
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Asks the user questions; no other module uses dialoguer.
+//! Asks the user questions; no other module uses dialoguer. A prompt fails if the user presses Ctrl-C or closes the
+//! terminal.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -38,17 +39,14 @@ pub(crate) fn restore_terminal() {
 }
 
 /// Asks a yes-or-no question. Every answer except `y` and `yes` means no.
-///
-/// # Errors
-/// The user pressed Ctrl-C, or the terminal was closed. mqctl has not changed anything.
 pub(crate) fn agrees(question: &str) -> Result<bool> {
     let ask = || Input::<String>::with_theme(&Question).with_prompt(question).allow_empty(true).interact_text();
-    Ok(says_yes(&prompting(ask)?))
+    Ok(is_yes(&run_prompt(ask)?))
 }
 
 /// Returns whether the answer is yes. The answer is a whole line, as in other programs: if a single key were enough,
 /// the Enter after it would answer the next question.
-fn says_yes(answer: &str) -> bool {
+fn is_yes(answer: &str) -> bool {
     ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())
 }
 
@@ -66,39 +64,30 @@ impl Theme for Question {
 }
 
 /// Asks for a line of text that may be empty.
-///
-/// # Errors
-/// The user pressed Ctrl-C, or the terminal was closed. mqctl has not changed anything.
 pub(crate) fn text(prompt: &str) -> Result<String> {
-    prompting(|| Input::<String>::new().with_prompt(prompt).allow_empty(true).interact_text())
+    run_prompt(|| Input::<String>::new().with_prompt(prompt).allow_empty(true).interact_text())
 }
 
 /// Asks for a line of text, and repeats the question as long as `refusal` returns an error. Enter accepts the default.
-///
-/// # Errors
-/// The user pressed Ctrl-C, or the terminal was closed. mqctl has not changed anything.
 pub(crate) fn input(prompt: &str, default: &str, refusal: impl Fn(&str) -> Option<String>) -> Result<String> {
-    let fits = |text: &String| refusal(text).map_or(Ok(()), Err);
-    let input = Input::<String>::new().with_prompt(printable(prompt)).allow_empty(true).validate_with(fits);
+    let validate = |text: &String| refusal(text).map_or(Ok(()), Err);
+    let input = Input::<String>::new().with_prompt(printable(prompt)).allow_empty(true).validate_with(validate);
     let input = if default.is_empty() { input } else { input.default(default.to_owned()) };
-    prompting(|| input.interact_text())
+    run_prompt(|| input.interact_text())
 }
 
 /// Asks the user to select an item and returns its index. Enter selects the first item.
-///
-/// # Errors
-/// The user pressed Ctrl-C, or the terminal was closed. mqctl has not changed anything.
 pub(crate) fn select(prompt: &str, items: &[String]) -> Result<usize> {
     // The names of kube contexts and objects do not come from mqctl and may contain control characters.
     let items: Vec<_> = items.iter().map(|item| printable(item)).collect();
-    prompting(|| Select::new().with_prompt(printable(prompt)).items(&items).default(0).interact())
+    run_prompt(|| Select::new().with_prompt(printable(prompt)).items(&items).default(0).interact())
 }
 
 /// Runs a prompt.
 ///
 /// # Errors
 /// The user pressed Ctrl-C, or the terminal was closed. mqctl has not changed anything.
-fn prompting<T>(ask: impl FnOnce() -> dialoguer::Result<T>) -> Result<T> {
+fn run_prompt<T>(ask: impl FnOnce() -> dialoguer::Result<T>) -> Result<T> {
     PROMPTING.store(true, Ordering::SeqCst);
     let answer = ask();
     let leaving = !PROMPTING.swap(false, Ordering::SeqCst);
@@ -125,11 +114,11 @@ fn cancelled(error: &std::io::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use crate::terminal::prompt::says_yes;
+    use crate::terminal::prompt::is_yes;
 
     #[test]
     fn continues_only_after_yes() {
         let (yes, no) = (["y", "Y", "yes", " YES "], ["", "n", "no", "yess", "j", "yn", "ny", "prodmq"]);
-        assert!(yes.into_iter().all(says_yes) && !no.into_iter().any(says_yes));
+        assert!(yes.into_iter().all(is_yes) && !no.into_iter().any(is_yes));
     }
 }

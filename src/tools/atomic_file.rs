@@ -19,12 +19,9 @@ pub(crate) enum Readers {
 
 /// Writes the text to a new file in the same folder, and then renames that file to `path`. The name of the new file
 /// ends with the name of `path`, so that a `.gitignore` rule such as `*.secrets.yaml` covers both.
-///
-/// # Errors
-/// The folder or the file cannot be written.
 pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
     let mode = if readers == Readers::OwnerOnly { 0o600 } else { 0o666 };
-    write_beside(&behind_links(path), text, mode).with_context(|| format!("cannot write `{}`", path.display()))
+    write_beside(&resolve_links(path), text, mode).with_context(|| format!("cannot write `{}`", path.display()))
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: writes profiles, secrets files and backups")]
@@ -43,11 +40,8 @@ fn write_beside(path: &Path, text: &str, mode: u32) -> Result<()> {
 
 /// Checks that the file can be written. Creates a file in the same folder, or in the closest parent folder that exists,
 /// and deletes it again.
-///
-/// # Errors
-/// The folder cannot be written.
 pub(crate) fn require_writable(path: &Path) -> Result<()> {
-    let real = std::path::absolute(behind_links(path))?;
+    let real = std::path::absolute(resolve_links(path))?;
     let folder = real.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(Path::new("/"));
     let tried = new_beside(&folder.join(real.file_name().unwrap_or_default()), 0o600);
     let (beside, _) = tried.with_context(|| format!("cannot write `{}`", path.display()))?;
@@ -55,7 +49,7 @@ pub(crate) fn require_writable(path: &Path) -> Result<()> {
 }
 
 /// Returns the file that a symbolic link points to. Without this, the rename would replace the link and not the file.
-fn behind_links(path: &Path) -> PathBuf {
+fn resolve_links(path: &Path) -> PathBuf {
     const MOST: usize = 40;
     let next = |path: &PathBuf| {
         let target = fs_err::read_link(path).ok()?;
@@ -66,9 +60,6 @@ fn behind_links(path: &Path) -> PathBuf {
 
 /// Creates a new file with this mode in the folder of `path`. The file name is random, and an existing file or link is
 /// never opened. Otherwise, another user of the folder could choose where the text is written or who can read it.
-///
-/// # Errors
-/// The folder cannot be written.
 #[expect(clippy::disallowed_methods, reason = "door: creates the files that are written")]
 pub(crate) fn new_beside(path: &Path, mode: u32) -> Result<(PathBuf, File)> {
     let mut random = [0_u8; 8];
@@ -92,9 +83,6 @@ pub(crate) struct TemporaryFile {
 impl TemporaryFile {
     /// Writes the file. On Linux, mqctl deletes the file name at once, and child processes open the file through the
     /// file descriptor of mqctl. A killed mqctl then leaves no file behind.
-    ///
-    /// # Errors
-    /// The folder for temporary files cannot be written.
     #[expect(clippy::disallowed_methods, reason = "door: writes the private copy of the kubeconfig")]
     pub(crate) fn new(name: &str, text: &str) -> Result<Self> {
         let folder = std::env::temp_dir();
@@ -102,13 +90,13 @@ impl TemporaryFile {
             new_beside(&folder.join(name), 0o600).with_context(|| format!("cannot write to `{}`", folder.display()))?;
         let written = file.write_all(text.as_bytes());
         let path = PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()));
-        let handed = if path.exists() {
+        let temporary = if path.exists() {
             fs_err::remove_file(&named)?;
             Self { path, _file: file, named: None }
         } else {
             Self { path: named.clone(), _file: file, named: Some(named) }
         };
-        Ok(written.map(|()| handed)?)
+        Ok(written.map(|()| temporary)?)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -134,7 +122,7 @@ mod tests {
     #[test]
     fn writes_through_a_symbolic_link() {
         let folder = tempfile::tempdir().unwrap();
-        let [link, vault] = ["profiles/q.secrets.yaml", "vault/q.secrets.yaml"].map(|file| folder.path().join(file));
+        let [link, target] = ["profiles/q.secrets.yaml", "vault/q.secrets.yaml"].map(|file| folder.path().join(file));
         for name in ["profiles", "vault"] {
             fs_err::create_dir(folder.path().join(name)).unwrap();
         }
@@ -142,10 +130,10 @@ mod tests {
         for text in ["first", "second"] {
             write(&link, text, Readers::OwnerOnly).unwrap();
             assert!(link.is_symlink());
-            assert_eq!(fs_err::read_to_string(&vault).unwrap(), text);
-            assert_eq!(vault.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+            assert_eq!(fs_err::read_to_string(&target).unwrap(), text);
+            assert_eq!(target.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         }
-        assert_eq!(vault.parent().unwrap().read_dir().unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(target.parent().unwrap().read_dir().unwrap().count(), 1, "nothing is left beside it");
     }
 
     #[test]

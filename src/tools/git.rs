@@ -54,9 +54,6 @@ pub(crate) fn is_tracked(answer: Result<CommandOutput>) -> Option<bool> {
 const RULE: &str = "*.secrets.yaml";
 
 /// Returns the new content of a `.gitignore` file if it lacks the rule for secrets files, or `None` if it has the rule.
-///
-/// # Errors
-/// The file exists and cannot be read.
 pub(crate) fn missing_gitignore_rule(file: &Path) -> Result<Option<String>> {
     let mut text = input_file::read_if_present(file)?.unwrap_or_default().to_string();
     if text.lines().any(|line| line.trim() == RULE) {
@@ -75,12 +72,12 @@ mod tests {
 
     #[test]
     fn adds_the_rule_once_on_its_own_line() {
-        for there in ["", "target\n", "target"] {
+        for existing in ["", "target\n", "target"] {
             let folder = tempfile::tempdir().unwrap();
             let file = folder.path().join("profiles/.gitignore");
-            write(&file, there, Readers::Umask).unwrap();
+            write(&file, existing, Readers::Umask).unwrap();
             let text = missing_gitignore_rule(&file).unwrap().unwrap();
-            assert!(text.starts_with(there) && text.ends_with("*.secrets.yaml\n"), "{text}");
+            assert!(text.starts_with(existing) && text.ends_with("*.secrets.yaml\n"), "{text}");
             write(&file, &text, Readers::Umask).unwrap();
             assert_eq!(missing_gitignore_rule(&file).unwrap(), None);
             assert_eq!(file.parent().unwrap().read_dir().unwrap().count(), 1, "nothing half done beside it");

@@ -70,38 +70,35 @@ pub(crate) fn named(path: &Path, error: &Error) -> Error {
     Error::new(error.kind(), format!("cannot read `{}`: {error}", path.display()))
 }
 
-/// Reads the first `most` bytes of a file.
+/// Reads the first `limit` bytes of a file.
 ///
 /// # Errors
 /// The operating system reports an error; the file is a pipe, a socket or a device; or the time limit has passed.
-pub(crate) fn read_start(path: &Path, most: u64) -> Result<Zeroizing<Vec<u8>>> {
+pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
     let (sender, receiver) = mpsc::channel();
     let file = path.to_owned();
     READING.fetch_add(1, Ordering::SeqCst);
-    std::thread::spawn(move || sender.send(read_regular(&file, most)).ok());
+    std::thread::spawn(move || sender.send(read_regular(&file, limit)).ok());
     let read = receiver.recv_timeout(LIMIT);
     READING.fetch_sub(1, Ordering::SeqCst);
     read.unwrap_or_else(|_| Err(Error::new(ErrorKind::TimedOut, format!("no answer in {} s", LIMIT.as_secs()))))
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: reads the files that a user names")]
-fn read_regular(path: &Path, most: u64) -> Result<Zeroizing<Vec<u8>>> {
+fn read_regular(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
     // The type is checked first, because `open` blocks on a pipe without a writer.
-    let about = std::fs::metadata(path)?;
-    if !about.is_file() && !about.is_dir() {
+    let metadata = std::fs::metadata(path)?;
+    if !metadata.is_file() && !metadata.is_dir() {
         let text = "not a regular file; save its content to a regular file first";
         return Err(Error::new(ErrorKind::InvalidInput, text));
     }
     // The buffer has room for the whole file. If it had to grow, a copy of a secret would stay in freed memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(about.len().min(most)).unwrap_or(0) + 1));
-    std::fs::File::open(path)?.take(most).read_to_end(&mut bytes)?;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(metadata.len().min(limit)).unwrap_or(0) + 1));
+    std::fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
 /// Reads a small text file; `None` if it does not exist.
-///
-/// # Errors
-/// The file exists and cannot be read.
 pub(crate) fn read_if_present(path: &Path) -> Result<Option<Zeroizing<String>>> {
     match read_text(path, Kind::Settings) {
         Ok(text) => Ok(Some(text)),

@@ -11,7 +11,7 @@ const HEADER: &[u8; 8] = b"AMQP\0\0\x09\x01";
 /// The size in bytes of the beginning of a method frame: type, channel, size, class and method.
 const HEAD: usize = 11;
 /// The time limit for each of: resolving the host name, connecting, and the answer of the broker.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Connects to the host. If the port speaks AMQP, sends the protocol header: a broker answers with `Connection.Start`.
 ///
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The host does not answer, or the answer does not come from a broker.
 pub(crate) fn check_listener(host: &str, port: u16, speaks_amqp: bool) -> Result<(), String> {
     let stream = connect(resolve(host, port)?)?;
-    if speaks_amqp { hello(stream) } else { Ok(()) }
+    if speaks_amqp { handshake(stream) } else { Ok(()) }
 }
 
 /// Returns the address of a host name. The system resolver has no time limit, so it runs in a separate thread.
@@ -27,7 +27,7 @@ fn resolve(host: &str, port: u16) -> Result<SocketAddr, String> {
     let (sender, receiver) = mpsc::channel();
     let name = host.to_owned();
     std::thread::spawn(move || sender.send((name.as_str(), port).to_socket_addrs().map(|mut found| found.next())));
-    match receiver.recv_timeout(PATIENCE) {
+    match receiver.recv_timeout(TIMEOUT) {
         Ok(Ok(Some(address))) => Ok(address),
         Ok(Err(error)) => Err(error.to_string()),
         Ok(Ok(None)) | Err(_) => Err("the host name does not resolve yet".to_owned()),
@@ -36,12 +36,12 @@ fn resolve(host: &str, port: u16) -> Result<SocketAddr, String> {
 
 #[expect(clippy::disallowed_methods, reason = "door: the connection that proves an exposed broker to be reachable")]
 fn connect(address: SocketAddr) -> Result<TcpStream, String> {
-    let stream = TcpStream::connect_timeout(&address, PATIENCE).map_err(|error| plain(&error))?;
-    let limited = stream.set_read_timeout(Some(PATIENCE)).and_then(|()| stream.set_write_timeout(Some(PATIENCE)));
+    let stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(|error| plain(&error))?;
+    let limited = stream.set_read_timeout(Some(TIMEOUT)).and_then(|()| stream.set_write_timeout(Some(TIMEOUT)));
     limited.map(|()| stream).map_err(|error| plain(&error))
 }
 
-fn hello(mut stream: TcpStream) -> Result<(), String> {
+fn handshake(mut stream: TcpStream) -> Result<(), String> {
     let mut head = [0; HEAD];
     let answered = stream.write_all(HEADER).and_then(|()| stream.read_exact(&mut head));
     answered.map_err(|error| format!("connected, but no broker answers: {}", plain(&error)))?;
@@ -63,10 +63,10 @@ fn plain(error: &std::io::Error) -> String {
 /// packet.
 #[expect(clippy::disallowed_methods, reason = "door: asks the system for a route")]
 pub(crate) fn local_address(host: &str, port: u16) -> Option<IpAddr> {
-    let there = resolve(host, port).ok()?;
-    let any = if there.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let remote = resolve(host, port).ok()?;
+    let any = if remote.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let socket = UdpSocket::bind(any).ok()?;
-    socket.connect(there).ok()?;
+    socket.connect(remote).ok()?;
     socket.local_addr().ok().map(|address| address.ip())
 }
 

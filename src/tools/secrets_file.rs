@@ -37,29 +37,29 @@ pub fn read_file(path: &Path) -> Result<SecretStore> {
         let text = format!("`{}` is readable by other users", path.display());
         return Err(Failure::new(ExitCode::InvalidProfile, text).hint(format!("chmod 600 {}", path.display())).into());
     }
-    let text = text_of(path)?;
+    let text = read_content(path)?;
     parse_file(&text)
         .map_err(|why| Failure::new(ExitCode::InvalidProfile, format!("`{}`: {why}", path.display())).into())
 }
 
-fn text_of(path: &Path) -> Result<Zeroizing<String>> {
+fn read_content(path: &Path) -> Result<Zeroizing<String>> {
     let unreadable = |error| Failure::new(ExitCode::InvalidProfile, input_file::named(path, &error).to_string());
     Ok(input_file::read_text(path, Kind::Secrets).map_err(unreadable)?)
 }
 
 fn parse_file(text: &str) -> Result<SecretStore, String> {
-    let mut vault = SecretStore::default();
+    let mut secrets = SecretStore::default();
     if text.trim().is_empty() {
-        return Ok(vault);
+        return Ok(secrets);
     }
     let document = yaml::read(text)
-        .map_err(|m| m.first().map_or_else(String::new, |m| format!("{}{}", at(m.position), m.message)))?;
+        .map_err(|m| m.first().map_or_else(String::new, |m| format!("{}{}", position_prefix(m.position), m.message)))?;
     let Value::Object(map) = &document.value else {
         return Err("expected the keys `erlangCookie` and `password`".to_owned());
     };
-    unreplaced(&document)?;
+    reject_references(&document)?;
     for (key, value) in map {
-        let place = at(document.place(&[key.as_str()]));
+        let place = position_prefix(document.place(&[key.as_str()]));
         let Some(name) = SecretKind::BOTH.into_iter().find(|n| n.key() == key) else {
             return Err(format!("{place}unknown key; one of `erlangCookie`, `password`"));
         };
@@ -68,16 +68,16 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
         if let Some(flaw) = secret.validation_error(name) {
             return Err(format!("{place}`{key}`: {flaw}"));
         }
-        vault.insert(name, secret);
+        secrets.insert(name, secret);
     }
-    Ok(vault)
+    Ok(secrets)
 }
 
 /// Rejects references that another program should have replaced: the brokers would use the reference itself as the
 /// secret.
-fn unreplaced(document: &yaml::Document) -> Result<(), String> {
+fn reject_references(document: &yaml::Document) -> Result<(), String> {
     let refused = SecretKind::BOTH.into_iter().filter_map(|name| {
-        let (key, place) = (name.key(), at(document.place(&[name.key()])));
+        let (key, place) = (name.key(), position_prefix(document.place(&[name.key()])));
         let source = source_instead(document.value[key].as_str()?)?;
         Some(format!(
             "{place}`{key}`: mqctl replaces no references or variables here; delete the line and write \
@@ -88,7 +88,7 @@ fn unreplaced(document: &yaml::Document) -> Result<(), String> {
     if refused.is_empty() { Ok(()) } else { Err(refused.join("\n")) }
 }
 
-fn at(place: Option<(usize, usize)>) -> String {
+fn position_prefix(place: Option<(usize, usize)>) -> String {
     place.map_or_else(String::new, |(line, column)| format!("{line}:{column} "))
 }
 
@@ -126,22 +126,16 @@ pub fn backup_path(path: &Path) -> Option<PathBuf> {
 
 /// Copies the secrets file to `copy`, which only its owner can read. An existing copy is kept: its name contains the
 /// hash of the content, so it has the same content.
-///
-/// # Errors
-/// The file cannot be read, or the copy cannot be written.
 #[expect(clippy::disallowed_methods, reason = "door: copies the secrets file")]
 pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
     if copy.is_file() {
         return Ok(());
     }
-    atomic_file::write(copy, &text_of(path)?, Readers::OwnerOnly)
+    atomic_file::write(copy, &read_content(path)?, Readers::OwnerOnly)
 }
 
 /// Writes these secrets to the file, and keeps all other lines.
-///
-/// # Errors
-/// The file cannot be read or written.
-pub fn write_secrets(path: &Path, vault: &SecretStore, names: &[SecretKind]) -> Result<()> {
+pub fn write_secrets(path: &Path, secrets: &SecretStore, names: &[SecretKind]) -> Result<()> {
     ignore_in_git(path)?;
     // A file that exists must be readable: without its content, the other secret would be lost.
     let old = match input_file::read_text(path, Kind::Secrets) {
@@ -158,7 +152,7 @@ pub fn write_secrets(path: &Path, vault: &SecretStore, names: &[SecretKind]) -> 
         new.extend([line, "\n"]);
     }
     for &name in names {
-        let secret = vault.get(name).ok_or_else(|| anyhow!("no {name} to write"))?;
+        let secret = secrets.get(name).ok_or_else(|| anyhow!("no {name} to write"))?;
         // YAML accepts every JSON string, so the secret may contain any character.
         new.extend([name.key(), ": ", &secret.to_json(), "\n"]);
     }
@@ -177,15 +171,15 @@ mod tests {
     fn keeps_existing_secrets_in_a_private_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("q.secrets.yaml");
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::Password, Secret::new("with \"quotes\" # and: signs").unwrap());
-        write_secrets(&path, &vault, &[SecretKind::Password]).unwrap();
-        vault.insert(SecretKind::ErlangCookie, Secret::generate().unwrap());
-        write_secrets(&path, &vault, &[SecretKind::ErlangCookie]).unwrap();
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("with \"quotes\" # and: signs").unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
+        secrets.insert(SecretKind::ErlangCookie, Secret::generate().unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::ErlangCookie]).unwrap();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         let read = read_file(&path).unwrap();
         for name in SecretKind::BOTH {
-            assert_eq!(read.get(name).unwrap().fingerprint(), vault.get(name).unwrap().fingerprint());
+            assert_eq!(read.get(name).unwrap().fingerprint(), secrets.get(name).unwrap().fingerprint());
         }
     }
 
@@ -208,9 +202,9 @@ mod tests {
     fn rejects_a_file_readable_by_other_users() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("q.secrets.yaml");
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::Password, Secret::new("x").unwrap());
-        write_secrets(&path, &vault, &[SecretKind::Password]).unwrap();
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("x").unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
         assert!(read_file(&path).unwrap_err().to_string().contains("is readable by other users"));
     }
@@ -219,18 +213,18 @@ mod tests {
     fn replaces_a_rotated_secret() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("q.secrets.yaml");
-        let mut vault = SecretStore::default();
+        let mut secrets = SecretStore::default();
         for name in SecretKind::BOTH {
-            vault.insert(name, Secret::generate().unwrap());
+            secrets.insert(name, Secret::generate().unwrap());
         }
-        write_secrets(&path, &vault, &SecretKind::BOTH).unwrap();
-        let old = vault.get(SecretKind::Password).unwrap().fingerprint();
-        vault.insert(SecretKind::NextPassword, Secret::generate().unwrap());
-        vault.activate_next(SecretKind::Password);
-        write_secrets(&path, &vault, &[SecretKind::Password]).unwrap();
+        write_secrets(&path, &secrets, &SecretKind::BOTH).unwrap();
+        let old = secrets.get(SecretKind::Password).unwrap().fingerprint();
+        secrets.insert(SecretKind::NextPassword, Secret::generate().unwrap());
+        secrets.activate_next(SecretKind::Password);
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
         let read = read_file(&path).unwrap();
         for name in SecretKind::BOTH {
-            assert_eq!(read.get(name).unwrap().fingerprint(), vault.get(name).unwrap().fingerprint());
+            assert_eq!(read.get(name).unwrap().fingerprint(), secrets.get(name).unwrap().fingerprint());
         }
         assert_ne!(read.get(SecretKind::Password).unwrap().fingerprint(), old);
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);

@@ -41,21 +41,21 @@ impl Target {
 
     /// Returns a kubectl command for the user to paste. The command names the cluster and the namespace of this run, so
     /// that it works even if the current context changes. kubectl ignores the namespace for cluster-wide objects.
-    pub fn kubectl(&self, words: &str) -> String {
-        self.pasted("kubectl", "--context", words)
+    pub fn kubectl(&self, arguments: &str) -> String {
+        self.command_line("kubectl", "--context", arguments)
     }
 
     /// Returns a Helm command for the user to paste, for the same cluster and namespace as `kubectl`.
-    pub fn helm(&self, words: &str) -> String {
-        self.pasted("helm", "--kube-context", words)
+    pub fn helm(&self, arguments: &str) -> String {
+        self.command_line("helm", "--kube-context", arguments)
     }
 
-    fn pasted(&self, program: &str, context: &str, words: &str) -> String {
+    fn command_line(&self, program: &str, context: &str, arguments: &str) -> String {
         let file = self.kubeconfig.as_ref().map(|file| file.display().to_string());
         let flags = [("--kubeconfig", file.as_deref()), (context, self.context.as_deref())];
         let flags =
             flags.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_words::quote(value?))));
-        format!("{program}{} --namespace {} {words}", flags.collect::<String>(), self.namespace)
+        format!("{program}{} --namespace {} {arguments}", flags.collect::<String>(), self.namespace)
     }
 
     /// Returns the first line of a report: the kube context, the namespace and the release.

@@ -26,7 +26,7 @@ fn expected<T>(what: &str) -> Result<T, ParseError> {
 }
 
 /// Implements `Display` and `Serialize` for types that wrap a checked text. Both return that text.
-macro_rules! shows_as_its_text {
+macro_rules! display_as_str {
     ($($name:ident),+) => {$(
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,7 +42,7 @@ macro_rules! shows_as_its_text {
     )+};
 }
 
-shows_as_its_text!(Quantity, DnsLabel, ReleaseName);
+display_as_str!(Quantity, DnsLabel, ReleaseName);
 
 /// A Kubernetes quantity of bytes such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It is positive and at most 2^63-1 bytes,
 /// and keeps the text as it was written.
@@ -59,13 +59,11 @@ const SIZE: &str = "a size such as 8Gi";
 
 impl Quantity {
     /// Returns the quantity as it was written.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
     /// Returns the number of bytes. A fraction of a byte is rounded up, as in Kubernetes.
-    #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -88,21 +86,13 @@ impl FromStr for Quantity {
 
 /// Returns the number of bytes in one unit. The suffixes are those of the Kubernetes API reference.
 fn factor(suffix: &str) -> Option<u128> {
-    let (letter, base) = match suffix.strip_suffix('i') {
-        Some(letter) if !letter.is_empty() => (letter, 1024_u128),
-        _ => (suffix, 1000),
+    let (base, suffixes) = if suffix.ends_with('i') {
+        (1024_u128, ["", "Ki", "Mi", "Gi", "Ti", "Pi"])
+    } else {
+        (1000, ["", "k", "M", "G", "T", "P"])
     };
-    let power = match letter {
-        "" => 0,
-        "K" if base == 1024 => 1,
-        "k" if base == 1000 => 1,
-        "M" => 2,
-        "G" => 3,
-        "T" => 4,
-        "P" => 5,
-        _ => return None,
-    };
-    base.checked_pow(power)
+    let (power, _) = (0..).zip(suffixes).find(|(_, known)| *known == suffix)?;
+    Some(base.pow(power))
 }
 
 /// Returns `number * factor`, rounded up. Returns `None` if `number` is not a decimal number or the product exceeds an
@@ -125,7 +115,6 @@ fn times(number: &str, factor: u128) -> Option<u64> {
 pub struct DnsLabel(String);
 
 impl DnsLabel {
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -135,7 +124,7 @@ impl FromStr for DnsLabel {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        if is_label(text) && text.len() <= 63 {
+        if is_dns_label(text) && text.len() <= 63 {
             return Ok(Self(text.to_owned()));
         }
         expected("1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends")
@@ -145,12 +134,27 @@ impl FromStr for DnsLabel {
 /// Returns whether the text is a DNS subdomain of RFC 1123: labels with dots between them, at most 253 characters. Most
 /// Kubernetes objects have such a name.
 pub fn is_dns_name(text: &str) -> bool {
-    text.len() <= 253 && text.split('.').all(is_label)
+    text.len() <= 253 && text.split('.').all(is_dns_label)
 }
 
-fn is_label(text: &str) -> bool {
+fn is_dns_label(text: &str) -> bool {
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     !text.is_empty() && text.chars().all(inner) && !text.starts_with('-') && !text.ends_with('-')
+}
+
+/// Returns whether the text is a valid key of a label or an annotation, such as `example.com/name`.
+pub(crate) fn is_label_key(text: &str) -> bool {
+    let name = text.split_once('/').map_or(Some(text), |(domain, name)| is_dns_name(domain).then_some(name));
+    name.is_some_and(|name| !name.is_empty() && is_label_value(name))
+}
+
+pub(crate) fn is_label_value(text: &str) -> bool {
+    text.len() <= 63 && text.chars().all(is_name_char) && text.trim_matches(['.', '_', '-']) == text
+}
+
+/// Returns whether the character is allowed in labels, keys of Secrets, image tags and similar names.
+pub(crate) fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
 }
 
 /// The name of a Helm release: a DNS label of at most 40 characters that begins with a letter.
@@ -166,7 +170,6 @@ impl ReleaseName {
     /// The maximum length in characters.
     pub const LONGEST: usize = 40;
 
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -177,7 +180,7 @@ impl FromStr for ReleaseName {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let lettered = text.starts_with(|c: char| c.is_ascii_lowercase());
-        if is_label(text) && lettered && text.len() <= Self::LONGEST {
+        if is_dns_label(text) && lettered && text.len() <= Self::LONGEST {
             return Ok(Self(text.to_owned()));
         }
         expected("1 to 40 of a-z, 0-9 and `-`, a letter first, no `-` at the end")
@@ -198,29 +201,27 @@ pub fn duration(text: &str) -> Result<Duration, ParseError> {
         if let Some((number, after)) = rest.split_once(unit) {
             // At most six digits are accepted, so that nothing can overflow.
             let is_number = number.len() <= 6 && number.bytes().all(|byte| byte.is_ascii_digit());
-            let count: u64 = number.parse().ok().filter(|_| is_number).ok_or_else(no_time)?;
+            let count: u64 = number.parse().ok().filter(|_| is_number).ok_or_else(invalid_duration)?;
             seconds += count * length;
             rest = after;
         }
     }
     if text.is_empty() || !rest.is_empty() {
-        return Err(no_time());
+        return Err(invalid_duration());
     }
     Ok(Duration::from_secs(seconds))
 }
 
-fn no_time() -> ParseError {
+fn invalid_duration() -> ParseError {
     ParseError("a time such as 10m, 90s or 1h30m".to_owned())
 }
 
 /// Returns the number with its noun: `1 node`, `3 nodes`.
-#[must_use]
 pub fn format_nodes(count: u32) -> String {
     if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") }
 }
 
 /// Formats a duration in whole seconds, so that [`duration`] can parse it: `10m`, `1h30m`, `0s`.
-#[must_use]
 pub fn format_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let parts = [(seconds / 3600, 'h'), (seconds / 60 % 60, 'm'), (seconds % 60, 's')];
@@ -333,7 +334,7 @@ mod tests {
     #[test]
     fn rejects_invalid_durations() {
         for text in ["", "10", "m", "10 m", "30m1h", "1.5h", "10ms", "-5m", "+5m", "1h1h", "9999999s", "10m "] {
-            assert_eq!(duration(text), Err(no_time()), "{text}");
+            assert_eq!(duration(text), Err(invalid_duration()), "{text}");
         }
     }
 

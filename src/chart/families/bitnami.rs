@@ -3,16 +3,16 @@
 
 use super::ProfileField;
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, LOOKED_FOR, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
-    OverrideValue, PasswordRule, VolumePaths, kept, key, unread,
+    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
+    OverrideValue, PasswordRule, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
 /// The versions whose liveness probe fails until the broker has booted. In all other versions it only checks that the
 /// Erlang VM runs.
-const BOOTED: [VersionRange; 3] = [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
+const PROBE_NEEDS_BOOT: [VersionRange; 3] = [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
-const fn patient(versions: VersionRange) -> DefaultOverride {
+const fn liveness_delay(versions: VersionRange) -> DefaultOverride {
     DefaultOverride {
         versions,
         brokers: ALL,
@@ -24,17 +24,17 @@ const fn patient(versions: VersionRange) -> DefaultOverride {
 }
 
 /// The versions whose probes log in with a shell command that contains the password without quotes.
-const PROVEN: [VersionRange; 3] = [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
+const PROBE_LOGS_IN: [VersionRange; 3] = [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
-const fn in_a_word(versions: VersionRange) -> PasswordRule {
+const fn unquoted_password(versions: VersionRange) -> PasswordRule {
     PasswordRule {
         versions,
-        fits: one_word,
+        fits: is_shell_safe,
         why: "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\",
     }
 }
 
-const fn one_word(c: char) -> bool {
+const fn is_shell_safe(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
 }
 
@@ -47,19 +47,20 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     older: "have the keys of `stable`",
     identifying_keys: &[&["auth", "username"], &["clustering", "forceBoot"]],
     origin: "bitnami",
-    labels: ("app.kubernetes.io/name", "app.kubernetes.io/instance"),
+    name_label: "app.kubernetes.io/name",
+    release_label: "app.kubernetes.io/instance",
     headless: "-headless",
     claim: "data",
-    places: &[
+    volume_paths: &[
         VolumePaths {
             versions: before(12, 14, 0),
             volume: "/bitnami/rabbitmq/mnesia",
-            base: "/bitnami/rabbitmq/mnesia",
+            data_dir: "/bitnami/rabbitmq/mnesia",
         },
         VolumePaths {
             versions: from(12, 14, 0),
             volume: "/opt/bitnami/rabbitmq/.rabbitmq/mnesia",
-            base: "/opt/bitnami/rabbitmq/.rabbitmq/mnesia",
+            data_dir: "/opt/bitnami/rabbitmq/.rabbitmq/mnesia",
         },
     ],
     user: 1001,
@@ -78,17 +79,21 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         // From 15.2.0 on, the chart fails to render with an image of another vendor unless this value is set.
         key(from(15, 2, 0), &["global", "security", "allowInsecureImages"], ProfileField::AllowAnyImage),
     ],
-    passwords: &[in_a_word(PROVEN[0]), in_a_word(PROVEN[1]), in_a_word(PROVEN[2])],
+    passwords: &[
+        unquoted_password(PROBE_LOGS_IN[0]),
+        unquoted_password(PROBE_LOGS_IN[1]),
+        unquoted_password(PROBE_LOGS_IN[2]),
+    ],
     force_boot: ForceBoot::Key(&["clustering", "forceBoot"]),
-    publishes: from(8, 24, 4),
+    publishes_unready: from(8, 24, 4),
     parallel: NONE,
-    lays_cookie_once: false,
-    stops_gently: from(8, 2, 0),
+    writes_cookie_once: false,
+    waits_for_quorum: from(8, 2, 0),
     other_user: None,
-    corrections: &[
-        patient(BOOTED[0]),
-        patient(BOOTED[1]),
-        patient(BOOTED[2]),
+    overrides: &[
+        liveness_delay(PROBE_NEEDS_BOOT[0]),
+        liveness_delay(PROBE_NEEDS_BOOT[1]),
+        liveness_delay(PROBE_NEEDS_BOOT[2]),
         DefaultOverride {
             versions: from(13, 0, 0),
             brokers: ALL,
@@ -99,47 +104,47 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         },
     ],
     reserved: &[
-        kept(ALL, &["auth", "password"], NO_SECRET),
-        kept(ALL, &["auth", "erlangCookie"], NO_SECRET),
-        kept(from(12, 7, 0), &["auth", "existingSecretPasswordKey"], OWN_SECRET),
-        kept(from(12, 8, 0), &["auth", "existingSecretErlangKey"], OWN_SECRET),
-        kept(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        kept(from(10, 0, 0), &["image", "digest"], "write it into `image.tag`: TAG@sha256:…"),
-        kept(from(8, 29, 0), &["persistence", "mountPath"], LOOKED_FOR),
-        kept(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
-        kept(from(11, 2, 0), &["servicenameOverride"], LOOKED_FOR),
+        reserved(ALL, &["auth", "password"], NO_SECRET),
+        reserved(ALL, &["auth", "erlangCookie"], NO_SECRET),
+        reserved(from(12, 7, 0), &["auth", "existingSecretPasswordKey"], OWN_SECRET),
+        reserved(from(12, 8, 0), &["auth", "existingSecretErlangKey"], OWN_SECRET),
+        reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
+        reserved(from(10, 0, 0), &["image", "digest"], "write it into `image.tag`: TAG@sha256:…"),
+        reserved(from(8, 29, 0), &["persistence", "mountPath"], NEEDS_DEFAULT),
+        reserved(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
+        reserved(from(11, 2, 0), &["servicenameOverride"], NEEDS_DEFAULT),
     ],
-    unread: &[
-        unread(before(15, 5, 0), &["usePasswordFiles"], NOTHING),
-        unread(ALL, &["rabbitmq"], "auth"),
-        unread(ALL, &["replicas"], "replicaCount"),
-        unread(before(12, 7, 0), &["auth", "existingSecretPasswordKey"], NOTHING),
-        unread(before(12, 8, 0), &["auth", "existingSecretErlangKey"], NOTHING),
-        unread(before(10, 0, 0), &["image", "digest"], "image.tag"),
-        unread(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
-        unread(ALL, &["imagePullSecrets"], "image.pullSecrets"),
-        unread(ALL, &["forceBoot"], "clustering.forceBoot"),
-        unread(ALL, &["definitions"], "loadDefinition"),
-        unread(ALL, &["config"], "extraConfiguration"),
-        unread(ALL, &["customConfig"], "extraConfiguration"),
-        unread(ALL, &["customAdvancedConfig"], "advancedConfiguration"),
-        unread(ALL, &["additionalPlugins"], "extraPlugins"),
-        unread(ALL, &["env"], "extraEnvVars"),
-        unread(ALL, &["rbacEnabled"], "rbac.create"),
-        unread(ALL, &["podDisruptionBudget"], "pdb"),
-        unread(NEW, &["persistence", "accessMode"], "persistence.accessModes"),
-        unread(OLD, &["persistence", "accessModes"], "persistence.accessMode"),
-        unread(NEW, &["updateStrategyType"], "updateStrategy.type"),
-        unread(OLD, &["updateStrategy"], "updateStrategyType"),
-        unread(NEW, &["service", "port"], "service.ports.amqp"),
-        unread(OLD, &["service", "ports"], "service.port"),
-        unread(NEW, &["service", "nodePort"], "service.nodePorts.amqp"),
-        unread(OLD, &["service", "nodePorts"], "service.nodePort"),
-        unread(NEW, &["service", "managerNodePort"], "service.nodePorts.manager"),
-        unread(before(8, 27, 0), &["service", "epmdPortEnabled"], NOTHING),
-        unread(before(8, 27, 0), &["service", "distPortEnabled"], NOTHING),
-        unread(before(8, 2, 0), &["terminationGracePeriodSeconds"], NOTHING),
-        unread(before(12, 5, 0), &["persistentVolumeClaimRetentionPolicy"], NOTHING),
-        unread(before(12, 11, 0), &["resourcesPreset"], "resources"),
+    ignored: &[
+        ignored(before(15, 5, 0), &["usePasswordFiles"], NOTHING),
+        ignored(ALL, &["rabbitmq"], "auth"),
+        ignored(ALL, &["replicas"], "replicaCount"),
+        ignored(before(12, 7, 0), &["auth", "existingSecretPasswordKey"], NOTHING),
+        ignored(before(12, 8, 0), &["auth", "existingSecretErlangKey"], NOTHING),
+        ignored(before(10, 0, 0), &["image", "digest"], "image.tag"),
+        ignored(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
+        ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
+        ignored(ALL, &["forceBoot"], "clustering.forceBoot"),
+        ignored(ALL, &["definitions"], "loadDefinition"),
+        ignored(ALL, &["config"], "extraConfiguration"),
+        ignored(ALL, &["customConfig"], "extraConfiguration"),
+        ignored(ALL, &["customAdvancedConfig"], "advancedConfiguration"),
+        ignored(ALL, &["additionalPlugins"], "extraPlugins"),
+        ignored(ALL, &["env"], "extraEnvVars"),
+        ignored(ALL, &["rbacEnabled"], "rbac.create"),
+        ignored(ALL, &["podDisruptionBudget"], "pdb"),
+        ignored(NEW, &["persistence", "accessMode"], "persistence.accessModes"),
+        ignored(OLD, &["persistence", "accessModes"], "persistence.accessMode"),
+        ignored(NEW, &["updateStrategyType"], "updateStrategy.type"),
+        ignored(OLD, &["updateStrategy"], "updateStrategyType"),
+        ignored(NEW, &["service", "port"], "service.ports.amqp"),
+        ignored(OLD, &["service", "ports"], "service.port"),
+        ignored(NEW, &["service", "nodePort"], "service.nodePorts.amqp"),
+        ignored(OLD, &["service", "nodePorts"], "service.nodePort"),
+        ignored(NEW, &["service", "managerNodePort"], "service.nodePorts.manager"),
+        ignored(before(8, 27, 0), &["service", "epmdPortEnabled"], NOTHING),
+        ignored(before(8, 27, 0), &["service", "distPortEnabled"], NOTHING),
+        ignored(before(8, 2, 0), &["terminationGracePeriodSeconds"], NOTHING),
+        ignored(before(12, 5, 0), &["persistentVolumeClaimRetentionPolicy"], NOTHING),
+        ignored(before(12, 11, 0), &["resourcesPreset"], "resources"),
     ],
 };

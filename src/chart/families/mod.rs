@@ -12,6 +12,7 @@ pub(crate) mod table;
 use serde_json::{Value, json};
 
 use super::custom::CustomChart;
+use super::default_values::find;
 use super::version::Version;
 use crate::tools::yaml::sanitize;
 use table::FamilySpec;
@@ -53,8 +54,8 @@ impl ChartFamily {
         }
     }
 
-    pub(crate) fn from_name(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|dialect| dialect.as_str() == word)
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|family| family.as_str() == name)
     }
 
     /// Detects the family from the values of a release, if the chart itself is not available.
@@ -63,20 +64,20 @@ impl ChartFamily {
     }
 
     /// Detects the family from the chart's default values, which contain keys that no other family has. Returns nothing
-    /// if Chart.yaml (`about`) names the publisher of another family instead.
-    pub(crate) fn detect_from_chart(about: &Value, values: &Value) -> Option<Self> {
-        let has = |path: &&[&str]| path.iter().try_fold(values, |at, key| at.get(key)).is_some();
-        let told = Self::ALL.into_iter().find(|dialect| dialect.table().identifying_keys.iter().all(has))?;
-        let origins = [&about["home"], &about["sources"]].map(Value::to_string).concat();
-        let from = |dialect: &Self| origins.contains(dialect.table().origin);
-        (from(&told) || !Self::ALL.iter().any(from)).then_some(told)
+    /// if Chart.yaml names the publisher of another family instead.
+    pub(crate) fn detect_from_chart(chart_yaml: &Value, values: &Value) -> Option<Self> {
+        let has = |path: &&[&str]| find(values, path).is_some();
+        let detected = Self::ALL.into_iter().find(|family| family.table().identifying_keys.iter().all(has))?;
+        let origins = [&chart_yaml["home"], &chart_yaml["sources"]].map(Value::to_string).concat();
+        let is_publisher = |family: &Self| origins.contains(family.table().origin);
+        (is_publisher(&detected) || !Self::ALL.iter().any(is_publisher)).then_some(detected)
     }
 
     /// Returns why the family's table does not fit a chart of this version. `declared` means that the profile names the
     /// family: then versions that are later than the table are accepted.
     pub(crate) fn unsupported_version(self, version: &str, declared: bool) -> Option<String> {
-        let (word, table) = (self.as_str(), self.table());
-        let known = table.known.in_words();
+        let (name, table) = (self.as_str(), self.table());
+        let known = table.known;
         let Some(number) = Version::of(version) else {
             return Some(format!(
                 "`{}` is not a version, so mqctl cannot tell which keys the chart has",
@@ -85,13 +86,13 @@ impl ChartFamily {
         };
         if table.known.starts_after(number) {
             return Some(format!(
-                "mqctl knows {known} of `{word}`, and this chart is {version}: older versions {}",
+                "mqctl knows {known} of `{name}`, and this chart is {version}: older versions {}",
                 table.older
             ));
         }
         (!table.known.contains(number) && !declared).then(|| {
             format!(
-                "mqctl knows {known} of `{word}`, and this chart is {version}: if its keys are the same, add `dialect: {word}`"
+                "mqctl knows {known} of `{name}`, and this chart is {version}: if its keys are the same, add `dialect: {name}`"
             )
         })
     }
@@ -109,7 +110,7 @@ impl ValuesLayout {
     /// Returns the value of `chart.dialect` in a profile.
     pub const fn word(&self) -> &'static str {
         match self {
-            Self::Family(dialect) => dialect.as_str(),
+            Self::Family(family) => family.as_str(),
             Self::Custom(_) => CUSTOM,
         }
     }
@@ -136,17 +137,17 @@ mod tests {
 
     #[test]
     fn detects_the_family_from_default_values() {
-        let of = |values: Value| ChartFamily::detect_from_chart(&Value::Null, &values);
-        assert_eq!(of(json!({"rabbitmq": {"username": "user"}, "replicas": 1})), Some(ChartFamily::Stable));
-        assert_eq!(of(bitnami()), Some(ChartFamily::Bitnami));
+        let detect = |values: Value| ChartFamily::detect_from_chart(&Value::Null, &values);
+        assert_eq!(detect(json!({"rabbitmq": {"username": "user"}, "replicas": 1})), Some(ChartFamily::Stable));
+        assert_eq!(detect(bitnami()), Some(ChartFamily::Bitnami));
         let cloudpirates = json!({"auth": {"username": "admin", "existingErlangCookieKey": ""}, "peerDiscoveryK8sPlugin": {"enabled": false}});
-        assert_eq!(of(cloudpirates), Some(ChartFamily::CloudPirates));
+        assert_eq!(detect(cloudpirates), Some(ChartFamily::CloudPirates));
         let groundhog2k = json!({
             "authentication": {"user": null}, "clustering": {"forceBoot": false},
             "k8sPeerDiscoveryPlugin": {"enabled": false}, "storage": {"requestedSize": null},
         });
-        assert_eq!(of(groundhog2k), Some(ChartFamily::Groundhog2k));
-        assert_eq!(of(Value::Null), None);
+        assert_eq!(detect(groundhog2k), Some(ChartFamily::Groundhog2k));
+        assert_eq!(detect(Value::Null), None);
     }
 
     fn bitnami() -> Value {
@@ -155,15 +156,15 @@ mod tests {
 
     #[test]
     fn does_not_guess_the_family_of_an_unknown_repository() {
-        let of = |source: &str| ChartFamily::detect_from_chart(&json!({"sources": [source]}), &bitnami());
-        assert_eq!(of("https://github.com/bitnami/charts/tree/main/bitnami/rabbitmq"), Some(ChartFamily::Bitnami));
-        assert_eq!(of("https://git.example/mq"), Some(ChartFamily::Bitnami), "a fork that says nothing");
-        assert_eq!(of("https://github.com/CloudPirates-io/helm-charts/tree/main/charts/rabbitmq"), None);
+        let detect = |source: &str| ChartFamily::detect_from_chart(&json!({"sources": [source]}), &bitnami());
+        assert_eq!(detect("https://github.com/bitnami/charts/tree/main/bitnami/rabbitmq"), Some(ChartFamily::Bitnami));
+        assert_eq!(detect("https://git.example/mq"), Some(ChartFamily::Bitnami), "a fork that says nothing");
+        assert_eq!(detect("https://github.com/CloudPirates-io/helm-charts/tree/main/charts/rabbitmq"), None);
     }
 
     #[test]
     fn rejects_unknown_chart_versions() {
-        let refused = |dialect: ChartFamily, version| dialect.unsupported_version(version, false);
+        let refused = |family: ChartFamily, version| family.unsupported_version(version, false);
         assert_eq!(refused(ChartFamily::Bitnami, "16.0.16"), None);
         assert_eq!(
             refused(ChartFamily::Bitnami, "6.28.1").unwrap(),

@@ -49,15 +49,7 @@ impl ProfileField {
             Self::Registry | Self::AllowAnyImage => Some("image.repository"),
             Self::Secret => Some("release"),
             Self::SecretKey(_) => Some("mqctl's Secret"),
-            Self::Repository
-            | Self::RepositoryWithRegistry
-            | Self::Tag
-            | Self::Image
-            | Self::Replicas
-            | Self::Class
-            | Self::Size
-            | Self::Username
-            | Self::SecretValue(_) => None,
+            _ => None,
         }
     }
 
@@ -67,7 +59,7 @@ impl ProfileField {
     }
 
     /// Returns whether the value contains this field of the profile.
-    pub(crate) fn says(self, field: &str) -> bool {
+    pub(crate) fn contains(self, field: &str) -> bool {
         let both = self == Self::Image && field == "image.tag";
         self.derived_from().is_none() && (self.field() == field || both)
     }

@@ -81,7 +81,7 @@ struct Row {
 }
 
 impl Row {
-    fn of(line: &str) -> Option<Self> {
+    fn parse(line: &str) -> Option<Self> {
         let words = shell_words::split(line).unwrap();
         let verb = match words.first()?.as_str() {
             "row" | "refuses" => Verb::Read,
@@ -97,7 +97,7 @@ impl Row {
     }
 
     /// Returns whether one of the row's keys is this path or lies below it.
-    fn holds(&self, path: &[impl AsRef<str>]) -> bool {
+    fn has_key(&self, path: &[impl AsRef<str>]) -> bool {
         let below = |key: &Vec<String>| key.len() >= path.len() && key.iter().zip(path).all(|(a, b)| a == b.as_ref());
         self.keys.iter().any(below)
     }
@@ -105,21 +105,21 @@ impl Row {
 
 fn rows() -> Vec<Row> {
     let lines = LINES.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.filter_map(Row::of).collect()
+    lines.filter_map(Row::parse).collect()
 }
 
 /// Returns whether a version of the family reads this key. `family` is the value of `chart.dialect`.
 pub(crate) fn is_read(family: &str, path: &[String]) -> bool {
-    rows().iter().any(|row| row.verb == Verb::Read && row.family.as_str() == family && row.holds(path))
+    rows().iter().any(|row| row.verb == Verb::Read && row.family.as_str() == family && row.has_key(path))
 }
 
 /// Returns the values of a family that mqctl sets, overrides or reserves, each with its versions.
-fn gone_by(family: ChartFamily) -> Vec<(VersionRange, Path)> {
+fn used_keys(family: ChartFamily) -> Vec<(VersionRange, Path)> {
     let table = family.table();
-    let told = table.mapped.iter().map(|key| (key.versions, key.path));
-    let corrected = table.corrections.iter().map(|one| (one.versions, one.path));
-    let kept = table.reserved.iter().map(|kept| (kept.versions, kept.path));
-    let mut all: Vec<_> = told.chain(corrected).chain(kept).collect();
+    let mapped = table.mapped.iter().map(|key| (key.versions, key.path));
+    let corrected = table.overrides.iter().map(|one| (one.versions, one.path));
+    let reserved = table.reserved.iter().map(|reserved| (reserved.versions, reserved.path));
+    let mut all: Vec<_> = mapped.chain(corrected).chain(reserved).collect();
     all.push((ALL, &[POLICY]));
     if let ForceBoot::Key(key) = table.force_boot {
         all.push((ALL, key));
@@ -131,9 +131,9 @@ fn gone_by(family: ChartFamily) -> Vec<(VersionRange, Path)> {
 fn all_used_keys_have_an_effect() {
     let rows = rows();
     for family in ChartFamily::ALL {
-        for (versions, path) in gone_by(family) {
+        for (versions, path) in used_keys(family) {
             let seen = |row: &Row| {
-                row.verb == Verb::Read && row.family == family && versions.contains(row.version) && row.holds(path)
+                row.verb == Verb::Read && row.family == family && versions.contains(row.version) && row.has_key(path)
             };
             assert!(rows.iter().any(seen), "{family:?}: no row shows what {path:?} does");
         }
@@ -143,7 +143,7 @@ fn all_used_keys_have_an_effect() {
 #[test]
 fn rejects_all_keys_that_a_chart_ignores() {
     for row in rows().iter().filter(|row| row.verb == Verb::Unread) {
-        let refused = row.family.table().refused(row.version).any(|(path, _)| row.holds(path));
+        let refused = row.family.table().refused(row.version).any(|(path, _)| row.has_key(path));
         assert!(refused, "{row:?} is taken");
     }
 }
@@ -152,14 +152,18 @@ fn rejects_all_keys_that_a_chart_ignores() {
 fn rejected_keys_were_recorded_as_ignored() {
     let rows = rows();
     for family in ChartFamily::ALL {
-        for unread in family.table().unread {
-            let of = |row: &&Row| row.family == family && unread.versions.contains(row.version);
-            let seen = |row: &Row| row.verb == Verb::Unread && row.holds(unread.path);
-            assert!(rows.iter().filter(of).any(seen), "{family:?}: no row shows that {:?} is unread", unread.path);
-            let instead: Vec<&str> = unread.instead.split('.').collect();
-            let read = |row: &Row| row.verb == Verb::Read && row.holds(&instead);
-            let advised = unread.instead.is_empty() || rows.iter().filter(of).any(read);
-            assert!(advised, "{family:?}: no row shows what {} does", unread.instead);
+        for ignored in family.table().ignored {
+            let applies = |row: &&Row| row.family == family && ignored.versions.contains(row.version);
+            let seen = |row: &Row| row.verb == Verb::Unread && row.has_key(ignored.path);
+            assert!(
+                rows.iter().filter(applies).any(seen),
+                "{family:?}: no row shows that {:?} is unread",
+                ignored.path
+            );
+            let instead: Vec<&str> = ignored.instead.split('.').collect();
+            let read = |row: &Row| row.verb == Verb::Read && row.has_key(&instead);
+            let advised = ignored.instead.is_empty() || rows.iter().filter(applies).any(read);
+            assert!(advised, "{family:?}: no row shows what {} does", ignored.instead);
         }
     }
 }
@@ -168,8 +172,8 @@ fn rejected_keys_were_recorded_as_ignored() {
 #[test]
 fn keys_with_an_effect_are_rejected_only_for_other_reasons() {
     for row in rows().iter().filter(|row| row.verb == Verb::Read) {
-        let unread = row.family.table().unread(row.version).any(|path| row.holds(path));
-        assert!(!unread, "{row:?} has an effect, and is refused as if it had none");
+        let ignored = row.family.table().ignored(row.version).any(|path| row.has_key(path));
+        assert!(!ignored, "{row:?} has an effect, and is refused as if it had none");
     }
 }
 

@@ -4,12 +4,12 @@
 
 use super::ProfileField;
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, LOOKED_FOR, NO_SECRET, NOTHING, OWN_VOLUMES, PasswordRule,
-    VolumePaths, kept, key, unread,
+    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES,
+    PasswordRule, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, between};
 
-const fn in_a_url(c: char) -> bool {
+const fn is_url_safe(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | '~')
 }
 
@@ -18,13 +18,14 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     older: "are not known",
     identifying_keys: &[&["rabbitmq", "username"]],
     origin: "bitnami",
-    labels: ("app", "release"),
+    name_label: "app",
+    release_label: "release",
     headless: "-headless",
     claim: "data",
-    places: &[VolumePaths {
+    volume_paths: &[VolumePaths {
         versions: ALL,
         volume: "/opt/bitnami/rabbitmq/var/lib/rabbitmq",
-        base: "/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia",
+        data_dir: "/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia",
     }],
     user: 1001,
     mapped: &[
@@ -42,16 +43,16 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     ],
     passwords: &[PasswordRule {
         versions: ALL,
-        fits: in_a_url,
+        fits: is_url_safe,
         why: "the chart puts it into a URL and a sed script without escaping; use letters, digits and -._~",
     }],
     force_boot: ForceBoot::Key(&["forceBoot", "enabled"]),
-    publishes: NONE,
+    publishes_unready: NONE,
     parallel: NONE,
-    lays_cookie_once: false,
-    stops_gently: NONE,
+    writes_cookie_once: false,
+    waits_for_quorum: NONE,
     other_user: None,
-    corrections: &[DefaultOverride {
+    overrides: &[DefaultOverride {
         versions: ALL,
         brokers: ALL,
         path: &["livenessProbe", "initialDelaySeconds"],
@@ -60,35 +61,35 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         why: "a broker may wait 300 s for its peers, but the default probe kills it after 270 s",
     }],
     reserved: &[
-        kept(ALL, &["rabbitmq", "password"], NO_SECRET),
-        kept(ALL, &["rabbitmq", "erlangCookie"], NO_SECRET),
-        kept(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
-        kept(ALL, &["persistence", "path"], LOOKED_FOR),
+        reserved(ALL, &["rabbitmq", "password"], NO_SECRET),
+        reserved(ALL, &["rabbitmq", "erlangCookie"], NO_SECRET),
+        reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
+        reserved(ALL, &["persistence", "path"], NEEDS_DEFAULT),
     ],
-    unread: &[
-        unread(ALL, &["auth"], "rabbitmq"),
-        unread(ALL, &["replicaCount"], "replicas"),
-        unread(ALL, &["clustering"], "rabbitmq.clustering"),
-        unread(ALL, &["clusterDomain"], "rabbitmq.clustering.k8s_domain"),
-        unread(ALL, &["rabbitmq", "existingSecretPasswordKey"], NOTHING),
-        unread(ALL, &["rabbitmq", "existingSecretErlangKey"], NOTHING),
-        unread(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
-        unread(ALL, &["imagePullSecrets"], "image.pullSecrets"),
-        unread(ALL, &["loadDefinition"], "rabbitmq.loadDefinition"),
-        unread(ALL, &["extraConfiguration"], "rabbitmq.extraConfiguration"),
-        unread(ALL, &["advancedConfiguration"], "rabbitmq.advancedConfiguration"),
-        unread(ALL, &["extraPlugins"], "rabbitmq.extraPlugins"),
-        unread(ALL, &["extraEnvVars"], "rabbitmq.env"),
-        unread(ALL, &["updateStrategyType"], "updateStrategy.type"),
-        unread(ALL, &["persistence", "accessModes"], "persistence.accessMode"),
-        unread(ALL, &["service", "nodePorts"], "service.nodePort"),
-        unread(ALL, &["service", "managerNodePort"], NOTHING),
-        unread(ALL, &["service", "epmdPortEnabled"], NOTHING),
-        unread(ALL, &["service", "distPortEnabled"], NOTHING),
-        unread(ALL, &["rbac"], "rbacEnabled"),
-        unread(ALL, &["pdb"], "podDisruptionBudget"),
-        unread(ALL, &["terminationGracePeriodSeconds"], NOTHING),
-        unread(ALL, &["persistentVolumeClaimRetentionPolicy"], NOTHING),
-        unread(ALL, &["resourcesPreset"], "resources"),
+    ignored: &[
+        ignored(ALL, &["auth"], "rabbitmq"),
+        ignored(ALL, &["replicaCount"], "replicas"),
+        ignored(ALL, &["clustering"], "rabbitmq.clustering"),
+        ignored(ALL, &["clusterDomain"], "rabbitmq.clustering.k8s_domain"),
+        ignored(ALL, &["rabbitmq", "existingSecretPasswordKey"], NOTHING),
+        ignored(ALL, &["rabbitmq", "existingSecretErlangKey"], NOTHING),
+        ignored(ALL, &["image", "imagePullPolicy"], "image.pullPolicy"),
+        ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
+        ignored(ALL, &["loadDefinition"], "rabbitmq.loadDefinition"),
+        ignored(ALL, &["extraConfiguration"], "rabbitmq.extraConfiguration"),
+        ignored(ALL, &["advancedConfiguration"], "rabbitmq.advancedConfiguration"),
+        ignored(ALL, &["extraPlugins"], "rabbitmq.extraPlugins"),
+        ignored(ALL, &["extraEnvVars"], "rabbitmq.env"),
+        ignored(ALL, &["updateStrategyType"], "updateStrategy.type"),
+        ignored(ALL, &["persistence", "accessModes"], "persistence.accessMode"),
+        ignored(ALL, &["service", "nodePorts"], "service.nodePort"),
+        ignored(ALL, &["service", "managerNodePort"], NOTHING),
+        ignored(ALL, &["service", "epmdPortEnabled"], NOTHING),
+        ignored(ALL, &["service", "distPortEnabled"], NOTHING),
+        ignored(ALL, &["rbac"], "rbacEnabled"),
+        ignored(ALL, &["pdb"], "podDisruptionBudget"),
+        ignored(ALL, &["terminationGracePeriodSeconds"], NOTHING),
+        ignored(ALL, &["persistentVolumeClaimRetentionPolicy"], NOTHING),
+        ignored(ALL, &["resourcesPreset"], "resources"),
     ],
 };

@@ -1,6 +1,8 @@
 //! The format of the table that describes a chart family. Rows that do not apply to all versions have a range of
 //! versions. Pure.
 
+use std::fmt;
+
 use serde_json::Value;
 
 use super::ProfileField;
@@ -20,13 +22,16 @@ pub(crate) struct FamilySpec {
     pub(crate) identifying_keys: &'static [Path],
     /// A text that `home` or `sources` in the family's Chart.yaml contain.
     pub(crate) origin: &'static str,
-    /// The label with the chart's name, and the label with the release's name.
-    pub(crate) labels: (&'static str, &'static str),
+    /// The label with the chart's name.
+    pub(crate) name_label: &'static str,
+    /// The label with the release's name.
+    pub(crate) release_label: &'static str,
     /// The ending of the headless Service's name, after the StatefulSet's name.
     pub(crate) headless: &'static str,
     /// The name of the volume claim template.
     pub(crate) claim: &'static str,
-    pub(crate) places: &'static [VolumePaths],
+    /// Never empty.
+    pub(crate) volume_paths: &'static [VolumePaths],
     /// The id of the user that the broker runs as.
     pub(crate) user: u32,
     pub(crate) mapped: &'static [ValueMapping],
@@ -35,20 +40,20 @@ pub(crate) struct FamilySpec {
     pub(crate) force_boot: ForceBoot,
     /// The versions whose headless Service also publishes pods that are not ready. Brokers that wait for each other
     /// need this to connect.
-    pub(crate) publishes: VersionRange,
+    pub(crate) publishes_unready: VersionRange,
     /// The versions that create all pods at once by default.
     pub(crate) parallel: VersionRange,
     /// Whether the chart writes the Erlang cookie to a volume only once. A new cookie in the Secret then reaches no
     /// broker.
-    pub(crate) lays_cookie_once: bool,
+    pub(crate) writes_cookie_once: bool,
     /// The versions in which a stopping broker waits until no queue loses its majority.
-    pub(crate) stops_gently: VersionRange,
+    pub(crate) waits_for_quorum: VersionRange,
     /// The value that can name the first user in a chart that also reads the name from a Secret, as mqctl does. The
     /// second part is the user that the chart creates if neither contains a name.
     pub(crate) other_user: Option<(Path, &'static str)>,
-    pub(crate) corrections: &'static [DefaultOverride],
+    pub(crate) overrides: &'static [DefaultOverride],
     pub(crate) reserved: &'static [ReservedValue],
-    pub(crate) unread: &'static [IgnoredValue],
+    pub(crate) ignored: &'static [IgnoredValue],
 }
 
 /// The path at which the broker's container mounts its volume, and the folder that contains the data folders of the
@@ -57,7 +62,7 @@ pub(crate) struct FamilySpec {
 pub(crate) struct VolumePaths {
     pub(crate) versions: VersionRange,
     pub(crate) volume: &'static str,
-    pub(crate) base: &'static str,
+    pub(crate) data_dir: &'static str,
 }
 
 /// A value that mqctl sets from the profile.
@@ -137,11 +142,11 @@ pub(crate) const fn key(versions: VersionRange, path: Path, field: ProfileField)
     ValueMapping { versions, path, field }
 }
 
-pub(crate) const fn kept(versions: VersionRange, path: Path, why: &'static str) -> ReservedValue {
+pub(crate) const fn reserved(versions: VersionRange, path: Path, why: &'static str) -> ReservedValue {
     ReservedValue { versions, path, why }
 }
 
-pub(crate) const fn unread(versions: VersionRange, path: Path, instead: &'static str) -> IgnoredValue {
+pub(crate) const fn ignored(versions: VersionRange, path: Path, instead: &'static str) -> IgnoredValue {
     IgnoredValue { versions, path, instead }
 }
 
@@ -153,7 +158,7 @@ pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `cre
 /// Why the profile must not name an existing volume claim.
 pub(crate) const OWN_VOLUMES: &str = "each broker needs its own volume; delete this key";
 /// Why paths and names must keep the chart's defaults.
-pub(crate) const LOOKED_FOR: &str = "mqctl relies on the chart's default; delete this key";
+pub(crate) const NEEDS_DEFAULT: &str = "mqctl relies on the chart's default; delete this key";
 /// Why the names of the keys in the Secret must keep the chart's defaults.
 pub(crate) const OWN_SECRET: &str = "mqctl's Secret has the chart's default keys; delete this key";
 
@@ -173,29 +178,31 @@ impl FamilySpec {
     }
 
     /// Returns the mount path of the volume, and the folder that contains the data folders of the brokers.
-    pub(crate) fn place(&self, version: Version) -> (&'static str, &'static str) {
-        let place = self.places.iter().find(|place| place.versions.contains(version));
-        place.or(self.places.last()).map_or(("", ""), |place| (place.volume, place.base))
+    pub(crate) fn paths(&self, version: Version) -> &VolumePaths {
+        let matching = self.volume_paths.iter().find(|paths| paths.versions.contains(version));
+        matching.unwrap_or(&self.volume_paths[self.volume_paths.len() - 1])
     }
 
     /// Returns the values that a chart of this version accepts but ignores.
-    pub(crate) fn unread(&self, version: Version) -> impl Iterator<Item = Path> {
-        self.unread.iter().filter(move |unread| unread.versions.contains(version)).map(|unread| unread.path)
+    pub(crate) fn ignored(&self, version: Version) -> impl Iterator<Item = Path> {
+        self.ignored.iter().filter(move |ignored| ignored.versions.contains(version)).map(|ignored| ignored.path)
     }
 
     /// Returns the paths that `values:` of the profile must not contain, each with the reason.
     pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
-        let kept = self.reserved.iter().filter(move |kept| kept.versions.contains(version));
-        let unread = self.unread.iter().filter(move |unread| unread.versions.contains(version));
-        kept.map(|kept| (kept.path, kept.why.to_owned())).chain(unread.map(|unread| (unread.path, unread.in_words())))
+        let reserved = self.reserved.iter().filter(move |reserved| reserved.versions.contains(version));
+        let ignored = self.ignored.iter().filter(move |ignored| ignored.versions.contains(version));
+        reserved
+            .map(|reserved| (reserved.path, reserved.why.to_owned()))
+            .chain(ignored.map(|ignored| (ignored.path, ignored.to_string())))
     }
 }
 
-impl IgnoredValue {
-    fn in_words(&self) -> String {
-        if self.instead.is_empty() {
-            return "this chart ignores this key and has no other one for it".to_owned();
+impl fmt::Display for IgnoredValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.instead {
+            NOTHING => f.write_str("this chart ignores this key and has no other one for it"),
+            key => write!(f, "this chart ignores this key; use `{key}`"),
         }
-        format!("this chart ignores this key; use `{}`", self.instead)
     }
 }

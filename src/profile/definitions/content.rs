@@ -131,14 +131,14 @@ impl DefinitionsFile {
     }
 
     pub(crate) fn text(&self) -> Result<Zeroizing<String>, Failure> {
-        input_file::read_text(&self.file, input_file::Kind::Definitions).map_err(|error| self.wrong(&reason(&error)))
+        input_file::read_text(&self.file, input_file::Kind::Definitions).map_err(|error| self.invalid(&reason(&error)))
     }
 
     pub(crate) fn parsed(&self, text: &str) -> Result<Map<String, Value>, Failure> {
-        parse(text).map_err(|why| self.wrong(&why))
+        parse(text).map_err(|why| self.invalid(&why))
     }
 
-    fn wrong(&self, why: &str) -> Failure {
+    fn invalid(&self, why: &str) -> Failure {
         let text = format!("`definitions`: `{}`: {why}", self.file.display());
         Failure::new(ExitCode::InvalidProfile, text)
             .hint("rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions")
@@ -155,7 +155,7 @@ impl DefinitionsFile {
 }
 
 /// Returns the reason without the path, because the message already contains the path.
-pub(crate) fn reason(error: &std::io::Error) -> String {
+fn reason(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::NotFound => "file not found".to_owned(),
         // An error with an error code comes from the operating system. Its kind says enough.
@@ -193,14 +193,14 @@ impl Definitions {
         }
     }
 
-    /// Returns the definitions that a migration imports from a broker's export, without the user `but`. Returns `None`
+    /// Returns the definitions that a migration imports from a broker's export, without the user `excluded_user`. Returns `None`
     /// if the value is not an export.
-    pub(crate) fn from_export(exported: Value, but: &str) -> Option<Self> {
+    pub(crate) fn from_export(exported: Value, excluded_user: &str) -> Option<Self> {
         let Value::Object(map) = exported else { return None };
-        Some(Self::select(map, but, true))
+        Some(Self::select(map, excluded_user, true))
     }
 
-    pub(crate) fn of(&self, kind: &Kind) -> &[Value] {
+    pub(crate) fn entries(&self, kind: &Kind) -> &[Value] {
         entries(&self.map, kind.key)
     }
 
@@ -210,8 +210,8 @@ impl Definitions {
 
     /// Returns a text such as `1 virtual host, 2 users, 3 queues`.
     pub fn summary(&self) -> String {
-        let counted = KINDS.iter().filter(|kind| !self.of(kind).is_empty());
-        counted.map(|kind| counted_words(self.of(kind).len(), kind.word)).collect::<Vec<_>>().join(", ")
+        let counted = KINDS.iter().filter(|kind| !self.entries(kind).is_empty());
+        counted.map(|kind| counted_words(self.entries(kind).len(), kind.word)).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns the definitions as base64, which needs no quoting in an Erlang expression.
@@ -227,7 +227,7 @@ impl Definitions {
         for kind in &KINDS {
             let existing = exported[kind.key].as_array().map_or(&[][..], Vec::as_slice);
             let is_same = |a: &Value, b: &Value| kind.identity.iter().all(|field| a[*field] == b[*field]);
-            for entry in self.of(kind) {
+            for entry in self.entries(kind) {
                 if !may_be_missing(kind, entry) && !existing.iter().any(|other| is_same(entry, other)) {
                     missing.push(kind.describe(entry));
                 }
@@ -249,7 +249,7 @@ pub(super) fn version(map: &Map<String, Value>) -> Option<&str> {
 
 /// Removes an undefined default queue type. RabbitMQ 3.11 to 3.13 export it for a virtual host that has no default
 /// queue type, and 4.0 refuses it.
-pub(crate) fn remove_undefined_queue_type(vhost: &mut Value) {
+fn remove_undefined_queue_type(vhost: &mut Value) {
     const KEY: &str = "default_queue_type";
     for pointer in ["", "/metadata"] {
         if let Some(Value::Object(map)) = vhost.pointer_mut(pointer)

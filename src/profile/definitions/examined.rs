@@ -1,10 +1,9 @@
 //! Checks a definitions file and lists all faults with their positions.
 
 use serde_json::{Map, Value};
-use zeroize::Zeroizing;
 
-use super::faults::{self, Broker, Fault};
-use super::{Definitions, DefinitionsDiff, DefinitionsFile, Import, KINDS, LeftOut, place};
+use super::faults::{self, Fault};
+use super::{Definitions, DefinitionsDiff, DefinitionsFile, Import, KINDS, LeftOut, position};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{InvalidProfile, Profile};
@@ -34,11 +33,12 @@ impl DefinitionsFile {
         let map = self.parsed(&text)?;
         let (mut faults, mut plugins) = (find_malformed_entries(&map), None);
         if faults.is_empty() {
-            (faults, plugins) = faults::of(&map, &self.excluded_user, &Broker::of(profile));
+            (faults, plugins) = faults::find(&map, &self.excluded_user, profile);
         }
         let (errors, warnings): (Vec<Fault>, Vec<Fault>) = faults.into_iter().partition(|fault| fault.is_error);
-        let placed = |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.placed(&text)).collect());
-        let (mistakes, warnings) = (placed(errors), placed(warnings));
+        let locate =
+            |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(&text)).collect());
+        let (mistakes, warnings) = (locate(errors), locate(warnings));
         Ok(Examined { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
     }
 }
@@ -74,7 +74,7 @@ impl Examined {
 
     /// Returns what the file defines, and how many entries are left out.
     pub(crate) fn summary(&self) -> String {
-        let left_out = self.content.left_out.in_short().map_or_else(String::new, |words| format!("; {words}"));
+        let left_out = self.content.left_out.summary().map_or_else(String::new, |words| format!("; {words}"));
         format!("{}{left_out}", self.content.summary())
     }
 
@@ -87,9 +87,7 @@ impl Examined {
         let (summary, left_out) = (self.content.summary(), self.content.left_out.clone());
         Ok(Import { warnings: self.warnings(), definitions: self.definitions, summary, left_out, growth: None })
     }
-}
 
-impl Examined {
     /// Returns an import of the entries that a broker lacks or has with other values. `exported` is the broker's
     /// export. Returns `None` if the broker has all entries.
     ///
@@ -109,13 +107,13 @@ impl Examined {
 }
 
 impl Fault {
-    fn placed(self, text: &Zeroizing<String>) -> Diagnostic {
+    fn into_diagnostic(self, text: &str) -> Diagnostic {
         let step = |step: &str| match step.parse::<usize>() {
             Ok(n) => format!("[{n}]"),
             Err(_) => format!(".{step}"),
         };
         let path = self.path.split('/').map(step).collect::<Vec<_>>().concat().trim_start_matches('.').to_owned();
-        Diagnostic { position: place::of(text, &self.path), path, message: self.text }
+        Diagnostic { position: position::find(text, &self.path), path, message: self.text }
     }
 }
 

@@ -33,8 +33,11 @@ impl Fault {
     }
 }
 
-/// What the profile says about the brokers that import the file.
-pub(super) struct Broker {
+/// The check of one file against the profile's brokers, with the faults that it has found so far.
+struct Checker<'a> {
+    content: &'a Map<String, Value>,
+    own_user: &'a str,
+    filter: ImportFilter<'a>,
     /// `None` if the image's tag contains no version.
     series: Option<Series>,
     /// The enabled plugins. For an external chart, all values of the profile as one text, because any of them may name
@@ -42,56 +45,41 @@ pub(super) struct Broker {
     plugins: Vec<String>,
     /// Whether the profile lists all plugins, as it does for the built-in chart.
     lists_plugins: bool,
-}
-
-impl Broker {
-    pub(super) fn of(profile: &Profile) -> Self {
-        let lists_plugins = profile.chart == ChartRef::Builtin;
-        let listed = profile.values.get("plugins").and_then(Value::as_array).filter(|_| lists_plugins);
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let plugins = match listed {
-            Some(all) => all.iter().map(text).collect(),
-            None if lists_plugins => chart_change::BUILTIN_PLUGINS.map(str::to_owned).to_vec(),
-            None => vec![Value::Object(profile.values.clone()).to_string()],
-        };
-        Self { series: Series::of(&profile.image.tag), plugins, lists_plugins }
-    }
-
-    /// Returns the series of the image, or a current series if the image's tag contains no version.
-    fn series(&self) -> Series {
-        self.series.unwrap_or(Series(4, 3))
-    }
-
-    fn has_plugin(&self, stem: &str) -> bool {
-        self.plugins.iter().any(|plugin| plugin.contains(stem))
-    }
-}
-
-/// The check of one file, with the faults that it has found so far.
-struct Examination<'a> {
-    content: &'a Map<String, Value>,
-    own_user: &'a str,
-    broker: &'a Broker,
-    filter: ImportFilter<'a>,
     found: Vec<Fault>,
     missing_plugins: BTreeSet<&'static str>,
 }
 
 /// Returns all faults, and the complete list of plugins for the profile if the profile lists plugins and lacks some.
-pub(super) fn of(content: &Map<String, Value>, own_user: &str, broker: &Broker) -> (Vec<Fault>, Option<Vec<String>>) {
+pub(super) fn find(
+    content: &Map<String, Value>,
+    own_user: &str,
+    profile: &Profile,
+) -> (Vec<Fault>, Option<Vec<String>>) {
+    let lists_plugins = profile.chart == ChartRef::Builtin;
+    let plugins = match profile.values.get("plugins").and_then(Value::as_array) {
+        _ if !lists_plugins => vec![Value::Object(profile.values.clone()).to_string()],
+        Some(listed) => listed.iter().map(|plugin| plugin.as_str().unwrap_or_default().to_owned()).collect(),
+        None => chart_change::BUILTIN_PLUGINS.map(str::to_owned).to_vec(),
+    };
     let filter = ImportFilter::new(content, own_user, false);
-    let mut examination =
-        Examination { content, own_user, broker, filter, found: Vec::new(), missing_plugins: BTreeSet::new() };
-    examination.run();
-    let Examination { found, missing_plugins, .. } = examination;
-    if missing_plugins.is_empty() || !broker.lists_plugins {
-        return (found, None);
-    }
-    let missing = missing_plugins.into_iter().map(str::to_owned);
-    (found, Some(broker.plugins.iter().cloned().chain(missing).collect()))
+    let series = Series::of(&profile.image.tag);
+    let mut checker = Checker {
+        content,
+        own_user,
+        filter,
+        series,
+        plugins,
+        lists_plugins,
+        found: Vec::new(),
+        missing_plugins: BTreeSet::new(),
+    };
+    checker.run();
+    let lacks_plugins = lists_plugins && !checker.missing_plugins.is_empty();
+    checker.plugins.extend(checker.missing_plugins.into_iter().map(str::to_owned));
+    (checker.found, lacks_plugins.then_some(checker.plugins))
 }
 
-impl<'a> Examination<'a> {
+impl<'a> Checker<'a> {
     fn run(&mut self) {
         for (n, user) in self.imported("users") {
             let faults = users::faults(user, version(self.content)).into_iter();
@@ -107,6 +95,11 @@ impl<'a> Examination<'a> {
         self.queues();
         self.bindings();
         self.nulls();
+    }
+
+    /// Returns the series of the image, or a current series if the image's tag contains no version.
+    fn series(&self) -> Series {
+        self.series.unwrap_or(Series(4, 3))
     }
 
     fn all(&self, kind: &str) -> &'a [Value] {
@@ -137,7 +130,7 @@ impl<'a> Examination<'a> {
         let vhosts = self.names("vhosts");
         for kind in KINDS.iter().filter(|kind| kind.identity.contains(&"vhost")) {
             for (n, entry) in self.imported(kind.key) {
-                let vhost = word(entry, "vhost");
+                let vhost = text_field(entry, "vhost");
                 if vhost != "/" && !vhosts.contains(vhost) {
                     let text = format!("virtual host `{vhost}` is not in the file: add it to `vhosts`");
                     self.error(format!("{}/{n}/vhost", kind.key), text);
@@ -149,7 +142,7 @@ impl<'a> Examination<'a> {
     fn permissions(&mut self, kind: &str) {
         let users = self.names("users");
         for (n, permission) in self.imported(kind) {
-            let user = word(permission, "user");
+            let user = text_field(permission, "user");
             if user != self.own_user && !users.contains(user) {
                 let text = format!("user `{user}` is not in the file: add it to `users`, or delete the permission");
                 self.error(format!("{kind}/{n}/user"), text);
@@ -159,7 +152,7 @@ impl<'a> Examination<'a> {
 
     fn parameters(&mut self) {
         for (n, parameter) in self.imported("parameters") {
-            let (component, name) = (word(parameter, "component"), word(parameter, "name"));
+            let (component, name) = (text_field(parameter, "component"), text_field(parameter, "name"));
             let subject = format!("{component} `{name}`");
             self.require(&format!("parameters/{n}/component"), &subject, component, known::component(component));
             if component == "shovel" {
@@ -191,12 +184,12 @@ impl<'a> Examination<'a> {
     fn policies(&mut self) {
         const TARGETS: [&str; 6] = ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
         for (n, policy) in self.imported("policies") {
-            let subject = format!("policy `{}`", word(policy, "name"));
+            let subject = format!("policy `{}`", text_field(policy, "name"));
             let path = format!("policies/{n}/definition");
             let keys = policy["definition"].as_object().into_iter().flat_map(Map::keys);
             let mut removed = Vec::new();
             for key in keys {
-                match known::policy_key(key, self.broker.series()) {
+                match known::policy_key(key, self.series()) {
                     Support::Removed(_) => removed.push(format!("`{key}`")),
                     support => self.require(&format!("{path}/{key}"), &subject, key, support),
                 }
@@ -219,15 +212,15 @@ impl<'a> Examination<'a> {
     /// Adds an error if the image has a known version up to 4.3. For other images adds a warning, because RabbitMQ may
     /// accept the value.
     fn refused(&mut self, path: String, text: String) {
-        let is_error = self.broker.series.is_some_and(|series| series <= Series(4, 3));
+        let is_error = self.series.is_some_and(|series| series <= Series(4, 3));
         self.found.push(Fault { path, text, is_error });
     }
 
     fn exchanges(&mut self) {
         for (n, exchange) in self.imported("exchanges") {
-            let (name, kind) = (word(exchange, "name"), word(exchange, "type"));
+            let (name, kind) = (text_field(exchange, "name"), text_field(exchange, "type"));
             if !is_built_in(name) {
-                let support = known::exchange_type(kind, self.broker.series());
+                let support = known::exchange_type(kind, self.series());
                 self.require(&format!("exchanges/{n}/type"), &format!("exchange `{name}`"), kind, support);
             }
         }
@@ -236,7 +229,7 @@ impl<'a> Examination<'a> {
     fn queues(&mut self) {
         for (n, queue) in self.imported("queues") {
             let arguments = &queue["arguments"];
-            let (name, path) = (word(queue, "name"), format!("queues/{n}/arguments"));
+            let (name, path) = (text_field(queue, "name"), format!("queues/{n}/arguments"));
             let kind = arguments["x-queue-type"].as_str().unwrap_or("classic");
             if !["classic", "quorum", "stream"].contains(&kind) {
                 let text = format!("queue `{name}`: expected the type classic, quorum or stream, found `{kind}`");
@@ -247,7 +240,7 @@ impl<'a> Examination<'a> {
                 let text = format!("queue `{name}`: RabbitMQ refuses `{key}` for a {kind} queue; delete it");
                 self.refused(format!("{path}/{key}"), text);
             }
-            if !arguments["x-ha-policy"].is_null() && self.broker.series() >= Series(4, 0) {
+            if !arguments["x-ha-policy"].is_null() && self.series() >= Series(4, 0) {
                 let text = format!("queue `{name}`: RabbitMQ 4.0 removed mirrored queues; use `x-queue-type: quorum`");
                 self.warn(format!("{path}/x-ha-policy"), text);
             }
@@ -255,7 +248,7 @@ impl<'a> Examination<'a> {
         let mut transient = Vec::new();
         for (n, queue) in self.all("queues").iter().enumerate() {
             if queue["durable"] == false && queue["auto_delete"] != true && queue["exclusive"] != true {
-                transient.push((n, word(queue, "name")));
+                transient.push((n, text_field(queue, "name")));
             }
         }
         let text = "neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out";
@@ -267,7 +260,7 @@ impl<'a> Examination<'a> {
         let queues = self.names("queues");
         let mut dangling = Vec::new();
         for (n, binding) in self.all("bindings").iter().enumerate() {
-            let destination = word(binding, "destination");
+            let destination = text_field(binding, "destination");
             let is_left_out = self.filter.reason("bindings", binding) == Some(Reason::Client);
             if is_left_out && !queues.contains(destination) && !destination.starts_with("amq.") {
                 dangling.push((n, destination));
@@ -303,11 +296,11 @@ impl<'a> Examination<'a> {
         let path = path.to_owned();
         match support {
             Support::Yes => {}
-            Support::Plugin { stem, .. } if self.broker.has_plugin(stem) => {}
+            Support::Plugin { stem, .. } if self.plugins.iter().any(|plugin| plugin.contains(stem)) => {}
             Support::Plugin { plugin, .. } => {
                 self.missing_plugins.insert(plugin);
                 let text = format!("{subject} needs the plugin `{plugin}`, which the profile does not enable");
-                if self.broker.lists_plugins { self.error(path, text) } else { self.warn(path, text) }
+                if self.lists_plugins { self.error(path, text) } else { self.warn(path, text) }
             }
             Support::Added(since) => {
                 self.refused(path, format!("{subject}: RabbitMQ accepts `{word}` from {since} on; delete it"));
@@ -316,14 +309,14 @@ impl<'a> Examination<'a> {
                 self.refused(path, format!("{subject}: RabbitMQ {since} removed `{word}`; delete it"));
             }
             Support::Unknown => {
-                let plain = self.broker.lists_plugins && self.broker.plugins.iter().all(|p| p.starts_with("rabbitmq_"));
-                let text = format!("{subject}: RabbitMQ {} does not support `{word}`", self.broker.series());
+                let plain = self.lists_plugins && self.plugins.iter().all(|p| p.starts_with("rabbitmq_"));
+                let text = format!("{subject}: RabbitMQ {} does not support `{word}`", self.series());
                 if plain { self.refused(path, text) } else { self.warn(path, text) }
             }
         }
     }
 }
 
-fn word<'a>(entry: &'a Value, field: &str) -> &'a str {
+fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry[field].as_str().unwrap_or_default()
 }

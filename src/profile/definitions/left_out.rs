@@ -3,7 +3,6 @@
 //! broker contains all of them.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 
 use serde_json::{Map, Value};
 
@@ -31,14 +30,8 @@ pub(super) enum Reason {
 pub struct LeftOut(BTreeMap<(Reason, usize), usize>);
 
 impl LeftOut {
-    fn add(&mut self, reason: Reason, kind: usize) {
-        if reason != Reason::Own {
-            *self.0.entry((reason, kind)).or_default() += 1;
-        }
-    }
-
     /// Returns a text such as `4 left out`, or `None` if no entry was counted.
-    pub(crate) fn in_short(&self) -> Option<String> {
+    pub(crate) fn summary(&self) -> Option<String> {
         let all: usize = self.0.values().sum();
         (all > 0).then(|| format!("{all} left out"))
     }
@@ -62,12 +55,6 @@ impl LeftOut {
     }
 }
 
-impl fmt::Display for LeftOut {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.lines().join("; "))
-    }
-}
-
 /// The virtual host and the name, which identify a queue or an exchange.
 type Named<'a> = (&'a str, &'a str);
 
@@ -85,7 +72,7 @@ impl<'a> ImportFilter<'a> {
     pub(super) fn new(content: &'a Map<String, Value>, own_user: &'a str, keeps_auto_delete: bool) -> Self {
         let open =
             |user: &Value| user["name"] == GUEST && well_known_passwords::known(user, version(content)).is_some();
-        let queues = entries(content, "queues").iter().filter(|queue| !ends_with_client(queue, keeps_auto_delete));
+        let queues = entries(content, "queues").iter().filter(|queue| !is_temporary(queue, keeps_auto_delete));
         Self {
             own_user,
             keeps_auto_delete,
@@ -109,7 +96,7 @@ impl<'a> ImportFilter<'a> {
             "global_parameters" if text("name") == "cluster_tags" => Some(Reason::Configuration),
             "global_parameters" => identifies_a_cluster(text("name")).then_some(Reason::Identity),
             "parameters" => INTERNAL.contains(&text("component")).then_some(Reason::Identity),
-            "queues" => ends_with_client(entry, self.keeps_auto_delete).then_some(Reason::Client),
+            "queues" => is_temporary(entry, self.keeps_auto_delete).then_some(Reason::Client),
             "bindings" => self.dangles(entry).then_some(Reason::Client),
             _ => None,
         }
@@ -153,7 +140,7 @@ fn named<'a>(entry: &'a Value, field: &str) -> Named<'a> {
 }
 
 /// Returns whether a queue is temporary. RabbitMQ 4.3 refuses queues that are neither durable nor exclusive.
-fn ends_with_client(queue: &Value, keeps_auto_delete: bool) -> bool {
+fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
     let is = |field: &str| queue[field] == true;
     let server_named = queue["name"].as_str().is_some_and(|name| name.starts_with("amq."));
     server_named || is("exclusive") || queue["durable"] == false || (is("auto_delete") && !keeps_auto_delete)
@@ -168,7 +155,9 @@ pub(super) fn leave_out(content: &mut Map<String, Value>, own_user: &str, keeps_
     };
     let decided = KINDS.each_ref().map(decide);
     for (n, (kind, reasons)) in KINDS.iter().zip(decided).enumerate() {
-        reasons.iter().flatten().for_each(|reason| left_out.add(*reason, n));
+        for reason in reasons.iter().flatten().filter(|reason| **reason != Reason::Own) {
+            *left_out.0.entry((*reason, n)).or_default() += 1;
+        }
         if let Some(Value::Array(entries)) = content.get_mut(kind.key) {
             let mut reasons = reasons.into_iter();
             entries.retain(|_| reasons.next().flatten().is_none());

@@ -4,17 +4,17 @@
 use crate::profile::definitions::content::{KINDS, Kind, counted_words, may_be_missing};
 
 pub use crate::profile::definitions::content::{Definitions, DefinitionsFile, Import};
+pub use diff::DefinitionsDiff;
 pub use examined::Examined;
-pub use growth::DefinitionsDiff;
 pub use left_out::LeftOut;
 
 pub mod content;
+mod diff;
 mod examined;
 mod faults;
-mod growth;
 mod known;
 mod left_out;
-mod place;
+mod position;
 mod refusal;
 mod users;
 
@@ -38,16 +38,16 @@ mod tests {
 
     #[test]
     fn names_missing_definitions() {
-        let wished = json!({
+        let desired = json!({
             "users": [{"name": "shop"}, {"name": "user"}, {"name": "mqctl-migrate"}],
             "permissions": [{"user": "mqctl-migrate", "vhost": "/"}],
             "exchanges": [{"name": "amq.topic", "vhost": "/"}],
             "policies": [{"name": "all", "vhost": "/"}, {"name": "some", "vhost": "/"}],
             "queues": [{"name": "orders", "vhost": "/", "type": "quorum"}],
         });
-        let wished = Definitions::select(parse(&wished.to_string()).unwrap(), "user", false);
-        assert_eq!(wished.summary(), "1 user, 2 policies, 1 exchange, 1 queue");
-        let there = json!({"users": [{"name": "shop"}], "policies": [{"name": "all", "vhost": "/"}], "queues": []});
-        assert_eq!(wished.missing(&there), ["policy `/ some`", "queue `/ orders`"]);
+        let desired = Definitions::select(parse(&desired.to_string()).unwrap(), "user", false);
+        assert_eq!(desired.summary(), "1 user, 2 policies, 1 exchange, 1 queue");
+        let existing = json!({"users": [{"name": "shop"}], "policies": [{"name": "all", "vhost": "/"}], "queues": []});
+        assert_eq!(desired.missing(&existing), ["policy `/ some`", "queue `/ orders`"]);
     }
 }

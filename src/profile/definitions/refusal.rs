@@ -44,10 +44,10 @@ const LONGEST: usize = 500;
 impl DefinitionsFile {
     /// Returns the error for a failed import.
     pub(crate) fn refusal(&self, reply: &CommandOutput) -> Failure {
-        let Some(said) = kubectl::container_error(&reply.stderr).filter(|said| !said.is_empty()) else {
+        let Some(reason) = kubectl::container_error(&reply.stderr).filter(|reason| !reason.is_empty()) else {
             return kubectl::from_output("kubectl exec", reply);
         };
-        let (why, file) = (readable(said), self.file.display());
+        let (why, file) = (readable(reason), self.file.display());
         let is_temporary = why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words));
         if is_temporary {
             return Failure::new(ExitCode::TimedOut, format!("RabbitMQ did not import `{file}`: {why}"))
@@ -60,9 +60,9 @@ impl DefinitionsFile {
     }
 }
 
-fn readable(said: &str) -> String {
-    let said = said.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&");
-    let text = sentence(said.trim());
+fn readable(reason: &str) -> String {
+    let reason = reason.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&");
+    let text = sentence(reason.trim());
     match text.char_indices().nth(LONGEST) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
@@ -77,11 +77,11 @@ fn sentence(text: &str) -> String {
         return text.replace("<<\"", "\"").replace("\">>", "\"").split_whitespace().collect::<Vec<_>>().join(" ");
     }
     let named = RESOURCE.replace_all(&text, r#""$2 `$3` in virtual host `$1`""#);
-    let parts = PARTS.captures_iter(&named).map(|part| part_in_words(&part));
+    let parts = PARTS.captures_iter(&named).map(|part| describe_part(&part));
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
-fn part_in_words(part: &Captures<'_>) -> String {
+fn describe_part(part: &Captures<'_>) -> String {
     let quoted = part.name("text").or_else(|| part.name("atom")).map(|text| unescaped(text.as_str()));
     let text = quoted.as_deref().unwrap_or(&part[0]);
     match MEANINGS.iter().find(|(word, _)| *word == text) {
@@ -96,7 +96,7 @@ fn part_in_words(part: &Captures<'_>) -> String {
 
 fn unescaped(text: &str) -> String {
     let mut is_escaped = false;
-    let one = |c: char| match (std::mem::take(&mut is_escaped), c) {
+    let unescape = |c: char| match (std::mem::take(&mut is_escaped), c) {
         (false, '\\') => {
             is_escaped = true;
             None
@@ -104,7 +104,7 @@ fn unescaped(text: &str) -> String {
         (true, 'n' | 'r' | 't') => Some(' '),
         (_, c) => Some(c),
     };
-    text.chars().filter_map(one).collect()
+    text.chars().filter_map(unescape).collect()
 }
 
 #[cfg(test)]
@@ -114,10 +114,10 @@ mod tests {
     use super::*;
     use crate::tools::kubectl::tests::reply;
 
-    fn refused(said: &str) -> Failure {
+    fn refused(reason: &str) -> Failure {
         let file = PathBuf::from("shop.json");
         let definitions = DefinitionsFile { file, excluded_user: String::new(), with_auto_delete: false, only: None };
-        definitions.refusal(&reply(69, "", &format!("Error:\n{said}\ncommand terminated with exit code 69\n")))
+        definitions.refusal(&reply(69, "", &format!("Error:\n{reason}\ncommand terminated with exit code 69\n")))
     }
 
     /// The reasons are those that RabbitMQ 3.8 to 4.3 printed.
@@ -161,9 +161,9 @@ mod tests {
                 "Validation failed pattern should be regular expression but is invalid: {\"missing )\",1} (vhost: \"v1\" key: \"bad\")",
             ),
         ];
-        for (said, sentence) in cases {
-            let failure = refused(said);
-            assert_eq!(failure.message, format!("RabbitMQ refuses to import `shop.json`: {sentence}"), "{said}");
+        for (reason, sentence) in cases {
+            let failure = refused(reason);
+            assert_eq!(failure.message, format!("RabbitMQ refuses to import `shop.json`: {sentence}"), "{reason}");
             assert!(failure.hints[0].starts_with("correct this in the file"), "{failure:?}");
         }
     }
@@ -171,8 +171,8 @@ mod tests {
     #[test]
     fn does_not_blame_the_file_for_a_cluster_problem() {
         let formed = r"{:amqp_error, :internal_error, 'Cannot declare a queue \'queue \'e0\' in vhost \'/\'\' on node \'rabbit@rmq-0\': cluster_not_formed', :none}";
-        for said in ["timeout", formed] {
-            let failure = refused(said);
+        for reason in ["timeout", formed] {
+            let failure = refused(reason);
             assert_eq!(failure.exit_code, ExitCode::TimedOut, "{failure:?}");
             assert!(failure.message.starts_with("RabbitMQ did not import `shop.json`: "), "{failure:?}");
         }

@@ -1,25 +1,26 @@
 //! The names and the values of the built-in chart. Source: `src/chart/builtin/values.yaml`.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::names::{ChartNaming, derive};
-use crate::chart::{BUILTIN_VERSION, CONTAINER, ResourceNames, VALUES_DIGEST, builtin_digest};
+use crate::chart::{BUILTIN_VERSION, CONTAINER, RenderedNames, VALUES_DIGEST, builtin_digest, set};
 use crate::profile::Profile;
 use crate::tools::digest;
+use crate::tools::target::INSTANCE;
 
-pub(super) fn names(profile: &Profile) -> ResourceNames {
-    let set = profile.release.as_str();
-    let called = ChartNaming {
-        set,
-        client: set,
-        headless: &format!("{set}-headless"),
-        claim: "data",
-        container: CONTAINER,
-        volume: "/var/lib/rabbitmq",
-        base: "/var/lib/rabbitmq/mnesia",
-        user: 999,
-    };
-    derive(profile, &called)
+/// Returns the same names and labels as `templates/_names.tpl`.
+pub(super) fn names(release: &str) -> RenderedNames {
+    RenderedNames {
+        stateful_set: release.to_owned(),
+        client_service: release.to_owned(),
+        headless_service: format!("{release}-headless"),
+        claim_template: "data".to_owned(),
+        container: CONTAINER.to_owned(),
+        volume: "/var/lib/rabbitmq".to_owned(),
+        data_dir: "/var/lib/rabbitmq/mnesia".to_owned(),
+        release_label: INSTANCE.to_owned(),
+        pod_labels: json!({"app.kubernetes.io/name": "rabbitmq", INSTANCE: release}),
+        ..RenderedNames::default()
+    }
 }
 
 /// Returns kind and name of each object, in the order in which Helm prints them.
@@ -37,42 +38,18 @@ pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
     budget.then(|| object("PodDisruptionBudget", "")).into_iter().chain(others).collect()
 }
 
-/// Returns the same labels as `templates/_names.tpl`.
-pub(super) fn pod_labels(profile: &Profile) -> Value {
-    json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": profile.release.as_str()})
-}
-
 pub(super) fn values(profile: &Profile) -> Value {
-    let mut values = profile.values.clone();
-    let class = profile.storage.class.as_deref().unwrap_or_default();
-    let own = [
-        ("image", json!({"repository": profile.image.repository, "tag": profile.image.tag})),
-        ("replicas", json!(profile.replicas)),
-        ("credentials", json!({"existingSecret": names(profile).secret})),
-        ("storage", json!({"class": class, "size": profile.storage.size.as_str()})),
-    ];
-    for (key, value) in own {
-        merge(values.entry(key).or_insert(Value::Null), value);
-    }
-    let digest = digest(&values);
-    merge(values.entry("annotations").or_insert(Value::Null), json!({VALUES_DIGEST: digest}));
-    Value::Object(values)
-}
-
-/// Merges mqctl's values into the profile's values, key by key. For example, `values.image.pullSecrets` of the profile
-/// stays beside mqctl's repository and tag.
-fn merge(into: &mut Value, ours: Value) {
-    match (into, ours) {
-        (Value::Object(into), Value::Object(ours)) => into.extend(ours),
-        (into, ours) => *into = ours,
-    }
-}
-
-/// Returns the digest of the chart and its values. The StatefulSet has it as an annotation, so mqctl can detect changes
-/// without running Helm.
-fn digest(values: &Map<String, Value>) -> String {
-    let text = format!("{BUILTIN_VERSION} {} {}", builtin_digest(), Value::Object(values.clone()));
-    digest::sha256_prefix([text.as_bytes()], 16)
+    let mut values = Value::Object(profile.values.clone());
+    set(&mut values, &["image", "repository"], json!(profile.image.repository));
+    set(&mut values, &["image", "tag"], json!(profile.image.tag));
+    set(&mut values, &["replicas"], json!(profile.replicas));
+    set(&mut values, &["credentials", "existingSecret"], json!(profile.names().secret));
+    set(&mut values, &["storage", "class"], json!(profile.storage.class.as_deref().unwrap_or_default()));
+    set(&mut values, &["storage", "size"], json!(profile.storage.size));
+    // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values without running Helm.
+    let text = format!("{BUILTIN_VERSION} {} {values}", builtin_digest());
+    set(&mut values, &["annotations", VALUES_DIGEST], json!(digest::sha256_prefix([text.as_bytes()], 16)));
+    values
 }
 
 /// Returns the digest that the StatefulSet has if it was installed with these values.

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::chart::{ChartFamily, ChartRef, ValuesLayout};
+use crate::chart::{ChartFamily, ChartRef};
 use crate::profile::Profile;
 
 /// A property that a broker needs to find its data, in the old chart and in the new one.
@@ -22,7 +22,7 @@ impl LayoutComparison {
 /// Compares what must be the same in both charts, so that the brokers find their data: the name of the broker, the
 /// volume claim, the folder on the volume, and the user id that owns the files.
 pub fn compare_layouts(old: &Profile, chart: &ChartRef) -> Vec<LayoutComparison> {
-    let of = |profile: &Profile| {
+    let layout = |profile: &Profile| {
         let names = profile.names();
         let first = |list: &[String]| list.first().cloned().unwrap_or_default();
         let below =
@@ -31,13 +31,9 @@ pub fn compare_layouts(old: &Profile, chart: &ChartRef) -> Vec<LayoutComparison>
         let node = format!("rabbit@{}.{}", first(&names.pods), names.headless_service());
         [node, first(&names.claims), folder, names.user.to_string()]
     };
-    let new = with_chart(old, chart);
-    let whats = ["node", "volume claim", "data on the volume", "user id"];
-    whats
-        .into_iter()
-        .zip(of(old).into_iter().zip(of(&new)))
-        .map(|(what, (old, new))| LayoutComparison { what, old, new })
-        .collect()
+    let pairs = layout(old).into_iter().zip(layout(&with_chart(old, chart)));
+    let labels = ["node", "volume claim", "data on the volume", "user id"];
+    pairs.zip(labels).map(|((old, new), what)| LayoutComparison { what, old, new }).collect()
 }
 
 /// Returns the profile of the same release with another chart. An external chart gets `fullnameOverride`, so that its
@@ -50,34 +46,14 @@ pub fn with_chart(old: &Profile, chart: &ChartRef) -> Profile {
     Profile { chart: chart.clone(), values, ..old.clone() }
 }
 
-/// Charts that are still maintained and use the official image.
-enum MaintainedChart {
-    Builtin,
-    CloudPirates,
-    Groundhog2k,
-}
-
-fn kept(chart: &ChartRef) -> Option<MaintainedChart> {
-    let ChartRef::External(chart) = chart else { return Some(MaintainedChart::Builtin) };
-    match chart.dialect {
-        ValuesLayout::Family(ChartFamily::CloudPirates) => Some(MaintainedChart::CloudPirates),
-        ValuesLayout::Family(ChartFamily::Groundhog2k) => Some(MaintainedChart::Groundhog2k),
-        ValuesLayout::Family(ChartFamily::Stable | ChartFamily::Bitnami) | ValuesLayout::Custom(_) => None,
-    }
-}
-
-/// Returns whether a release may migrate to this chart.
+/// Returns whether a release may migrate to this chart: it is still maintained and uses the official image.
 pub fn is_maintained(chart: &ChartRef) -> bool {
-    kept(chart).is_some()
+    *chart == ChartRef::Builtin || matches!(chart.family(), Some(ChartFamily::CloudPirates | ChartFamily::Groundhog2k))
 }
 
 /// Returns whether both are the built-in chart, or charts of the same family.
 pub fn same_family(one: &ChartRef, other: &ChartRef) -> bool {
-    match (one, other) {
-        (ChartRef::Builtin, ChartRef::Builtin) => true,
-        (ChartRef::External(one), ChartRef::External(other)) => one.dialect == other.dialect,
-        _ => false,
-    }
+    one.external().map(|chart| &chart.dialect) == other.external().map(|chart| &chart.dialect)
 }
 
 /// The plugins that the built-in chart enables by default.
@@ -85,10 +61,10 @@ pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_
 
 /// Returns the key under which the chart lists plugins, and the plugins that this key contains by default.
 fn plugins(chart: &ChartRef) -> (&'static str, &'static [&'static str]) {
-    match kept(chart) {
-        Some(MaintainedChart::CloudPirates) => ("additionalPlugins", &[]),
-        Some(MaintainedChart::Builtin) => ("plugins", &BUILTIN_PLUGINS),
-        Some(MaintainedChart::Groundhog2k) | None => ("plugins", &[]),
+    match chart.family() {
+        Some(ChartFamily::CloudPirates) => ("additionalPlugins", &[]),
+        None if *chart == ChartRef::Builtin => ("plugins", &BUILTIN_PLUGINS),
+        _ => ("plugins", &[]),
     }
 }
 
@@ -146,7 +122,7 @@ pub fn needed(active: &[String]) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::{ChartLocation, Contents, ExternalChart};
+    use crate::chart::{ChartLocation, Contents, ExternalChart, ValuesLayout};
     use crate::profile;
     use std::path::Path;
 
@@ -184,8 +160,8 @@ mod tests {
         assert_eq!(misfits(&bitnami, &ChartRef::Builtin), ["data on the volume", "user id"]);
         let cloudpirates = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &named);
         assert_eq!(misfits(&cloudpirates, &ChartRef::Builtin), [""; 0]);
-        let called = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &Value::Null);
-        assert_eq!(misfits(&called, &ChartRef::Builtin), ["node", "volume claim"]);
+        let unnamed = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &Value::Null);
+        assert_eq!(misfits(&unnamed, &ChartRef::Builtin), ["node", "volume claim"]);
         let builtin = profile("prodmq", ChartRef::Builtin, &Value::Null);
         assert_eq!(misfits(&builtin, &local(ChartFamily::CloudPirates, "0.21.18")), [""; 0]);
         assert_eq!(misfits(&builtin, &local(ChartFamily::Groundhog2k, "2.3.6")), ["node", "volume claim"]);
@@ -204,15 +180,15 @@ mod tests {
 
     #[test]
     fn sets_plugins_under_the_key_of_each_chart() {
-        let told = |chart: &ChartRef| Value::Object(with_plugins(chart, &["rabbitmq_shovel"]));
+        let values = |chart: &ChartRef| Value::Object(with_plugins(chart, &["rabbitmq_shovel"]));
         let all = ["rabbitmq_management", "rabbitmq_prometheus", "rabbitmq_shovel"];
-        assert_eq!(told(&ChartRef::Builtin), json!({"plugins": all}));
+        assert_eq!(values(&ChartRef::Builtin), json!({"plugins": all}));
         assert_eq!(
-            told(&local(ChartFamily::CloudPirates, "0.21.18")),
+            values(&local(ChartFamily::CloudPirates, "0.21.18")),
             json!({"additionalPlugins": ["rabbitmq_shovel"]})
         );
-        assert_eq!(told(&local(ChartFamily::Groundhog2k, "2.3.6")), json!({"plugins": ["rabbitmq_shovel"]}));
-        let with = profile("prodmq", ChartRef::Builtin, &told(&ChartRef::Builtin));
+        assert_eq!(values(&local(ChartFamily::Groundhog2k, "2.3.6")), json!({"plugins": ["rabbitmq_shovel"]}));
+        let with = profile("prodmq", ChartRef::Builtin, &values(&ChartRef::Builtin));
         assert_eq!(lacks_plugin(&with, "rabbitmq_shovel"), None);
         assert_eq!(
             lacks_plugin(&profile("prodmq", ChartRef::Builtin, &Value::Null), "rabbitmq_shovel"),
@@ -223,12 +199,15 @@ mod tests {
 
     #[test]
     fn selects_the_official_image_of_the_same_version() {
-        let of = |repository: &str| {
+        let image_for = |repository: &str| {
             let mut old = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &Value::Null);
             (old.image.repository, old.image.tag) = (repository.to_owned(), "4.0.5-debian-12-r3".to_owned());
             image(&old, "4.0.5")
         };
-        assert_eq!(of("bitnamilegacy/rabbitmq"), ("rabbitmq".to_owned(), "4.0.5-management".to_owned()));
-        assert_eq!(of("registry.example/rabbitmq"), ("registry.example/rabbitmq".into(), "4.0.5-debian-12-r3".into()));
+        assert_eq!(image_for("bitnamilegacy/rabbitmq"), ("rabbitmq".to_owned(), "4.0.5-management".to_owned()));
+        assert_eq!(
+            image_for("registry.example/rabbitmq"),
+            ("registry.example/rabbitmq".into(), "4.0.5-debian-12-r3".into())
+        );
     }
 }

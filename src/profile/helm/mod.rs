@@ -12,45 +12,18 @@ use serde_json::{Value, json};
 
 use super::Profile;
 use crate::chart::{
-    self, BUILTIN_VERSION, ChartRef, ExternalChart, PARALLEL, ProfileField, RenderedNames, ResourceNames, SecretField,
-    ValuesLayout, set,
+    self, BUILTIN_VERSION, ChartRef, ExternalChart, PARALLEL, ProfileField, RenderedNames, SecretField, ValuesLayout,
+    set,
 };
 use crate::tools::helm::ChartSource;
 use crate::tools::process::StdinPart;
 use crate::tools::secret::{self, Secret, SecretKind};
-use crate::tools::target::INSTANCE;
-use names::{objects_of, pod_labels_of};
-use overrides::{IN_ORDER, Override};
+use overrides::IN_ORDER;
 
 pub(crate) use builtin::expected_digest;
 
 /// The names and labels of the release's objects.
 impl Profile {
-    /// Returns the names of the release's objects.
-    pub fn names(&self) -> ResourceNames {
-        match &self.chart {
-            ChartRef::Builtin => builtin::names(self),
-            ChartRef::External(chart) => names::names_of(self, chart),
-        }
-    }
-
-    /// Returns kind and name of the objects that the chart creates for the release. The list comes from mqctl's own
-    /// tables, so it needs no Helm.
-    pub fn chart_objects(&self) -> Vec<(String, String)> {
-        match &self.chart {
-            ChartRef::Builtin => builtin::objects(self),
-            ChartRef::External(chart) => objects_of(self, chart),
-        }
-    }
-
-    /// Returns the labels that only the broker pods of the release have.
-    pub fn pod_labels(&self) -> Value {
-        match &self.chart {
-            ChartRef::Builtin => builtin::pod_labels(self),
-            ChartRef::External(chart) => pod_labels_of(self, chart),
-        }
-    }
-
     /// Returns the label selector for the broker pods.
     pub(crate) fn pod_selector(&self) -> String {
         let labels = self.pod_labels();
@@ -70,14 +43,6 @@ impl Profile {
         custom.names = names.unwrap_or_default();
         is_found
     }
-
-    /// Returns the label that all objects of the release have; its value is the release's name.
-    pub fn release_label(&self) -> String {
-        match &self.chart {
-            ChartRef::Builtin => INSTANCE.to_owned(),
-            ChartRef::External(chart) => chart.label().to_owned(),
-        }
-    }
 }
 
 /// The chart and its capabilities.
@@ -92,19 +57,13 @@ impl Profile {
 
     /// Returns the name of the chart's family, which determines the keys of its values.
     pub fn chart_family(&self) -> &'static str {
-        match &self.chart {
-            ChartRef::Builtin => "builtin",
-            ChartRef::External(chart) => chart.dialect.word(),
-        }
+        self.chart.external().map_or("builtin", |chart| chart.dialect.word())
     }
 
     /// Returns whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
-        let name = match &self.chart {
-            ChartRef::Builtin => "mqctl-rabbitmq",
-            ChartRef::External(chart) => &chart.name,
-        };
+        let name = self.chart.external().map_or("mqctl-rabbitmq", |chart| &chart.name);
         title.strip_prefix(name).is_some_and(|rest| rest.starts_with('-'))
     }
 
@@ -115,17 +74,6 @@ impl Profile {
                 ChartSource { reference: chart::cache_dir(cache).display().to_string(), version: None }
             }
             ChartRef::External(chart) => chart.located(),
-        }
-    }
-
-    /// Returns whether the chart creates all pods at once; an existing StatefulSet may differ.
-    pub fn is_parallel(&self) -> bool {
-        match &self.chart {
-            ChartRef::Builtin => true,
-            ChartRef::External(chart) => match &chart.dialect {
-                ValuesLayout::Family(dialect) => overrides::is_parallel(self, chart, dialect.table()),
-                ValuesLayout::Custom(custom) => custom.names.parallel,
-            },
         }
     }
 
@@ -153,12 +101,8 @@ impl Profile {
 
     /// Returns whether a broker delays its stop until no quorum queue would lose its majority.
     pub(crate) fn waits_for_quorum_on_stop(&self) -> bool {
-        match &self.chart {
-            ChartRef::Builtin => true,
-            ChartRef::External(chart) => {
-                chart.family().is_some_and(|family| family.table().stops_gently.contains(chart.at()))
-            }
-        }
+        let ChartRef::External(chart) = &self.chart else { return true };
+        chart.family().is_some_and(|family| family.table().waits_for_quorum.contains(chart.at()))
     }
 
     /// Returns the key of the chart's value that forces a boot.
@@ -166,10 +110,7 @@ impl Profile {
     /// # Errors
     /// The chart has no such value, or the value does not help. The error is a part of a sentence that says why.
     pub(crate) fn force_boot_key(&self) -> Result<Vec<&str>, String> {
-        match &self.chart {
-            ChartRef::Builtin => Err("the built-in chart has no value for a force boot".to_owned()),
-            ChartRef::External(chart) => chart.force_boot(),
-        }
+        self.chart.external().ok_or("the built-in chart has no value for a force boot")?.force_boot()
     }
 }
 
@@ -178,8 +119,8 @@ impl Profile {
     /// Returns the family if its charts write the Erlang cookie to the volume only once. A new cookie in the Secret
     /// does not reach the brokers then.
     pub(crate) fn family_that_keeps_first_cookie(&self) -> Option<&'static str> {
-        let family = self.chart.external()?.family()?;
-        family.table().lays_cookie_once.then_some(family.as_str())
+        let family = self.chart.family()?;
+        family.table().writes_cookie_once.then_some(family.as_str())
     }
 
     /// Returns why the chart would change this password on its way to the broker. The text is a part of a sentence.
@@ -202,7 +143,7 @@ impl Profile {
 
     /// Returns the keys under which a Secret may contain the password.
     pub(crate) fn password_keys(&self) -> Vec<&str> {
-        let own = self.secret_keys().iter().filter_map(|(key, held)| Some((key.as_str(), held.secret()?)));
+        let own = self.secret_keys().iter().filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
         own.chain(secret::KEYS).filter(|(_, name)| *name == SecretKind::Password).map(|(key, _)| key).collect()
     }
 }
@@ -222,21 +163,10 @@ impl Profile {
         }
     }
 
-    /// Returns the values with which mqctl replaces defaults of the chart. `parallel` is the same as in
-    /// `chart_values_for`.
-    pub(crate) fn overrides(&self, parallel: Option<bool>) -> Vec<Override> {
-        match &self.chart {
-            ChartRef::Builtin => Vec::new(),
-            ChartRef::External(chart) => overrides::overrides(self, chart, parallel),
-        }
-    }
-
     /// Returns the values for Helm's standard input, with placeholders where secrets are filled in.
     pub fn values_for_stdin(&self, values: &Value) -> Vec<StdinPart> {
-        match &self.chart {
-            ChartRef::Builtin => vec![StdinPart::Text(values.to_string())],
-            ChartRef::External(chart) => values::with_placeholders(values, &chart.secret_values()),
-        }
+        let secrets = self.chart.external().map(ExternalChart::secret_values).unwrap_or_default();
+        values::with_placeholders(values, &secrets)
     }
 
     /// Returns the values for a Helm revision during a recovery, or `None` if the chart cannot force a boot. The
@@ -245,16 +175,16 @@ impl Profile {
     pub fn force_boot_values(&self, replicas: usize, forced: bool) -> Option<Value> {
         let key = self.force_boot_key().ok()?;
         let ChartRef::External(chart) = &self.chart else { return None };
-        let mut all = self.chart_values_for(Some(true));
+        let mut values = self.chart_values_for(Some(true));
         if let Some(policy) = chart.policy() {
-            set(&mut all, &policy, PARALLEL.into());
+            set(&mut values, &policy, PARALLEL.into());
         }
-        for (path, _) in chart.profile_values().into_iter().filter(|(_, told)| *told == ProfileField::Replicas) {
-            set(&mut all, &path, replicas.into());
+        for (path, _) in chart.profile_values().into_iter().filter(|(_, field)| *field == ProfileField::Replicas) {
+            set(&mut values, &path, replicas.into());
         }
         if forced {
-            set(&mut all, &key, json!(true));
+            set(&mut values, &key, json!(true));
         }
-        Some(all)
+        Some(values)
     }
 }

@@ -2,75 +2,80 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::{CONTAINER, CustomChart, ExternalChart, RenderedNames, ResourceNames, ValuesLayout};
+use super::builtin;
+use crate::chart::{CONTAINER, ChartRef, ExternalChart, RenderedNames, ResourceNames, ValuesLayout};
 use crate::profile::Profile;
 
-/// The names that a chart gives its objects, and the paths in the broker's container.
-pub(super) struct ChartNaming<'a> {
-    pub(super) set: &'a str,
-    /// The Service for clients.
-    pub(super) client: &'a str,
-    pub(super) headless: &'a str,
-    /// The name of the volume claim template.
-    pub(super) claim: &'a str,
-    pub(super) container: &'a str,
-    pub(super) volume: &'a str,
-    pub(super) base: &'a str,
-    pub(super) user: u32,
-}
+/// The user id of the official image. Helper pods use it if the StatefulSet sets no user.
+const OFFICIAL_USER: u32 = 999;
 
-/// Derives the chart's names from the StatefulSet's, and the names of mqctl's own objects from the release's.
-pub(super) fn derive(profile: &Profile, called: &ChartNaming<'_>) -> ResourceNames {
-    let (release, ChartNaming { set, claim, .. }) = (profile.release.as_str(), called);
-    ResourceNames {
-        pods: (0..profile.replicas).map(|n| format!("{set}-{n}")).collect(),
-        claims: (0..profile.replicas).map(|n| format!("{claim}-{set}-{n}")).collect(),
-        services: [called.client, called.headless].map(str::to_owned).to_vec(),
-        stateful_set: (*set).to_owned(),
-        external_service: format!("{release}-external"),
-        lease: format!("{release}-mqctl"),
-        secret: format!("{release}-mqctl-credentials"),
-        evidence: format!("{release}-mqctl-evidence"),
-        start_gate: format!("{release}-hold"),
-        volume_readers: (0..profile.replicas).map(|n| format!("{release}-mqctl-reader-{n}")).collect(),
-        container: called.container.to_owned(),
-        volume: called.volume.to_owned(),
-        data_dir: called.base.to_owned(),
-        user: called.user,
+impl Profile {
+    /// Returns the names of the release's objects.
+    pub fn names(&self) -> ResourceNames {
+        let chart = self.chart_names();
+        let (release, set) = (&self.release, &chart.stateful_set);
+        let numbered = |prefix: &str| (0..self.replicas).map(|n| format!("{prefix}-{n}")).collect();
+        ResourceNames {
+            pods: numbered(set),
+            claims: numbered(&format!("{}-{set}", chart.claim_template)),
+            services: vec![chart.client_service, chart.headless_service],
+            stateful_set: chart.stateful_set,
+            external_service: format!("{release}-external"),
+            lease: format!("{release}-mqctl"),
+            secret: format!("{release}-mqctl-credentials"),
+            evidence: format!("{release}-mqctl-evidence"),
+            start_gate: format!("{release}-hold"),
+            volume_readers: numbered(&format!("{release}-mqctl-reader")),
+            container: chart.container,
+            volume: chart.volume,
+            data_dir: chart.data_dir,
+            user: self.chart.family().map_or(OFFICIAL_USER, |family| family.table().user),
+        }
     }
-}
 
-pub(super) fn names_of(profile: &Profile, chart: &ExternalChart) -> ResourceNames {
-    let table = match &chart.dialect {
-        ValuesLayout::Family(dialect) => dialect.table(),
-        ValuesLayout::Custom(custom) => return names_of_custom(profile, &custom.names),
-    };
-    let (set, (volume, base)) = (full_name(profile, chart), table.place(chart.at()));
-    let called = ChartNaming {
-        set: &set,
-        client: &set,
-        headless: &format!("{set}{}", table.headless),
-        claim: table.claim,
-        container: CONTAINER,
-        volume,
-        base,
-        user: table.user,
-    };
-    derive(profile, &called)
-}
+    /// Returns the labels that only the broker pods of the release have.
+    pub fn pod_labels(&self) -> Value {
+        self.chart_names().pod_labels
+    }
 
-fn names_of_custom(profile: &Profile, names: &RenderedNames) -> ResourceNames {
-    let called = ChartNaming {
-        set: &names.stateful_set,
-        client: &names.client_service,
-        headless: &names.headless_service,
-        claim: &names.claim_template,
-        container: &names.container,
-        volume: &names.volume,
-        base: &names.data_dir,
-        user: CustomChart::USER,
-    };
-    derive(profile, &called)
+    /// Returns the label that all objects of the release have; its value is the release's name.
+    pub fn release_label(&self) -> String {
+        self.chart_names().release_label
+    }
+
+    /// Returns kind and name of the chart's objects, without running Helm. For an external chart, these are only the
+    /// Services and the StatefulSet.
+    pub fn chart_objects(&self) -> Vec<(String, String)> {
+        if self.chart == ChartRef::Builtin {
+            return builtin::objects(self);
+        }
+        let ResourceNames { mut services, stateful_set, .. } = self.names();
+        services.dedup();
+        let services = services.into_iter().map(|name| ("Service".to_owned(), name));
+        services.chain([("StatefulSet".to_owned(), stateful_set)]).collect()
+    }
+
+    /// Returns the names that the chart renders. Only those of a custom chart come from Helm.
+    fn chart_names(&self) -> RenderedNames {
+        let ChartRef::External(chart) = &self.chart else { return builtin::names(self.release.as_str()) };
+        let table = match &chart.dialect {
+            ValuesLayout::Family(family) => family.table(),
+            ValuesLayout::Custom(custom) => return custom.names.clone(),
+        };
+        let (name, paths) = (full_name(self, chart), table.paths(chart.at()));
+        RenderedNames {
+            headless_service: format!("{name}{}", table.headless),
+            client_service: name.clone(),
+            stateful_set: name,
+            claim_template: table.claim.to_owned(),
+            container: CONTAINER.to_owned(),
+            volume: paths.volume.to_owned(),
+            data_dir: paths.data_dir.to_owned(),
+            release_label: table.release_label.to_owned(),
+            pod_labels: json!({table.name_label: short_name(self, chart), table.release_label: self.release}),
+            ..RenderedNames::default()
+        }
+    }
 }
 
 /// Returns `nameOverride` of the values, or the chart's name.
@@ -90,22 +95,4 @@ fn full_name(profile: &Profile, chart: &ExternalChart) -> String {
         None => format!("{release}-{name}"),
     };
     full.chars().take(63).collect::<String>().trim_end_matches('-').to_owned()
-}
-
-pub(super) fn pod_labels_of(profile: &Profile, chart: &ExternalChart) -> Value {
-    match &chart.dialect {
-        ValuesLayout::Family(family) => {
-            let (name_label, release_label) = family.table().labels;
-            json!({name_label: short_name(profile, chart), release_label: profile.release.as_str()})
-        }
-        ValuesLayout::Custom(custom) => custom.names.pod_labels.clone(),
-    }
-}
-
-/// Returns the objects that every chart of the family creates. Only Helm can list all objects of such a chart.
-pub(super) fn objects_of(profile: &Profile, chart: &ExternalChart) -> Vec<(String, String)> {
-    let ResourceNames { mut services, stateful_set, .. } = names_of(profile, chart);
-    services.dedup();
-    let services = services.into_iter().map(|name| ("Service".to_owned(), name));
-    services.chain([("StatefulSet".to_owned(), stateful_set)]).collect()
 }

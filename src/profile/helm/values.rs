@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::overrides::overrides;
 use crate::chart::{ExternalChart, ProfileField, set};
 use crate::profile::Profile;
 use crate::tools::process::StdinPart;
@@ -14,8 +13,8 @@ use crate::tools::secret::{SecretKind, SecretPlaceholder};
 pub(super) fn values(profile: &Profile, chart: &ExternalChart, parallel: Option<bool>) -> Value {
     let secret = &profile.names().secret;
     let mut values = Value::Object(profile.values.clone());
-    for one in overrides(profile, chart, parallel) {
-        set(&mut values, one.path, one.value);
+    for entry in profile.overrides(parallel) {
+        set(&mut values, entry.path, entry.value);
     }
     for (path, field) in &chart.profile_values() {
         if let Some(value) = value(profile, *field, secret) {
@@ -26,7 +25,7 @@ pub(super) fn values(profile: &Profile, chart: &ExternalChart, parallel: Option<
 }
 
 /// Registry and repository of the image that Bitnami's charts accept without `allowInsecureImages`.
-const VENDORS: (&str, &str) = ("docker.io", "bitnami/rabbitmq");
+const BITNAMI_IMAGE: (&str, &str) = ("docker.io", "bitnami/rabbitmq");
 
 fn value(profile: &Profile, field: ProfileField, secret: &str) -> Option<Value> {
     let (registry, repository) = registry(&profile.image.repository);
@@ -44,7 +43,7 @@ fn value(profile: &Profile, field: ProfileField, secret: &str) -> Option<Value> 
         // `with_placeholders` replaces this text with a placeholder for the secret.
         ProfileField::SecretValue(name) => json!(format!("({name})")),
         ProfileField::SecretKey(key) => json!(key),
-        ProfileField::AllowAnyImage if (registry, repository.as_str()) == VENDORS => return None,
+        ProfileField::AllowAnyImage if (registry, repository.as_str()) == BITNAMI_IMAGE => return None,
         ProfileField::AllowAnyImage => json!(true),
     })
 }
@@ -61,8 +60,7 @@ fn registry(repository: &str) -> (&str, String) {
 
 /// Returns the values as text for Helm's standard input, with a placeholder for each secret.
 pub(super) fn with_placeholders(values: &Value, secrets: &[(Vec<&str>, SecretKind)]) -> Vec<StdinPart> {
-    let hole = secrets.iter().find(|(path, _)| path.is_empty());
-    if let Some((_, name)) = hole {
+    if let Some((_, name)) = secrets.iter().find(|(path, _)| path.is_empty()) {
         return vec![StdinPart::JsonSecret(SecretPlaceholder(*name))];
     }
     let (Value::Object(map), false) = (values, secrets.is_empty()) else {
@@ -91,9 +89,9 @@ mod tests {
             json!({"a": 1, "auth": {"cookie": "(Erlang cookie)", "password": "(password)", "user": "u"}, "b": []});
         let secrets =
             [(vec!["auth", "password"], SecretKind::Password), (vec!["auth", "cookie"], SecretKind::ErlangCookie)];
-        let said = |parts: Vec<StdinPart>| Stdin(parts).to_string();
+        let render = |parts: Vec<StdinPart>| Stdin(parts).to_string();
         assert_eq!(
-            said(with_placeholders(&values, &secrets)),
+            render(with_placeholders(&values, &secrets)),
             r#"{"a":1,"auth":{"cookie":(Erlang cookie),"password":(password),"user":"u"},"b":[]}"#
         );
         assert_eq!(with_placeholders(&values, &[]), [StdinPart::Text(values.to_string())]);

@@ -13,19 +13,19 @@ const CHART: &str = "image: {repository: 'hub.example/team/mq', tag: 4.0.5}\n\
 const KEYS: &str = "replicas: nodes, image: image, storageSize: disk.size, passwordSecret: login.secret";
 
 #[expect(clippy::unnecessary_wraps, reason = "the type of a lookup")]
-fn look(wanted: &ChartRequest) -> Result<ChartMetadata, LookupError> {
+fn lookup(wanted: &ChartRequest) -> Result<ChartMetadata, LookupError> {
     Ok(wanted.inferred.clone().expect("a profile that names its values says enough"))
 }
 
 fn of(keys: &str, more: &str) -> Profile {
     let text = format!("{GOOD}{CHART}{{keys: {{{keys}}}}}}}\n{more}");
     assert_eq!(described::refusal(&text), None, "{text}");
-    read_with(&text, Path::new(PATH), &look).unwrap()
+    read_with(&text, Path::new(PATH), &lookup).unwrap()
 }
 
 fn mistakes_in(custom: &str, more: &str) -> Vec<String> {
     let text = format!("{GOOD}{CHART}{{{custom}}}}}\n{more}");
-    match read_with(&text, Path::new(PATH), &look) {
+    match read_with(&text, Path::new(PATH), &lookup) {
         Err(LoadError::Invalid(error)) => error.mistakes.iter().map(|m| format!("{}: {}", m.path, m.message)).collect(),
         other => panic!("{other:?}: {text}"),
     }

@@ -21,25 +21,30 @@ const DIALECT: [&str; 2] = ["chart", "dialect"];
 
 /// Returns the profile's chart. `check` calls this function after it has checked the other fields, because Helm does
 /// not run for a profile with mistakes.
-pub(super) fn chart(file: &RawProfile, path: &Path, look: ChartLookupFn<'_>, m: &mut Diagnostics) -> Option<ChartRef> {
-    let declared = file.dialect.map(|word| declared(word, m));
+pub(super) fn chart(
+    file: &RawProfile,
+    path: &Path,
+    lookup: ChartLookupFn<'_>,
+    errors: &mut Diagnostics,
+) -> Option<ChartRef> {
+    let declared = file.dialect.map(|word| declared(word, errors));
     if file.custom.is_some() && file.dialect != Some(CUSTOM) {
-        m.at_key(&["chart", "custom"], "only a chart of `dialect: custom` has it; set that, or delete this key");
+        errors.at_key(&["chart", "custom"], "only a chart of `dialect: custom` has it; set that, or delete this key");
     }
     let text = file.chart_ref.unwrap_or("builtin");
     if text == "builtin" {
         if file.dialect.is_some() {
-            m.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
+            errors.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
         }
-        require_version(file, BUILTIN_VERSION, m);
+        require_version(file, BUILTIN_VERSION, errors);
         return Some(ChartRef::Builtin);
     }
-    let location = ChartLocation::read(text).map_err(|words| m.at_value(&REF, words)).ok()?;
-    image_is_named(file, m);
+    let location = ChartLocation::read(text).map_err(|reason| errors.at_value(&REF, reason)).ok()?;
+    require_image(file, errors);
     let location = match location {
         ChartLocation::Local(chart) => ChartLocation::Local(beside(path, &chart)),
         remote @ ChartLocation::Remote(_) => {
-            require_exact_version(file, m)?;
+            require_exact_version(file, errors)?;
             remote
         }
     };
@@ -47,7 +52,7 @@ pub(super) fn chart(file: &RawProfile, path: &Path, look: ChartLookupFn<'_>, m: 
         Some(family) => Some(family?),
         None => None,
     };
-    external(file, location, declared, look, m).map(ChartRef::External)
+    external(file, location, declared, lookup, errors).map(ChartRef::External)
 }
 
 /// Joins a relative path to the profile's folder.
@@ -56,31 +61,31 @@ fn beside(profile: &Path, path: &Path) -> PathBuf {
     joined.components().filter(|part| *part != Component::CurDir).collect()
 }
 
-fn require_version(file: &RawProfile, actual: &str, m: &mut Diagnostics) {
+fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {
     if let Some(version) = file.chart_version.filter(|version| *version != actual) {
-        m.at_value(&VERSION, format!("the chart is version {actual}, not `{}`", sanitize(version)));
+        errors.at_value(&VERSION, format!("the chart is version {actual}, not `{}`", sanitize(version)));
     }
 }
 
 /// Requires an exact version of a remote chart, so that every run uses the same chart.
-fn require_exact_version(file: &RawProfile, m: &mut Diagnostics) -> Option<()> {
+fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<()> {
     match file.chart_version {
         Some(version) if reference::is_exact(version) => return Some(()),
         Some(range) => {
             let text = format!("expected one version such as 16.0.16, not a range; found `{}`", sanitize(range));
-            m.at_value(&VERSION, text);
+            errors.at_value(&VERSION, text);
         }
-        None if m.has(&VERSION) => {}
-        None => m.at_value(&VERSION, "missing: a chart that is not on this computer needs a version"),
+        None if errors.has(&VERSION) => {}
+        None => errors.at_value(&VERSION, "missing: a chart that is not on this computer needs a version"),
     }
     None
 }
 
-fn declared(word: &str, m: &mut Diagnostics) -> Option<DeclaredFamily> {
+fn declared(word: &str, errors: &mut Diagnostics) -> Option<DeclaredFamily> {
     let dialect =
         ChartFamily::from_name(word).map(DeclaredFamily::Family).or((word == CUSTOM).then_some(DeclaredFamily::Custom));
     if dialect.is_none() {
-        m.at_value(&DIALECT, format!("expected {}, found `{}`", known_dialects(), sanitize(word)));
+        errors.at_value(&DIALECT, format!("expected {}, found `{}`", known_dialects(), sanitize(word)));
     }
     dialect
 }
@@ -94,14 +99,15 @@ fn external(
     file: &RawProfile,
     location: ChartLocation,
     declared: Option<DeclaredFamily>,
-    look: ChartLookupFn<'_>,
-    m: &mut Diagnostics,
+    lookup: ChartLookupFn<'_>,
+    errors: &mut Diagnostics,
 ) -> Option<ExternalChart> {
-    let custom = if declared == Some(DeclaredFamily::Custom) { custom_chart::custom(file, m) } else { None };
+    let custom = if declared == Some(DeclaredFamily::Custom) { custom_chart::custom(file, errors) } else { None };
     let inferred = location.infer_metadata(file.chart_version, declared);
-    let wanted = ChartRequest { location, version: file.chart_version.map(str::to_owned), declared, inferred };
-    let ChartMetadata { name, version, dialect: detected, metadata_error, contents } = described(&wanted, look, m)?;
-    require_version(file, &version, m);
+    let request = ChartRequest { location, version: file.chart_version.map(str::to_owned), declared, inferred };
+    let ChartMetadata { name, version, dialect: detected, metadata_error, contents } =
+        look_up(&request, lookup, errors)?;
+    require_version(file, &version, errors);
     let dialect = match declared {
         Some(DeclaredFamily::Family(family)) => ValuesLayout::Family(family),
         Some(DeclaredFamily::Custom) => ValuesLayout::Custom(Box::new(custom?)),
@@ -110,29 +116,29 @@ fn external(
     if let ValuesLayout::Family(family) = dialect
         && let Some(why) = family.unsupported_version(&version, declared.is_some())
     {
-        m.at_value(if declared.is_some() { &DIALECT } else { &REF }, why);
+        errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, why);
     }
     Some(
-        ExternalChart { location: wanted.location, name, version, dialect, metadata_error, contents }
+        ExternalChart { location: request.location, name, version, dialect, metadata_error, contents }
             .with_usual_defaults(),
     )
 }
 
-fn described(wanted: &ChartRequest, look: ChartLookupFn<'_>, m: &mut Diagnostics) -> Option<ChartMetadata> {
-    let waits = wanted.location.is_remote() || wanted.location.is_packed();
-    if waits && !m.is_empty() {
-        return wanted.inferred.clone();
+fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagnostics) -> Option<ChartMetadata> {
+    let needs_helm = request.location.is_remote() || request.location.is_packed();
+    if needs_helm && !errors.is_empty() {
+        return request.inferred.clone();
     }
-    match look(wanted) {
-        Ok(described) => return Some(described),
-        Err(LookupError::Mistake(words)) => m.at_value(&REF, format!("`{}`: {words}", wanted.location.name())),
-        Err(LookupError::UnknownFamily(words)) => {
-            m.at_value(&DIALECT, format!("missing, and {words}: {}", known_dialects()));
+    match lookup(request) {
+        Ok(metadata) => return Some(metadata),
+        Err(LookupError::Mistake(reason)) => errors.at_value(&REF, format!("`{}`: {reason}", request.location.name())),
+        Err(LookupError::UnknownFamily(reason)) => {
+            errors.at_value(&DIALECT, format!("missing, and {reason}: {}", known_dialects()));
         }
         // The check goes on without the chart, so that mqctl can report the other mistakes of the profile first.
         Err(LookupError::Failed(error)) => {
-            m.chart_error = Some(error);
-            return wanted.inferred.clone();
+            errors.chart_error = Some(error);
+            return request.inferred.clone();
         }
     }
     None
@@ -140,8 +146,8 @@ fn described(wanted: &ChartRequest, look: ChartLookupFn<'_>, m: &mut Diagnostics
 
 /// Requires the image for an external chart. The default image is for the built-in chart, and other charts may need
 /// another layout.
-fn image_is_named(file: &RawProfile, m: &mut Diagnostics) {
+fn require_image(file: &RawProfile, errors: &mut Diagnostics) {
     if file.repository.is_none() || file.tag.is_none() {
-        m.at_value(&["image"], "missing `repository` or `tag`: name an image that fits this chart");
+        errors.at_value(&["image"], "missing `repository` or `tag`: name an image that fits this chart");
     }
 }

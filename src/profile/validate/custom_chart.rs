@@ -48,28 +48,28 @@ const AT: [&str; 2] = ["chart", "custom"];
 pub(super) type CustomKeys<'a> = BTreeMap<&'static str, &'a str>;
 
 impl<'a> Section<'a> {
-    pub(super) fn custom(&self, m: &mut Diagnostics) -> Option<CustomKeys<'a>> {
-        let section = self.section("custom", &[&["keys"], &READ_FROM_CHART[..]].concat(), m);
+    pub(super) fn custom(&self, errors: &mut Diagnostics) -> Option<CustomKeys<'a>> {
+        let section = self.section("custom", &[&["keys"], &READ_FROM_CHART[..]].concat(), errors);
         for key in READ_FROM_CHART.iter().filter(|key| section.map.is_some_and(|map| map.contains_key(**key))) {
-            m.at_key(&[AT[0], AT[1], key], "delete this key: mqctl reads it from what the chart renders");
+            errors.at_key(&[AT[0], AT[1], key], "delete this key: mqctl reads it from what the chart renders");
         }
         section.map?;
-        let keys = section.section("keys", &KEYS.map(|(name, _)| name), m);
+        let keys = section.section("keys", &KEYS.map(|(name, _)| name), errors);
         let path = Text::Form("the path of a value such as auth.username");
-        Some(KEYS.iter().filter_map(|(name, _)| Some((*name, keys.text(name, path, m)?))).collect())
+        Some(KEYS.iter().filter_map(|(name, _)| Some((*name, keys.text(name, path, errors)?))).collect())
     }
 }
 
 /// Returns the chart, and reports all mistakes of the section. The chart is usable only if there was no mistake.
-pub(super) fn custom(file: &RawProfile, m: &mut Diagnostics) -> Option<CustomChart> {
+pub(super) fn custom(file: &RawProfile, errors: &mut Diagnostics) -> Option<CustomChart> {
     let Some(keys) = &file.custom else {
-        if !m.has(&AT) {
-            m.at_value(&AT, "missing: name the chart's values under `keys`");
+        if !errors.has(&AT) {
+            errors.at_value(&AT, "missing: name the chart's values under `keys`");
         }
         return None;
     };
-    let mut paths = paths(keys, m);
-    require_keys(file, keys, m);
+    let mut paths = paths(keys, errors);
+    require_keys(file, keys, errors);
     let (force_boot, policy) = (paths.remove("forceBoot"), paths.remove("podManagementPolicy"));
     let mut values: Vec<(ValuePath, ProfileField)> = Vec::new();
     for (name, field) in KEYS {
@@ -90,20 +90,20 @@ pub(super) fn custom(file: &RawProfile, m: &mut Diagnostics) -> Option<CustomCha
 
 /// Returns the paths of the values. Messages never repeat them, because a user may write the password itself at the key
 /// `password`.
-fn paths(keys: &CustomKeys<'_>, m: &mut Diagnostics) -> BTreeMap<&'static str, ValuePath> {
+fn paths(keys: &CustomKeys<'_>, errors: &mut Diagnostics) -> BTreeMap<&'static str, ValuePath> {
     let mut paths: BTreeMap<&'static str, ValuePath> = BTreeMap::new();
     let is_secret = |name: &str| matches!(name, "passwordSecret" | "cookieSecret");
     for (name, text) in keys {
         let path: ValuePath = text.split('.').map(str::to_owned).collect();
         let is_key =
             |key: &String| !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_');
-        let overlaps = |(other, there): &(&&str, &ValuePath)| {
-            path.iter().zip(*there).all(|(one, other)| one == other) && !(is_secret(name) && is_secret(other))
+        let overlaps = |(other, other_path): &(&&str, &ValuePath)| {
+            path.iter().zip(*other_path).all(|(one, other)| one == other) && !(is_secret(name) && is_secret(other))
         };
         if !path.iter().all(is_key) {
-            m.at_value(&at_key(name), "expected the path of a value such as auth.username");
+            errors.at_value(&at_key(name), "expected the path of a value such as auth.username");
         } else if let Some((other, _)) = paths.iter().find(overlaps) {
-            m.at_value(&at_key(name), format!("`{other}` names the same value, or a part of it"));
+            errors.at_value(&at_key(name), format!("`{other}` names the same value, or a part of it"));
         }
         paths.insert(name, path);
     }
@@ -122,14 +122,14 @@ const ALTERNATIVES: [(&str, &str); 5] = [
 
 /// Reports missing keys: those that every chart needs, and those that the other fields of this profile need. Also
 /// reports keys that exclude each other.
-fn require_keys(file: &RawProfile, keys: &CustomKeys<'_>, m: &mut Diagnostics) {
+fn require_keys(file: &RawProfile, keys: &CustomKeys<'_>, errors: &mut Diagnostics) {
     let has = |name: &str| keys.contains_key(name);
     if let Some((one, other)) = ALTERNATIVES.iter().find(|(one, other)| has(one) && has(other)) {
-        m.at_value(&at_key(one), format!("`{other}` has the same setting; delete one of them"));
+        errors.at_value(&at_key(one), format!("`{other}` has the same setting; delete one of them"));
     }
-    let mut require = |is_there: bool, name: &str, what: &str| {
-        if !is_there {
-            m.at_value(&at_key(name), format!("missing: the path of the chart's value for {what}"));
+    let mut require = |is_present: bool, name: &str, what: &str| {
+        if !is_present {
+            errors.at_value(&at_key(name), format!("missing: the path of the chart's value for {what}"));
         }
     };
     require(has("replicas"), "replicas", "the number of brokers");

@@ -9,47 +9,47 @@ use crate::tools::yaml::sanitize;
 
 impl Section<'_> {
     /// Returns the requested Service, with defaults for missing keys. Returns `None` if the section is missing.
-    pub(super) fn expose(&self, m: &mut Diagnostics) -> Option<Exposure> {
-        let section = self.section("expose", &EXPOSE, m);
+    pub(super) fn expose(&self, errors: &mut Diagnostics) -> Option<Exposure> {
+        let section = self.section("expose", &EXPOSE, errors);
         section.map?;
         let default = Exposure::default();
-        let kind = section.parsed("type", Text::Form("LoadBalancer or NodePort"), str::parse, m);
+        let kind = section.parsed("type", Text::Form("LoadBalancer or NodePort"), str::parse, errors);
         let mut source_ranges = Vec::new();
-        for (index, text) in section.words("sourceRanges", m).unwrap_or_default().into_iter().enumerate() {
-            source_ranges.extend(accepted(text.parse(), text, &["expose", "sourceRanges", &index.to_string()], m));
+        for (index, text) in section.words("sourceRanges", errors).unwrap_or_default().into_iter().enumerate() {
+            source_ranges.extend(accepted(text.parse(), text, &["expose", "sourceRanges", &index.to_string()], errors));
         }
-        let annotations = section.labels("annotations", m).unwrap_or_default();
+        let annotations = section.labels("annotations", errors).unwrap_or_default();
         for (key, _) in &annotations {
             if let Err(error) = exposure::annotation_key(key) {
-                m.at_key(&["expose", "annotations", key], error.to_string());
+                errors.at_key(&["expose", "annotations", key], error.to_string());
             }
         }
         let exposure = Exposure {
             kind: kind.unwrap_or(default.kind),
-            ip: section.parsed("ip", Text::Form("an IP address such as 192.168.1.39"), exposure::ip, m),
-            ports: section.words("ports", m).map_or(default.ports, |names| ports(&names, m)),
+            ip: section.parsed("ip", Text::Form("an IP address such as 192.168.1.39"), exposure::ip, errors),
+            ports: section.words("ports", errors).map_or(default.ports, |names| ports(&names, errors)),
             source_ranges,
             annotations: annotations.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
         };
         if let Some(key) = exposure.load_balancer_only_field() {
-            m.at_value(&["expose", key], "works only with `type: LoadBalancer`");
+            errors.at_value(&["expose", key], "works only with `type: LoadBalancer`");
         }
         Some(exposure)
     }
 }
 
-fn ports(names: &[&str], m: &mut Diagnostics) -> Vec<ExposedPort> {
+fn ports(names: &[&str], errors: &mut Diagnostics) -> Vec<ExposedPort> {
     if names.is_empty() {
-        m.at_value(&["expose", "ports"], "expected at least one port; delete the key to use amqp");
+        errors.at_value(&["expose", "ports"], "expected at least one port; delete the key to use amqp");
     }
     let mut known: Vec<ExposedPort> = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let path = ["expose", "ports", &index.to_string()];
         match name.parse() {
-            Ok(port) if known.contains(&port) => m.at_value(&path, format!("`{name}` is listed twice")),
+            Ok(port) if known.contains(&port) => errors.at_value(&path, format!("`{name}` is listed twice")),
             Ok(port) => known.push(port),
             Err(error) => {
-                m.at_value(&path, similar(name).unwrap_or_else(|| format!("{error}, found `{}`", sanitize(name))));
+                errors.at_value(&path, similar(name).unwrap_or_else(|| format!("{error}, found `{}`", sanitize(name))));
             }
         }
     }

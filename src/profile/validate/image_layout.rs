@@ -20,7 +20,7 @@ enum Layout {
 impl Layout {
     /// Returns the layout that belongs to the name of an image. Returns `None` for other names, such as that of a
     /// user's own image.
-    fn of(repository: &str, tag: &str) -> Option<Self> {
+    fn detect(repository: &str, tag: &str) -> Option<Self> {
         let mut parts = repository.split('/');
         if parts.any(|part| part.starts_with("bitnami")) || tag.contains("-debian-") || tag.contains("-photon-") {
             return Some(Self::Bitnami);
@@ -34,17 +34,17 @@ impl Layout {
 }
 
 /// Reports an image that the built-in chart cannot start.
-pub(super) fn image_fits(image: &Image, chart: &ChartRef, m: &mut Diagnostics) {
+pub(super) fn check_image(image: &Image, chart: &ChartRef, errors: &mut Diagnostics) {
     if *chart == ChartRef::Builtin
         && let Some(text) = other_layout(image, chart)
     {
-        m.at_value(&["image", "repository"], text);
+        errors.at_value(&["image", "repository"], text);
     }
 }
 
 /// Returns why the chart does not find RabbitMQ's files in this image.
 fn other_layout(image: &Image, chart: &ChartRef) -> Option<&'static str> {
-    let (actual, expected) = (Layout::of(&image.repository, &image.tag)?, expected(chart)?);
+    let (actual, expected) = (Layout::detect(&image.repository, &image.tag)?, expected(chart)?);
     if (actual == Layout::Bitnami) == (expected == Layout::Bitnami) {
         return None;
     }
@@ -58,9 +58,9 @@ fn other_layout(image: &Image, chart: &ChartRef) -> Option<&'static str> {
 
 /// Returns the layout that the chart expects. The chart's default image has this layout.
 fn expected(chart: &ChartRef) -> Option<Layout> {
-    let ChartRef::External(local) = chart else { return Some(Layout::Official) };
-    let image = &local.contents.defaults["image"];
-    Layout::of(image["repository"].as_str()?, image["tag"].as_str().unwrap_or_default())
+    let ChartRef::External(external) = chart else { return Some(Layout::Official) };
+    let image = &external.contents.defaults["image"];
+    Layout::detect(image["repository"].as_str()?, image["tag"].as_str().unwrap_or_default())
 }
 
 /// Returns a warning if the image has another layout or user than the chart expects.
@@ -69,7 +69,7 @@ pub(super) fn warning(profile: &Profile) -> Option<Warning> {
     if let Some(text) = other_layout(image, chart) {
         return Some(Warning { path: "image.repository".to_owned(), text: text.to_owned() });
     }
-    let alpine = Layout::of(&image.repository, &image.tag) == Some(Layout::Alpine);
+    let alpine = Layout::detect(&image.repository, &image.tag) == Some(Layout::Alpine);
     if !alpine || expected(chart) != Some(Layout::Official) || runs_as(values, 100) {
         return None;
     }

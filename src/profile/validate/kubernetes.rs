@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 use super::settings::Refused;
 use crate::profile::Warning;
-use crate::tools::units::is_dns_name;
+use crate::tools::units::{is_dns_name, is_label_key, is_label_value};
 use crate::tools::yaml::{sanitize, walk};
 
 /// The default range of node ports. `--service-node-port-range` of the API server changes it.
@@ -73,9 +73,9 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
     } else if matches!(parent, "requests" | "limits") && step(path, 3) == "resources" {
         (is_quantity(&text), "a quantity such as 500m, 512Mi or 2Gi")
     } else if is_labels(parent) {
-        (is_label(key) && is_label_value(&text), "a label: at most 63 letters, digits, `-`, `_` and `.`")
+        (is_label_key(key) && is_label_value(&text), "a label: at most 63 letters, digits, `-`, `_` and `.`")
     } else if parent.to_lowercase().ends_with("annotations") {
-        (is_label(key), "an annotation with a name such as example.com/name")
+        (is_label_key(key), "an annotation with a name such as example.com/name")
     } else if matches!(key, "pullPolicy" | "imagePullPolicy") {
         (["Always", "IfNotPresent", "Never"].contains(&&*text), "Always, IfNotPresent or Never")
     } else if is_name(key) {
@@ -115,15 +115,4 @@ fn is_quantity(text: &str) -> bool {
     let exponent = digits.strip_prefix(['e', 'E']).is_some_and(|rest| rest.parse::<i32>().is_ok());
     let units = ["", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     number.parse::<f64>().is_ok() && (units.contains(&digits) || exponent)
-}
-
-fn is_label(text: &str) -> bool {
-    let name = text.split_once('/').map_or(Some(text), |(domain, name)| is_dns_name(domain).then_some(name));
-    name.is_some_and(|name| !name.is_empty() && is_label_value(name))
-}
-
-fn is_label_value(text: &str) -> bool {
-    let end = |c: char| c.is_ascii_alphanumeric();
-    let inner = |c: char| end(c) || matches!(c, '.' | '_' | '-');
-    text.len() <= 63 && text.chars().all(inner) && (text.is_empty() || (text.starts_with(end) && text.ends_with(end)))
 }

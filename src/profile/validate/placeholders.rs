@@ -7,12 +7,13 @@ use crate::tools::yaml::{Document, walk};
 
 /// Reports each such text, and removes all other mistakes at the same field. The arguments of a source's command may
 /// contain references, because that command replaces them. The chart's values have their own check.
-pub(crate) fn refuse(document: &Document, m: &mut Diagnostics) {
+pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
     for (path, value) in document.value.as_object().map(walk).unwrap_or_default() {
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         let Some(text) = value.as_str().filter(|_| path[0] != "values" && !path.contains(&"command")) else { continue };
         if let Some(source) = source_instead(text).filter(|_| !is_allowed(&path, text)) {
-            m.replace(&path, format!("mqctl does not replace references or variables here; {}", fix(&path, source)));
+            errors
+                .replace(&path, format!("mqctl does not replace references or variables here; {}", fix(&path, source)));
         }
     }
 }

@@ -1,16 +1,17 @@
-//! Reads the content of a profile into types, but does not check the values yet. Reports wrong types and unknown keys.
+//! Reads the content of a profile into types. Reports unknown keys and values that cannot be parsed.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::{Map, Value};
 
 use super::accepted;
 use super::chart::known_dialects;
 use super::custom_chart::CustomKeys;
-use crate::profile::SecretSource;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
-use crate::tools::units::{DnsLabel, ParseError, ReleaseName};
+use crate::profile::{SecretSource, Timeouts};
+use crate::tools::units::{self, DnsLabel, ParseError, ReleaseName};
 use crate::tools::yaml::{self, Document};
 
 /// The content of the file. A field is `None` if its key is missing or has a value of the wrong type.
@@ -33,10 +34,9 @@ pub(crate) struct RawProfile<'a> {
     pub(super) password: Option<SecretSource>,
     pub(super) erlang_cookie: Option<SecretSource>,
     pub(super) expose: Option<Exposure>,
-    pub(super) definitions: Option<&'a str>,
+    pub(super) definitions: Option<PathBuf>,
     pub(super) values: Map<String, Value>,
-    pub(super) install: Option<&'a str>,
-    pub(super) boot: Option<&'a str>,
+    pub(super) timeouts: Timeouts,
 }
 
 pub(crate) const KEYS: [&str; 14] = [
@@ -86,37 +86,36 @@ const SIZE: Text<'static> = Text::Form("a size such as 8Gi");
 const TIME: Text<'static> = Text::Form("a time such as 10m, 90s or 1h30m");
 
 impl<'a> RawProfile<'a> {
-    pub(crate) fn read(document: &'a Document, path: &Path, m: &mut Diagnostics) -> Self {
+    pub(crate) fn read(document: &'a Document, path: &Path, errors: &mut Diagnostics) -> Self {
         let top = Section { document, at: Vec::new(), map: document.value.as_object() };
-        top.refuse_unknown(&KEYS, m);
-        let chart = top.section("chart", &CHART, m);
-        let image = top.section("image", &IMAGE, m);
-        let storage = top.section("storage", &STORAGE, m);
-        let credentials = top.section("credentials", &CREDENTIALS, m);
-        let timeouts = top.section("timeouts", &TIMEOUTS, m);
+        top.refuse_unknown(&KEYS, errors);
+        let chart = top.section("chart", &CHART, errors);
+        let image = top.section("image", &IMAGE, errors);
+        let storage = top.section("storage", &STORAGE, errors);
+        let credentials = top.section("credentials", &CREDENTIALS, errors);
+        let timeouts = top.section("timeouts", &TIMEOUTS, errors);
         Self {
-            format: top.whole("format", m),
-            release: top.parsed("release", Text::Free, str::parse, m),
-            namespace: top.parsed("namespace", Text::Free, str::parse, m),
-            context: top.text("context", Text::Free, m),
-            protected: top.flag("protected", m),
-            chart_ref: chart.text("ref", Text::Free, m),
-            chart_version: chart.text("version", Text::Free, m),
-            dialect: chart.text("dialect", Text::Form(&known_dialects()), m),
-            custom: chart.custom(m),
-            repository: image.text("repository", Text::Free, m),
-            tag: image.text("tag", Text::Free, m),
-            replicas: top.whole("replicas", m),
-            class: storage.text("class", Text::Free, m),
-            size: storage.text("size", SIZE, m),
-            username: credentials.text("username", Text::Free, m),
-            password: credentials.source("password", path, m),
-            erlang_cookie: credentials.source("erlangCookie", path, m),
-            expose: top.expose(m),
-            definitions: top.text("definitions", Text::Form("a path"), m),
-            values: top.map("values", m).cloned().unwrap_or_default(),
-            install: timeouts.text("install", TIME, m),
-            boot: timeouts.text("boot", TIME, m),
+            format: top.integer("format", errors),
+            release: top.parsed("release", Text::Free, str::parse, errors),
+            namespace: top.parsed("namespace", Text::Free, str::parse, errors),
+            context: top.text("context", Text::Free, errors),
+            protected: top.flag("protected", errors),
+            chart_ref: chart.text("ref", Text::Free, errors),
+            chart_version: chart.text("version", Text::Free, errors),
+            dialect: chart.text("dialect", Text::Form(&known_dialects()), errors),
+            custom: chart.custom(errors),
+            repository: image.text("repository", Text::Free, errors),
+            tag: image.text("tag", Text::Free, errors),
+            replicas: top.integer("replicas", errors),
+            class: storage.text("class", Text::Free, errors),
+            size: storage.text("size", SIZE, errors),
+            username: credentials.text("username", Text::Free, errors),
+            password: credentials.source("password", path, errors),
+            erlang_cookie: credentials.source("erlangCookie", path, errors),
+            expose: top.expose(errors),
+            definitions: top.file("definitions", path, errors),
+            values: top.map("values", errors).cloned().unwrap_or_default(),
+            timeouts: Timeouts { install: timeouts.timeout("install", errors), boot: timeouts.timeout("boot", errors) },
         }
     }
 }
@@ -130,19 +129,17 @@ pub(super) struct Section<'a> {
 
 impl<'a> Section<'a> {
     pub(super) fn path<'k>(&self, key: &'k str) -> Vec<&'k str> {
-        let mut path: Vec<&'k str> = self.at.clone();
-        path.push(key);
-        path
+        [&self.at[..], &[key]].concat()
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&'a Value> {
         self.map?.get(key)
     }
 
-    fn refuse_unknown(&self, known: &[&str], m: &mut Diagnostics) {
+    fn refuse_unknown(&self, known: &[&str], errors: &mut Diagnostics) {
         let keys = self.map.into_iter().flat_map(Map::keys);
         for key in keys.filter(|key| !known.contains(&key.as_str()) && *key != "<<") {
-            m.at_key(&self.path(key), self.unknown(key, known));
+            errors.at_key(&self.path(key), self.unknown(key, known));
         }
     }
 
@@ -150,37 +147,37 @@ impl<'a> Section<'a> {
         let outer = |(section, keys): &(&str, &[&str])| keys.contains(&key).then(|| format!("{section}.{key}"));
         let moved = if self.at.is_empty() { INNER.iter().find_map(outer) } else { None };
         match moved.or_else(|| nearest(key, known).map(str::to_owned)) {
-            Some(meant) => format!("unknown key; did you mean `{meant}`?"),
+            Some(suggestion) => format!("unknown key; did you mean `{suggestion}`?"),
             None if known.len() < 5 => format!("unknown key; known here: {}", known.join(", ")),
             None => "unknown key".to_owned(),
         }
     }
 
     /// Returns a mapping. A section whose keys are all commented out counts as missing.
-    fn map(&self, key: &str, m: &mut Diagnostics) -> Option<&'a Map<String, Value>> {
+    fn map(&self, key: &str, errors: &mut Diagnostics) -> Option<&'a Map<String, Value>> {
         match self.get(key)? {
             Value::Object(map) => Some(map),
             Value::Null => None,
-            other => self.wrong(key, "a mapping", other, m),
+            other => self.wrong_type(key, "a mapping", other, errors),
         }
     }
 
-    pub(super) fn section(&self, key: &'static str, known: &[&str], m: &mut Diagnostics) -> Self {
-        let section = Self { document: self.document, at: self.path(key), map: self.map(key, m) };
-        section.refuse_unknown(known, m);
+    pub(super) fn section(&self, key: &'static str, known: &[&str], errors: &mut Diagnostics) -> Self {
+        let section = Self { document: self.document, at: self.path(key), map: self.map(key, errors) };
+        section.refuse_unknown(known, errors);
         section
     }
 
-    pub(super) fn text(&self, key: &str, wanted: Text<'_>, m: &mut Diagnostics) -> Option<&'a str> {
-        match (self.get(key)?, wanted) {
+    pub(super) fn text(&self, key: &str, expected: Text<'_>, errors: &mut Diagnostics) -> Option<&'a str> {
+        match (self.get(key)?, expected) {
             (Value::String(text), _) => Some(text),
-            (other, Text::Form(form)) => self.wrong(key, form, other, m),
+            (other, Text::Form(form)) => self.wrong_type(key, form, other, errors),
             (other @ (Value::Number(_) | Value::Bool(_)), Text::Free) => {
                 let found = self.found(key, other);
-                m.at_value(&self.path(key), format!("expected text, found {found}; quote it"));
+                errors.at_value(&self.path(key), format!("expected text, found {found}; quote it"));
                 None
             }
-            (other, Text::Free) => self.wrong(key, "text", other, m),
+            (other, Text::Free) => self.wrong_type(key, "text", other, errors),
         }
     }
 
@@ -188,28 +185,47 @@ impl<'a> Section<'a> {
     pub(super) fn parsed<T>(
         &self,
         key: &str,
-        wanted: Text<'_>,
+        expected: Text<'_>,
         parse: fn(&str) -> Result<T, ParseError>,
-        m: &mut Diagnostics,
+        errors: &mut Diagnostics,
     ) -> Option<T> {
-        let text = self.text(key, wanted, m)?;
-        accepted(parse(text), text, &self.path(key), m)
+        let text = self.text(key, expected, errors)?;
+        accepted(parse(text), text, &self.path(key), errors)
     }
 
-    fn whole(&self, key: &str, m: &mut Diagnostics) -> Option<i64> {
-        let value = self.get(key)?;
-        value.as_i64().or_else(|| self.wrong(key, "a whole number", value, m))
+    /// Returns a path, joined to the profile's folder.
+    pub(super) fn file(&self, key: &str, profile: &Path, errors: &mut Diagnostics) -> Option<PathBuf> {
+        let path = self.text(key, Text::Form("a path"), errors)?;
+        if path.is_empty() || path.starts_with('~') || path.contains('\0') {
+            errors
+                .at_value(&self.path(key), "expected a path, absolute or relative to the profile; `~` is not expanded");
+            return None;
+        }
+        Some(profile.parent().unwrap_or(Path::new("")).join(path))
     }
 
-    pub(super) fn flag(&self, key: &str, m: &mut Diagnostics) -> Option<bool> {
+    fn timeout(&self, key: &str, errors: &mut Diagnostics) -> Duration {
+        let parse = |text: &str| match units::duration(text)? {
+            time if time.is_zero() || time > units::MAX_TIMEOUT => Err(ParseError("1s to 24h".to_owned())),
+            time => Ok(time),
+        };
+        self.parsed(key, TIME, parse, errors).unwrap_or(Timeouts::DEFAULT)
+    }
+
+    fn integer(&self, key: &str, errors: &mut Diagnostics) -> Option<i64> {
         let value = self.get(key)?;
-        value.as_bool().or_else(|| self.wrong(key, "true or false", value, m))
+        value.as_i64().or_else(|| self.wrong_type(key, "a whole number", value, errors))
+    }
+
+    pub(super) fn flag(&self, key: &str, errors: &mut Diagnostics) -> Option<bool> {
+        let value = self.get(key)?;
+        value.as_bool().or_else(|| self.wrong_type(key, "true or false", value, errors))
     }
 
     /// Reports a value of the wrong type. Always returns `None`, so that callers can return it instead of the value.
-    fn wrong<T>(&self, key: &str, wanted: &str, value: &Value, m: &mut Diagnostics) -> Option<T> {
+    fn wrong_type<T>(&self, key: &str, expected: &str, value: &Value, errors: &mut Diagnostics) -> Option<T> {
         let found = self.found(key, value);
-        m.at_value(&self.path(key), format!("expected {wanted}, found {found}"));
+        errors.at_value(&self.path(key), format!("expected {expected}, found {found}"));
         None
     }
 
@@ -231,31 +247,28 @@ impl<'a> Section<'a> {
         let written = self.document.plain(&self.path(key)).or(value.as_str());
         written.map_or_else(|| kind.to_owned(), |text| format!("`{}`", yaml::sanitize(text)))
     }
-}
 
-/// Reads lists and mappings of texts.
-impl<'a> Section<'a> {
     /// Returns a list of texts. A number counts as the text that the file contains, so that a later message can quote
     /// it.
-    pub(super) fn words(&self, key: &str, m: &mut Diagnostics) -> Option<Vec<&'a str>> {
+    pub(super) fn words(&self, key: &str, errors: &mut Diagnostics) -> Option<Vec<&'a str>> {
         let value = self.get(key)?;
-        let Some(items) = value.as_array() else { return self.wrong(key, "a list", value, m) };
+        let Some(items) = value.as_array() else { return self.wrong_type(key, "a list", value, errors) };
         let mut words = Vec::new();
         for (index, item) in items.iter().enumerate() {
             let index = index.to_string();
             let path = [&self.path(key)[..], &[&index]].concat();
             match item.as_str().or_else(|| self.document.plain(&path)) {
                 Some(word) => words.push(word),
-                None => m.at_value(&path, "expected text"),
+                None => errors.at_value(&path, "expected text"),
             }
         }
         (words.len() == items.len()).then_some(words)
     }
 
     /// Returns a mapping of texts, such as labels and annotations of Kubernetes.
-    pub(super) fn labels(&self, key: &'static str, m: &mut Diagnostics) -> Option<Vec<(&'a str, &'a str)>> {
-        let map = self.map(key, m)?;
+    pub(super) fn labels(&self, key: &'static str, errors: &mut Diagnostics) -> Option<Vec<(&'a str, &'a str)>> {
+        let map = self.map(key, errors)?;
         let section = Self { document: self.document, at: self.path(key), map: Some(map) };
-        Some(map.keys().filter_map(|key| Some((key.as_str(), section.text(key, Text::Free, m)?))).collect())
+        Some(map.keys().filter_map(|key| Some((key.as_str(), section.text(key, Text::Free, errors)?))).collect())
     }
 }

@@ -4,8 +4,8 @@
 use serde_json::{Map, Value};
 
 use super::settings::Refused;
+use crate::chart::ChartFamily;
 use crate::chart::chart_ref::ChartRef;
-use crate::chart::{ChartFamily, ValuesLayout};
 use crate::tools::secret::in_values::{Spot, at, spots};
 use crate::tools::secret::placeholder;
 use crate::tools::units;
@@ -44,12 +44,14 @@ pub(super) fn secrets(values: &Map<String, Value>, chart: &ChartRef, contradicti
 
 /// Returns the key under which the chart takes environment variables from a Secret, if it has one.
 fn variables(chart: &ChartRef) -> Option<&'static str> {
-    let ChartRef::External(chart) = chart else { return Some("extraEnv") };
-    match &chart.dialect {
-        ValuesLayout::Family(ChartFamily::Bitnami | ChartFamily::CloudPirates) => Some("extraEnvVars"),
-        ValuesLayout::Family(ChartFamily::Groundhog2k) => Some("env"),
+    if *chart == ChartRef::Builtin {
+        return Some("extraEnv");
+    }
+    match chart.family()? {
+        ChartFamily::Bitnami | ChartFamily::CloudPirates => Some("extraEnvVars"),
+        ChartFamily::Groundhog2k => Some("env"),
         // `rabbitmq.env` of the `stable` charts accepts only text.
-        ValuesLayout::Family(ChartFamily::Stable) | ValuesLayout::Custom(_) => None,
+        ChartFamily::Stable => None,
     }
 }
 

@@ -39,9 +39,9 @@ const ERLANG_ARGUMENTS: &str =
     "the chart sets this variable itself; write Erlang arguments into `values.erlangArguments`";
 
 /// Returns all settings that contradict the profile, in the order of the values.
-pub(super) fn contradictions(values: &Map<String, Value>, meant: &ProfileSettings<'_>) -> Vec<Refused> {
-    let mut search = Search { meant, values, path: Vec::new(), found: Vec::new() };
-    values.iter().for_each(|(key, value)| search.inside(key, value, key));
+pub(super) fn contradictions(values: &Map<String, Value>, profile: &ProfileSettings<'_>) -> Vec<Refused> {
+    let mut search = Search { profile, values, path: Vec::new(), found: Vec::new() };
+    values.iter().for_each(|(key, value)| search.check_child(key, value, key));
     search.found
 }
 
@@ -56,7 +56,7 @@ pub(super) fn wants_proxy_protocol(text: &str) -> bool {
 }
 
 struct Search<'a> {
-    meant: &'a ProfileSettings<'a>,
+    profile: &'a ProfileSettings<'a>,
     values: &'a Map<String, Value>,
     path: Vec<String>,
     found: Vec<Refused>,
@@ -64,7 +64,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Checks a value and everything in it. `name` is the key of the value, or the name of an environment variable.
-    fn look(&mut self, value: &Value, name: &str) {
+    fn check(&mut self, value: &Value, name: &str) {
         match value {
             Value::Object(map) => {
                 let variable = map.get("name").and_then(Value::as_str);
@@ -76,12 +76,12 @@ impl Search<'_> {
                     return self.refuse(None, variable, why);
                 }
                 for (key, value) in map {
-                    self.inside(key, value, variable.filter(|_| key == "value").unwrap_or(key));
+                    self.check_child(key, value, variable.filter(|_| key == "value").unwrap_or(key));
                 }
             }
             Value::Array(list) => {
                 for (index, value) in list.iter().enumerate() {
-                    self.inside(&index.to_string(), value, name);
+                    self.check_child(&index.to_string(), value, name);
                 }
                 self.repeated(list, name);
                 self.arguments(&list.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" "), name);
@@ -92,9 +92,9 @@ impl Search<'_> {
         }
     }
 
-    fn inside(&mut self, key: &str, value: &Value, name: &str) {
+    fn check_child(&mut self, key: &str, value: &Value, name: &str) {
         self.path.push(key.to_owned());
-        self.look(value, name);
+        self.check(value, name);
         self.path.pop();
     }
 
@@ -138,7 +138,7 @@ impl Search<'_> {
             self.refuse(line, key, self.term(key, value));
         }
         for closed in ports::closed(text) {
-            let why = closed.refusal(self.meant.chart, self.values);
+            let why = closed.refusal(self.profile.chart, self.values);
             self.refuse(has_lines.then_some(closed.line), &closed.setting, why);
         }
         self.arguments(text, name);
@@ -179,7 +179,7 @@ impl Search<'_> {
             return (user == value || is_known).then_some(KNOWN);
         }
         if let Some(user) = key.strip_prefix("loopback_users.") {
-            return (user == self.meant.username && value == "true").then_some(LOCAL);
+            return (user == self.profile.username && value == "true").then_some(LOCAL);
         }
         if key.ends_with(".data_dir") {
             return self.data();
@@ -202,14 +202,11 @@ impl Search<'_> {
     /// Returns why the folder of the broker's data must not change. Returns `None` for a custom chart, because the
     /// profile describes where its volume is.
     fn data(&self) -> Option<&'static str> {
-        match self.meant.chart {
-            ChartRef::External(chart) if chart.family().is_none() => None,
-            _ => Some(DATA),
-        }
+        self.profile.chart.custom().is_none().then_some(DATA)
     }
 
     fn user(&self, name: &str) -> Option<&'static str> {
-        (name != self.meant.username)
+        (name != self.profile.username)
             .then_some("the profile has another user; set `credentials.username`, and delete this")
     }
 
@@ -225,16 +222,16 @@ impl Search<'_> {
             "registration",
             "lock",
         ];
-        let (backend, prefix) = match self.meant.chart {
+        let (backend, prefix) = match self.profile.chart {
             ChartRef::Builtin => ("classic", "classic_config"),
             ChartRef::External(chart) if chart.family().is_some() => ("k8s", "k8s"),
             ChartRef::External(_) => return false,
         };
         match key {
             "peer_discovery_backend" => !value.contains(backend),
-            "target_cluster_size_hint" => value != self.meant.replicas.to_string(),
+            "target_cluster_size_hint" => value != self.profile.replicas.to_string(),
             key if key.starts_with("classic_config.nodes") => {
-                prefix != "classic_config" || !value.starts_with(&format!("rabbit@{}-", self.meant.release))
+                prefix != "classic_config" || !value.starts_with(&format!("rabbit@{}-", self.profile.release))
             }
             key => !key.starts_with(prefix) && !TUNING.iter().any(|tuning| key.starts_with(tuning)),
         }
@@ -270,15 +267,16 @@ impl Search<'_> {
             | "MNESIA_DIR"
             | "QUORUM_DIR"
             | "STREAM_DIR" => self.data(),
-            _ => ports::closed_by_variable(name, value, self.meant.chart),
+            _ => ports::closed_by_variable(name, value, self.profile.chart),
         }
     }
 
     /// Refuses an environment variable that the built-in chart sets itself. Otherwise, Helm would fail to render the
     /// chart.
     fn own_variable(&self, name: &str) -> Option<&'static str> {
-        let is_given = self.path.first().is_some_and(|key| key == "extraEnv") && *self.meant.chart == ChartRef::Builtin;
-        let is_own = is_given && builtin_variables().any(|own| own == name);
+        let is_extra_env =
+            self.path.first().is_some_and(|key| key == "extraEnv") && *self.profile.chart == ChartRef::Builtin;
+        let is_own = is_extra_env && builtin_variables().any(|own| own == name);
         let takes_arguments = ["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "ERL_ZFLAGS"].contains(&name);
         is_own.then_some(if takes_arguments { ERLANG_ARGUMENTS } else { OWN_VARIABLE })
     }

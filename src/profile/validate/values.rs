@@ -16,14 +16,14 @@ use crate::tools::yaml::{self, sanitize};
 
 /// Returns the values that the user has set. Removes a refused key if it only repeats the chart's default or a field of
 /// the profile.
-pub(super) fn values(file: &RawProfile, meant: &ProfileSettings<'_>, m: &mut Diagnostics) -> Map<String, Value> {
+pub(super) fn values(file: &RawProfile, profile: &ProfileSettings<'_>, errors: &mut Diagnostics) -> Map<String, Value> {
     let mut values = file.values.clone();
-    refuse_keys(file, meant.chart, &mut values, m);
-    refuse_by_schema(&values, meant.chart, m);
-    let mut refused = contradictions(&values, meant);
-    refused.extend(secrets(&values, meant.chart, &refused));
-    report(refused, &values, m);
-    report(kubernetes::refused(&values), &values, m);
+    refuse_keys(file, profile.chart, &mut values, errors);
+    refuse_by_schema(&values, profile.chart, errors);
+    let mut refused = contradictions(&values, profile);
+    refused.extend(secrets(&values, profile.chart, &refused));
+    report(refused, &values, errors);
+    report(kubernetes::refused(&values), &values, errors);
     values
 }
 
@@ -45,7 +45,7 @@ fn in_values(path: &[String]) -> Vec<&str> {
 }
 
 /// Refuses keys that mqctl sets itself, keys that must keep the chart's default, and keys that the chart ignores.
-fn refuse_keys(file: &RawProfile, chart: &ChartRef, values: &mut Map<String, Value>, m: &mut Diagnostics) {
+fn refuse_keys(file: &RawProfile, chart: &ChartRef, values: &mut Map<String, Value>, errors: &mut Diagnostics) {
     let mut reserved: Vec<(Vec<&str>, Option<&str>, String)> = Vec::new();
     for (path, field) in chart.own_values() {
         reserved.push((path, Some(field), format!("mqctl sets this key itself; use `{field}`")));
@@ -59,7 +59,7 @@ fn refuse_keys(file: &RawProfile, chart: &ChartRef, values: &mut Map<String, Val
         if contents.is_default(&key, value) || field.is_some_and(|field| repeats(file, field, value)) {
             remove(values, &key);
         } else {
-            m.at_key(&[&["values"], &key[..]].concat(), why);
+            errors.at_key(&[&["values"], &key[..]].concat(), why);
         }
     }
 }
@@ -98,34 +98,34 @@ pub(crate) fn remove(values: &mut Map<String, Value>, path: &[&str]) {
 }
 
 /// Reports refused settings, except those at a value that already has a mistake.
-fn report(mut refused: Vec<Refused>, values: &Map<String, Value>, m: &mut Diagnostics) {
-    refused.retain(|refused| !m.has(&in_values(&refused.path)));
+fn report(mut refused: Vec<Refused>, values: &Map<String, Value>, errors: &mut Diagnostics) {
+    refused.retain(|refused| !errors.has(&in_values(&refused.path)));
     for Refused { path, line, text } in refused {
         let found = path.split_first().and_then(|(key, rest)| at(values.get(key)?, rest)?.as_str());
         match line.and_then(|line| found?.lines().nth(line)) {
-            Some(line) => m.at_line(&in_values(&path), line, text),
-            None => m.at_value(&in_values(&path), text),
+            Some(line) => errors.at_line(&in_values(&path), line, text),
+            None => errors.at_value(&in_values(&path), text),
         }
     }
 }
 
 /// Refuses values that violate the chart's schema. Helm would refuse them when it renders the chart.
-fn refuse_by_schema(values: &Map<String, Value>, chart: &ChartRef, m: &mut Diagnostics) {
+fn refuse_by_schema(values: &Map<String, Value>, chart: &ChartRef, errors: &mut Diagnostics) {
     let values = Value::Object(values.clone());
     for Violation { path, what } in chart::violations(&chart.contents().schema, &values) {
         let path = in_values(&path);
-        if (1..=path.len()).any(|end| m.has(&path[..end])) {
+        if (1..=path.len()).any(|end| errors.has(&path[..end])) {
             continue;
         }
         match what {
-            chart::Refused::Key(known) => m.at_key(&path, unknown(chart, &path[1..], &known)),
-            chart::Refused::Value(expected) => m.at_value(&path, format!("the chart expects {expected}")),
+            chart::Refused::Key(known) => errors.at_key(&path, unknown(chart, &path[1..], &known)),
+            chart::Refused::Value(expected) => errors.at_value(&path, format!("the chart expects {expected}")),
         }
     }
 }
 
 /// Keys of other charts, and the keys of the built-in chart with the same meaning.
-const OF_OTHERS: [(&str, &str); 14] = [
+const EQUIVALENT_KEYS: [(&str, &str); 14] = [
     ("advancedConfig", "advancedConfiguration"),
     ("config", "configuration"),
     ("customConfig", "configuration"),
@@ -143,7 +143,7 @@ const OF_OTHERS: [(&str, &str); 14] = [
 ];
 
 /// Keys under which users expect to write a broker's definitions.
-const OF_DEFINITIONS: [&str; 10] = [
+const DEFINITION_KEYS: [&str; 10] = [
     "bindings",
     "definitions",
     "exchanges",
@@ -162,17 +162,17 @@ fn unknown(chart: &ChartRef, path: &[&str], known: &[String]) -> String {
     if builtin && matches!(dotted.as_str(), "users" | "extraUsers") {
         return USERS.to_owned();
     }
-    if builtin && OF_DEFINITIONS.contains(&dotted.as_str()) {
+    if builtin && DEFINITION_KEYS.contains(&dotted.as_str()) {
         return "unknown key; the profile's `definitions: FILE` imports users, queues and policies".to_owned();
     }
-    if let Some((_, own)) = OF_OTHERS.iter().find(|(other, _)| builtin && *other == dotted) {
+    if let Some((_, own)) = EQUIVALENT_KEYS.iter().find(|(other, _)| builtin && *other == dotted) {
         return format!("unknown key; did you mean `{own}`?");
     }
     let known: Vec<&str> = known.iter().map(String::as_str).collect();
     match nearest(key, &known) {
         Some(near) => {
-            let meant = [&path[..path.len() - 1], &[near]].concat().join(".");
-            format!("unknown key; did you mean `{}`?", sanitize(&meant))
+            let suggestion = [&path[..path.len() - 1], &[near]].concat().join(".");
+            format!("unknown key; did you mean `{}`?", sanitize(&suggestion))
         }
         None if known.len() < 7 => format!("unknown key; known here: {}", known.join(", ")),
         None => "unknown key".to_owned(),

@@ -79,9 +79,6 @@ pub enum StdinPart {
 /// Text that mqctl reads when the child process starts. Only the name of the source is printed.
 pub trait StdinSource: fmt::Debug + fmt::Display + Send + Sync {
     /// Reads the text.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     fn read(&self) -> Result<Zeroizing<String>>;
 
     /// Explains why a child process that received this text failed.
@@ -145,13 +142,13 @@ impl Stdin {
         self.0.iter().find_map(|part| if let StdinPart::Source(source) = part { source.explain(reply) } else { None })
     }
 
-    fn fill(&self, vault: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
+    fn fill(&self, secrets: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
         let mut bytes = Zeroizing::new(Vec::new());
         for part in &self.0 {
             let text = match part {
                 StdinPart::Text(text) => Zeroizing::new(text.clone()),
-                StdinPart::Secret(placeholder) => vault.resolve(*placeholder)?.to_base64(),
-                StdinPart::JsonSecret(placeholder) => vault.resolve(*placeholder)?.to_json(),
+                StdinPart::Secret(placeholder) => secrets.resolve(*placeholder)?.to_base64(),
+                StdinPart::JsonSecret(placeholder) => secrets.resolve(*placeholder)?.to_json(),
                 StdinPart::Source(source) => source.read()?,
             };
             bytes.extend_from_slice(text.as_bytes());
@@ -250,9 +247,9 @@ impl CommandRunner {
     /// # Errors
     /// The program cannot be started, or the secret for a placeholder is missing.
     #[expect(clippy::disallowed_methods, reason = "the door: the one place that starts processes, and times them")]
-    pub fn run(&self, call: &CommandSpec, vault: &SecretStore) -> Result<CommandOutput> {
+    pub fn run(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
         let begun = Instant::now();
-        let expression = self.expression(call, vault)?;
+        let expression = self.expression(call, secrets)?;
         let child = expression.stdout_capture().start().map_err(|e| not_started(&call.program, &e.to_string()))?;
         let reply = if let Some(output) = child.wait_deadline(begun + call.limit)? {
             if output.status.signal() == Some(SIGINT) {
@@ -262,7 +259,7 @@ impl CommandRunner {
                 code: output.status.code(),
                 stdout: Zeroizing::new(String::from_utf8_lossy(&output.stdout).into_owned()),
                 // An error message of the API server may repeat a secret that was sent to it.
-                stderr: vault.redact(&String::from_utf8_lossy(&output.stderr)),
+                stderr: secrets.redact(&String::from_utf8_lossy(&output.stderr)),
                 timed_out: false,
             }
         } else {
@@ -284,8 +281,8 @@ impl CommandRunner {
 
     /// Builds the command with the settings that all child processes share: standard input from mqctl only, messages in
     /// English, and no environment variable with a secret of the profile.
-    fn expression(&self, call: &CommandSpec, vault: &SecretStore) -> Result<Expression> {
-        let input = call.stdin.fill(vault)?;
+    fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
+        let input = call.stdin.fill(secrets)?;
         let (args, kubeconfig) = self.pinned(call);
         let mut expression = tied::command(call.program.name(), &args);
         // A child process without input gets an empty one. It never reads from the user's terminal or the input of a
@@ -303,9 +300,6 @@ impl CommandRunner {
     /// Runs a program without a time limit, and passes each line of its output to `each` as soon as it is printed.
     /// mqctl ends the child process when `each` returns `Break` or `stops` returns true. The child process never runs
     /// longer than this function.
-    ///
-    /// # Errors
-    /// The program cannot be started.
     pub fn stream(
         &self,
         call: &CommandSpec,
@@ -344,9 +338,6 @@ impl CommandRunner {
     }
 
     /// Runs a program like `stream`, but with the time limit of the call.
-    ///
-    /// # Errors
-    /// The program cannot be started.
     #[expect(clippy::disallowed_methods, reason = "the door: it times what it starts")]
     pub fn stream_within(
         &self,
@@ -359,9 +350,9 @@ impl CommandRunner {
     }
 
     /// Runs several calls in parallel. The results are in the order of the calls.
-    pub fn run_all(&self, calls: &[CommandSpec], vault: &SecretStore) -> Vec<Result<CommandOutput>> {
+    pub fn run_all(&self, calls: &[CommandSpec], secrets: &SecretStore) -> Vec<Result<CommandOutput>> {
         std::thread::scope(|scope| {
-            let started: Vec<_> = calls.iter().map(|call| scope.spawn(|| self.run(call, vault))).collect();
+            let started: Vec<_> = calls.iter().map(|call| scope.spawn(|| self.run(call, secrets))).collect();
             let join =
                 |thread: ScopedJoinHandle<'_, _>| thread.join().unwrap_or_else(|_| Err(anyhow!("a thread panicked")));
             started.into_iter().map(join).collect()

@@ -7,11 +7,11 @@ fn tools() -> CommandRunner {
 
 #[test]
 fn fills_placeholders_only_on_stdin() {
-    let mut vault = SecretStore::default();
-    vault.insert(SecretKind::Password, Secret::new("canary").unwrap());
+    let mut secrets = SecretStore::default();
+    secrets.insert(SecretKind::Password, Secret::new("canary").unwrap());
     let call = CommandSpec::new(Program::Named("cat".into()), Vec::<String>::new())
         .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretPlaceholder(SecretKind::Password))]);
-    assert_eq!(*tools().run(&call, &vault).unwrap().stdout, "p=Y2FuYXJ5");
+    assert_eq!(*tools().run(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
     assert_eq!(format!("{} < {}", call, call.stdin), "cat < p=(password)");
 }
 

@@ -16,7 +16,7 @@ use crate::tools::target::Target;
 /// The leader of a quorum queue reports the message counts, because what other brokers know is seconds old. Classic
 /// queues report their own counts. The clients include connections of all protocols to all brokers, but not the shovels
 /// of a migration, and no connections inside a broker. If one broker does not answer, the list of clients is unknown.
-const ASK: &str = r#"
+const SCRIPT: &str = r#"
     T = fun(F) -> try F() catch _:_ -> null end end,
     E = fun(F, G) -> case T(F) of null -> T(G); V -> V end end,
     B = fun(X) -> base64:encode(X) end,
@@ -110,16 +110,16 @@ pub struct ClusterInventory {
 
 /// Asks one broker for the inventory of its cluster.
 pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    let code = ASK.replace("SHOVEL_PREFIX", PREFIX).replace("SHOVEL_USER", USER);
+    let code = SCRIPT.replace("SHOVEL_PREFIX", PREFIX).replace("SHOVEL_USER", USER);
     kubectl::eval_erlang_with_timeout(LIMIT, target, pod, vec![one_line(&code)])
 }
 
 /// Returns the inventory in the output, or `None` if the broker did not answer.
 pub fn read(reply: &CommandOutput) -> Option<ClusterInventory> {
-    let census: ClusterInventory = serde_json::from_str(super::marked_line(reply)?).ok()?;
+    let inventory: ClusterInventory = serde_json::from_str(super::marked_line(reply)?).ok()?;
     // The names become part of Erlang code that the other cluster evaluates, so they must be base64.
     let is_base64 = |name: &String| STANDARD.decode(name).is_ok();
-    census.queues.iter().all(|queue| is_base64(&queue.vhost) && is_base64(&queue.name)).then_some(census)
+    inventory.queues.iter().all(|queue| is_base64(&queue.vhost) && is_base64(&queue.name)).then_some(inventory)
 }
 
 /// Decodes a name for people.
@@ -198,7 +198,7 @@ impl ClusterInventory {
 
     /// Returns the queues that the other cluster does not have.
     pub fn lacking_in(&self, other: &Self) -> Vec<String> {
-        let missing = self.queues.iter().filter(|queue| !other.queues.iter().any(|there| there.is(queue)));
+        let missing = self.queues.iter().filter(|queue| !other.queues.iter().any(|existing| existing.is(queue)));
         missing.map(Queue::shown).collect()
     }
 }
@@ -209,9 +209,9 @@ mod tests {
     use crate::tools::kubectl::tests::reply;
     use serde_json::{Value, json};
 
-    fn census(queues: &Value, clients: &Value) -> ClusterInventory {
-        let said = json!({"version": "4.0.5", "queues": queues, "clients": clients});
-        read(&reply(0, &format!("deprecated\nmqctl {said}\nok\n"), "")).unwrap()
+    fn inventory(queues: &Value, clients: &Value) -> ClusterInventory {
+        let text = json!({"version": "4.0.5", "queues": queues, "clients": clients});
+        read(&reply(0, &format!("deprecated\nmqctl {text}\nok\n"), "")).unwrap()
     }
 
     /// Returns a queue in the virtual host `/`. `counts` are its ready and its unacknowledged messages.
@@ -226,23 +226,23 @@ mod tests {
             queue("b", "classic", &json!([null, null])),
             queue("log", "stream", &json!([0, 0])),
         ]);
-        let census = census(&queues, &json!([]));
-        assert_eq!((census.messages(), census.ready()), (5, 3));
+        let inventory = inventory(&queues, &json!([]));
+        assert_eq!((inventory.messages(), inventory.ready()), (5, 3));
         assert_eq!(
-            (census.non_empty_queues(), census.unresponsive_queues()),
+            (inventory.non_empty_queues(), inventory.unresponsive_queues()),
             (vec!["/ a".to_owned(), "/ b".to_owned()], vec!["/ b".to_owned()])
         );
-        assert_eq!(census.streams(), ["/ log"]);
-        assert!(!census.is_unused());
+        assert_eq!(inventory.streams(), ["/ log"]);
+        assert!(!inventory.is_unused());
     }
 
     #[test]
     fn unused_requires_an_answer_from_each_broker() {
         let queues = json!([queue("a", "quorum", &json!([0, 0]))]);
-        assert!(census(&queues, &json!([])).is_unused());
-        assert!(!census(&queues, &Value::Null).is_unused(), "a node did not say who is connected");
+        assert!(inventory(&queues, &json!([])).is_unused());
+        assert!(!inventory(&queues, &Value::Null).is_unused(), "a node did not say who is connected");
         let client = json!({"host": STANDARD.encode("10.1.2.3"), "port": 4711, "user": STANDARD.encode("shop")});
-        let connected = census(&queues, &json!([client]));
+        let connected = inventory(&queues, &json!([client]));
         assert!(!connected.is_unused());
         assert_eq!(connected.clients.unwrap()[0].shown(), "10.1.2.3:4711 (user shop)");
         assert_eq!(read(&reply(69, "", "Error")), None);
@@ -251,10 +251,10 @@ mod tests {
     #[test]
     fn compares_queues_by_virtual_host_and_name() {
         let here =
-            census(&json!([queue("a", "quorum", &json!([0, 0])), queue("b", "quorum", &json!([0, 0]))]), &json!([]));
-        let there = census(&json!([queue("b", "quorum", &json!([0, 0]))]), &json!([]));
-        assert_eq!(here.lacking_in(&there), ["/ a"]);
-        let elsewhere = Queue { vhost: STANDARD.encode("shop"), ..there.queues[0].clone() };
-        assert_eq!(there.lacking_in(&ClusterInventory { queues: vec![elsewhere], ..here }), ["/ b"]);
+            inventory(&json!([queue("a", "quorum", &json!([0, 0])), queue("b", "quorum", &json!([0, 0]))]), &json!([]));
+        let existing = inventory(&json!([queue("b", "quorum", &json!([0, 0]))]), &json!([]));
+        assert_eq!(here.lacking_in(&existing), ["/ a"]);
+        let elsewhere = Queue { vhost: STANDARD.encode("shop"), ..existing.queues[0].clone() };
+        assert_eq!(existing.lacking_in(&ClusterInventory { queues: vec![elsewhere], ..here }), ["/ b"]);
     }
 }

@@ -77,11 +77,11 @@ pub fn change_password(username: &str) -> Vec<StdinPart> {
 
 /// Returns the secrets in the output of `read_secrets`. The rest of the output is never quoted.
 pub(crate) fn from_broker_output(reply: &CommandOutput) -> Option<SecretStore> {
-    let mut vault = SecretStore::default();
+    let mut secrets = SecretStore::default();
     for (name, word) in SecretKind::BOTH.into_iter().zip(rabbitmq::marked_line(reply)?.split(' ')) {
         if let Some(secret) = Secret::from_base64(word) {
-            vault.insert(name, secret);
+            secrets.insert(name, secret);
         }
     }
-    Some(vault)
+    Some(secrets)
 }

@@ -101,14 +101,14 @@ pub fn status_script(mark: &str, more: &str, username: &str, with_login: bool) -
     parts
 }
 
-/// Returns the commands that ask these pods for their status. They also test the password if `vault` contains it.
+/// Returns the commands that ask these pods for their status. They also test the password if `secrets` contains it.
 pub fn status_commands<'a>(
     target: &Target,
     pods: impl IntoIterator<Item = &'a str>,
     username: &str,
-    vault: &SecretStore,
+    secrets: &SecretStore,
 ) -> Vec<CommandSpec> {
-    status_commands_with(target, pods, username, vault, "")
+    status_commands_with(target, pods, username, secrets, "")
 }
 
 /// Returns the same commands as `status_commands`, but with optional fields such as `DEFINED`.
@@ -116,10 +116,10 @@ pub fn status_commands_with<'a>(
     target: &Target,
     pods: impl IntoIterator<Item = &'a str>,
     username: &str,
-    vault: &SecretStore,
+    secrets: &SecretStore,
     more: &str,
 ) -> Vec<CommandSpec> {
-    let with_login = vault.get(SecretKind::Password).is_some();
+    let with_login = secrets.get(SecretKind::Password).is_some();
     let question = |pod| {
         let mut parts = status_script("mqctl", more, username, with_login);
         parts.push(StdinPart::Text(".".to_owned()));

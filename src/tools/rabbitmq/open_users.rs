@@ -14,7 +14,7 @@ use crate::tools::target::Target;
 /// Lets the broker compare the passwords. Users in `loopback_users` are left out, because the broker accepts them from
 /// its own host only.
 /// Source: `rabbit_auth_backend_internal`, 3.10 to 4.3.
-const ASK: &str = r#"
+const SCRIPT: &str = r#"
     Guesses = [GUESSES], Local = case application:get_env(rabbit, loopback_users) of {ok, L} -> L; _ -> [] end,
     Fits = fun(N, P) -> case rabbit_auth_backend_internal:user_login_authentication(N, [{password, P}]) of
     {ok, _} -> true; _ -> false end end,
@@ -32,7 +32,7 @@ struct Answer {
 /// Asks one broker about all users of its cluster.
 pub(crate) fn question(target: &Target, pod: &str) -> CommandSpec {
     let guesses = WELL_KNOWN_PASSWORDS.map(|guess| format!(r#"<<"{guess}">>"#)).join(", ");
-    kubectl::eval_erlang(target, pod, vec![one_line(&ASK.replace("GUESSES", &guesses))])
+    kubectl::eval_erlang(target, pod, vec![one_line(&SCRIPT.replace("GUESSES", &guesses))])
 }
 
 /// Returns the names of these users, or `None` if the broker did not answer.

@@ -9,7 +9,7 @@ use crate::tools::target::Target;
 
 /// Asks one broker about all queues of its cluster. A classic queue or a stream has a leader if its process is alive. A
 /// quorum queue has a leader if one of its members names it.
-const ASK: &str = r#"
+const SCRIPT: &str = r#"
     Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q), []) of M when is_map(M) -> maps:keys(M); L -> L end end,
     Led = fun(Q) -> try case amqqueue:get_pid(Q) of
     P when is_pid(P) -> rpc:call(node(P), erlang, is_process_alive, [P], 5000) =:= true;
@@ -46,7 +46,7 @@ pub struct QueueOverview {
 
 /// Asks one broker, which then asks each queue.
 pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    kubectl::eval_erlang(target, pod, vec![one_line(ASK)])
+    kubectl::eval_erlang(target, pod, vec![one_line(SCRIPT)])
 }
 
 /// Returns the overview in the output, or `None` if the broker did not answer.
@@ -61,8 +61,8 @@ mod tests {
 
     #[test]
     fn names_queues_without_a_leader() {
-        let said = "mqctl {\"queues\":[\"/ bills\",\"/ orders\"],\"leaderless\":[\"/ orders\"],\"messages\":7}\nok\n";
-        let queues = read(&reply(0, said, "")).unwrap();
+        let text = "mqctl {\"queues\":[\"/ bills\",\"/ orders\"],\"leaderless\":[\"/ orders\"],\"messages\":7}\nok\n";
+        let queues = read(&reply(0, text, "")).unwrap();
         assert_eq!((queues.queues.len(), queues.leaderless, queues.messages), (2, vec!["/ orders".to_owned()], 7));
         assert_eq!(read(&reply(69, "", "Error")), None);
     }

@@ -124,10 +124,10 @@ mod tests {
 
     #[test]
     fn shovels_have_a_password_placeholder_and_exact_queue_names() {
-        let said = Stdin(create_shovels("prodmq-rabbitmq.mq.svc:5672", &[&queue("b3JkZXJz")])).to_string();
-        assert!(said.contains(r#"0, base64:decode("(password)"), 0"#), "{said}");
-        assert!(said.contains(r#"[{"Lw==","b3JkZXJz"}]"#) && said.contains("@prodmq-rabbitmq.mq.svc:5672/"), "{said}");
-        assert_eq!(said.matches('{').count(), said.matches('}').count(), "{said}");
+        let text = Stdin(create_shovels("prodmq-rabbitmq.mq.svc:5672", &[&queue("b3JkZXJz")])).to_string();
+        assert!(text.contains(r#"0, base64:decode("(password)"), 0"#), "{text}");
+        assert!(text.contains(r#"[{"Lw==","b3JkZXJz"}]"#) && text.contains("@prodmq-rabbitmq.mq.svc:5672/"), "{text}");
+        assert_eq!(text.matches('{').count(), text.matches('}').count(), "{text}");
     }
 
     #[test]
@@ -136,8 +136,8 @@ mod tests {
             [create_user(&[&queue("YQ=="), &queue("Yg==")]), create_shovels("old.mq.svc:5672", &[&queue("YQ==")])];
         let head = |parts: &[StdinPart]| Stdin(parts.to_vec()).to_string().split_once("]), ").unwrap().0.to_owned();
         assert_eq!(head(&admit), head(&make));
-        let said = Stdin(admit).to_string();
-        assert!(said.contains(r#"<<>>, <<>>, <<".*">>, By) || V <- ["Lw=="]"#), "it only reads: {said}");
-        assert_eq!(said.matches('{').count(), said.matches('}').count(), "{said}");
+        let text = Stdin(admit).to_string();
+        assert!(text.contains(r#"<<>>, <<>>, <<".*">>, By) || V <- ["Lw=="]"#), "it only reads: {text}");
+        assert_eq!(text.matches('{').count(), text.matches('}').count(), "{text}");
     }
 }

@@ -89,9 +89,6 @@ impl fmt::Display for UpgradeError {
 
 /// Checks whether the brokers can be upgraded to a series in one step. The step begins at the oldest series that a
 /// broker runs, and no broker may be downgraded. If a single broker uses Mnesia, the whole cluster does.
-///
-/// # Errors
-/// Why RabbitMQ does not allow it.
 pub fn check_upgrade(nodes: &[BrokerVersion<'_>], to: Series) -> Result<(), UpgradeError> {
     let all = || nodes.iter().map(|node| node.series);
     let (from, highest) = (all().min().unwrap_or(to), all().max().unwrap_or(to));

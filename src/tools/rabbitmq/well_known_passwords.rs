@@ -50,7 +50,7 @@ enum Algorithm {
 impl Algorithm {
     /// Returns the algorithm that `rabbit_auth_backend_internal:hashing_algorithm` chooses. The default depends on the
     /// version that wrote the file.
-    fn of(user: &Value, version: Option<&str>) -> Option<Self> {
+    fn detect(user: &Value, version: Option<&str>) -> Option<Self> {
         let old =
             |version: &str| ["3.0.", "3.1.", "3.2.", "3.3.", "3.4.", "3.5."].iter().any(|v| version.starts_with(v));
         match user["hashing_algorithm"].as_str() {
@@ -91,7 +91,7 @@ fn has_password(user: &Value, version: Option<&str>, guess: &str) -> bool {
         return guess.eq_ignore_ascii_case(password);
     }
     let bytes = user["password_hash"].as_str().and_then(decoded).unwrap_or_default();
-    match (Algorithm::of(user, version), bytes.split_at_checked(SALT)) {
+    match (Algorithm::detect(user, version), bytes.split_at_checked(SALT)) {
         (Some(algorithm), Some((salt, hash))) => algorithm.fits(salt, hash, guess),
         _ => false,
     }
@@ -115,7 +115,7 @@ pub(crate) fn fault(user: &Value, version: Option<&str>) -> Option<HashFault> {
         return Some(HashFault::Missing);
     };
     let Some(bytes) = decoded(hash) else { return Some(HashFault::NotBase64) };
-    let Some(algorithm) = Algorithm::of(user, version) else { return Some(HashFault::Algorithm) };
+    let Some(algorithm) = Algorithm::detect(user, version) else { return Some(HashFault::Algorithm) };
     let (expected, found) = (algorithm.length() + SALT, bytes.len());
     if expected != found {
         return Some(HashFault::Length { expected, found });
@@ -143,10 +143,10 @@ mod tests {
 
     #[test]
     fn rejects_hashes_of_another_algorithm() {
-        let of = |hash: &str| fault(&json!({"name": "a", "password_hash": hash}), Some("3.12.14"));
-        assert_eq!(of(""), Some(HashFault::Missing));
-        assert_eq!(of("not base64"), Some(HashFault::NotBase64));
-        assert_eq!(of("bm90IGEgaGFzaA=="), Some(HashFault::Length { expected: 36, found: 10 }));
-        assert_eq!(of("AQIDBEMMOXwY6PKx/JKP9PAqfsb4ozuD0Ta3pxxa9gEYBMmD"), None);
+        let detect = |hash: &str| fault(&json!({"name": "a", "password_hash": hash}), Some("3.12.14"));
+        assert_eq!(detect(""), Some(HashFault::Missing));
+        assert_eq!(detect("not base64"), Some(HashFault::NotBase64));
+        assert_eq!(detect("bm90IGEgaGFzaA=="), Some(HashFault::Length { expected: 36, found: 10 }));
+        assert_eq!(detect("AQIDBEMMOXwY6PKx/JKP9PAqfsb4ozuD0Ta3pxxa9gEYBMmD"), None);
     }
 }

@@ -23,13 +23,13 @@ pub(crate) struct Spot {
 
 /// Returns the places of all secrets, in the order of the tree.
 pub(crate) fn spots(value: &Value) -> Vec<Spot> {
-    spots_beside(value, &[])
+    spots_with_known(value, &[])
 }
 
 /// Returns the places of all secrets. A value that contains a `known` secret is one of them.
-fn spots_beside(value: &Value, known: &[&SecretStore]) -> Vec<Spot> {
+fn spots_with_known(value: &Value, known: &[&SecretStore]) -> Vec<Spot> {
     let mut search = Search { known, path: Vec::new(), spots: Vec::new() };
-    search.look(value, false);
+    search.search(value, false);
     search.spots
 }
 
@@ -75,19 +75,19 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Searches a value. `secret` is true if the value belongs to a key that names a secret.
-    fn look(&mut self, value: &Value, secret: bool) {
+    fn search(&mut self, value: &Value, secret: bool) {
         match value {
             Value::Object(map) => self.map(map, secret),
             Value::Array(list) => self.list(list, secret),
-            Value::String(text) if secret && !is_none(text) => self.note(None),
+            Value::String(text) if secret && !is_blank_or_harmless(text) => self.record(None),
             Value::String(text) if !secret && is_conf(text) => self.lines(text),
-            Value::String(text) if !secret && self.is_secret(text) => self.note(None),
-            Value::Number(number) if self.is_secret(&number.to_string()) => self.note(None),
+            Value::String(text) if !secret && self.is_secret(text) => self.record(None),
+            Value::Number(number) if self.is_secret(&number.to_string()) => self.record(None),
             _ => {}
         }
     }
 
-    fn note(&mut self, line: Option<usize>) {
+    fn record(&mut self, line: Option<usize>) {
         self.spots.push(Spot { path: self.path.clone(), line });
     }
 
@@ -99,8 +99,8 @@ impl Search<'_> {
             let own = names_secret(key) || (named && key == "value");
             self.path.push(key.clone());
             match value {
-                Value::Number(_) if own => self.note(None),
-                _ => self.look(value, own || (secret && !refers(key))),
+                Value::Number(_) if own => self.record(None),
+                _ => self.search(value, own || (secret && !refers(key))),
             }
             self.path.pop();
         }
@@ -112,12 +112,12 @@ impl Search<'_> {
         for (index, item) in list.iter().enumerate() {
             let before = self.spots.len();
             self.path.push(index.to_string());
-            self.look(item, secret);
+            self.search(item, secret);
             self.path.pop();
             harmless.extend(item.as_str().filter(|_| self.spots.len() == before));
         }
         if harmless.len() > 1 && contains_secret(&harmless.join(" ")) {
-            self.note(None);
+            self.record(None);
         }
     }
 
@@ -125,7 +125,7 @@ impl Search<'_> {
     fn lines(&mut self, text: &str) {
         for (line, setting) in text.lines().enumerate() {
             if self.is_secret(setting) {
-                self.note(Some(line));
+                self.record(Some(line));
             }
         }
     }
@@ -133,18 +133,18 @@ impl Search<'_> {
     fn is_secret(&self, text: &str) -> bool {
         let mut known =
             SecretKind::ALL.into_iter().flat_map(|name| self.known.iter().filter_map(move |vault| vault.get(name)));
-        known.any(|secret| holds(text, secret)) || contains_secret(text)
+        known.any(|secret| contains_known(text, secret)) || contains_secret(text)
     }
 }
 
-fn is_none(text: &str) -> bool {
+fn is_blank_or_harmless(text: &str) -> bool {
     text.trim().is_empty() || (is_harmless(text) && !text.trim().contains('\n'))
 }
 
 /// The length from which a secret is also searched for inside a text. A shorter secret may be a common word.
 const LONG: usize = 8;
 
-fn holds(text: &str, secret: &Secret) -> bool {
+fn contains_known(text: &str, secret: &Secret) -> bool {
     text == secret.reveal() || (secret.reveal().len() >= LONG && text.contains(secret.reveal()))
 }
 
@@ -173,22 +173,22 @@ pub(crate) fn extract_secrets(
     holders: &[&Path<'_>],
     known: &[&SecretStore],
 ) -> ExtractedSecrets {
-    let mut taken = ExtractedSecrets::default();
+    let mut extracted = ExtractedSecrets::default();
     for holder in holders {
         if let Some(map) = mapping_at(values, holder) {
-            credentials(map, &mut taken.vault);
+            credentials(map, &mut extracted.vault);
         }
     }
-    let known: Vec<&SecretStore> = known.iter().copied().chain([&taken.vault]).collect();
+    let known: Vec<&SecretStore> = known.iter().copied().chain([&extracted.vault]).collect();
     let mut tree = Value::Object(std::mem::take(values));
-    let spots = spots_beside(&tree, &known);
-    taken.others = spots.iter().map(|spot| spot.shown(&tree)).collect();
+    let spots = spots_with_known(&tree, &known);
+    extracted.others = spots.iter().map(|spot| spot.shown(&tree)).collect();
     // The last one is removed first, so that the list indices of the others stay valid.
     spots.iter().rev().for_each(|spot| spot.remove(&mut tree));
     if let Value::Object(map) = tree {
         *values = map;
     }
-    taken
+    extracted
 }
 
 impl Spot {
@@ -272,34 +272,34 @@ mod tests {
 
     use super::*;
 
-    fn taken(values: Value, holders: &[&Path<'_>]) -> (Value, [Option<String>; 2], Vec<String>) {
+    fn extracted(values: Value, holders: &[&Path<'_>]) -> (Value, [Option<String>; 2], Vec<String>) {
         let Value::Object(mut map) = values else { panic!("a mapping") };
-        let taken = extract_secrets(&mut map, holders, &[]);
-        let secret = |name| taken.vault.get(name).map(|secret| secret.reveal().to_owned());
-        (map.into(), [secret(SecretKind::ErlangCookie), secret(SecretKind::Password)], taken.others)
+        let extracted = extract_secrets(&mut map, holders, &[]);
+        let secret = |name| extracted.vault.get(name).map(|secret| secret.reveal().to_owned());
+        (map.into(), [secret(SecretKind::ErlangCookie), secret(SecretKind::Password)], extracted.others)
     }
 
     #[test]
     fn extracts_cookie_and_password() {
         let some = |text: &str| Some(text.to_owned());
         let stable = json!({"rabbitmq": {"password": "p", "erlangCookie": "c", "plugins": "x"}});
-        let (rest, secrets, others) = taken(stable, &[&["rabbitmq"]]);
+        let (rest, secrets, others) = extracted(stable, &[&["rabbitmq"]]);
         assert_eq!((rest, secrets, others), (json!({"rabbitmq": {"plugins": "x"}}), [some("c"), some("p")], vec![]));
         let bitnami = json!({"auth": {
             "password": 12345, "existingSecretPasswordKey": "k", "existingSecretErlangKey": "k", "updatePassword": true,
             "tls": {"existingSecret": "mq-tls"},
         }});
-        let (rest, secrets, others) = taken(bitnami, &[&["auth"]]);
+        let (rest, secrets, others) = extracted(bitnami, &[&["auth"]]);
         assert_eq!(rest, json!({"auth": {"updatePassword": true, "tls": {"existingSecret": "mq-tls"}}}));
         assert_eq!((secrets, others), ([None, some("12345")], vec![]));
         let third = json!({"authentication": {"password": {"value": "p"}, "erlangCookie": {"value": "c"}, "user": {"value": "u"}}});
-        let (rest, secrets, _) = taken(third, &[&["authentication"]]);
+        let (rest, secrets, _) = extracted(third, &[&["authentication"]]);
         assert_eq!((rest, secrets), (json!({"authentication": {"user": {"value": "u"}}}), [some("c"), some("p")]));
     }
 
     #[test]
     fn removes_and_names_other_secrets() {
-        let (rest, _, others) = taken(
+        let (rest, _, others) = extracted(
             json!({
                 "ldap": {"bindPassword": "canary", "servers": ["ldap.example"]},
                 "extraEnvVars": [{"name": "API_TOKEN", "value": "canary"}, {"name": "LANG", "value": "C"},
@@ -334,10 +334,10 @@ mod tests {
     #[test]
     fn removes_only_secret_lines_of_settings() {
         let text = "a = 1\n# why\nssl_options.password = canary\n\nproxy = http://me:canary@host\nb = 2";
-        let (rest, _, others) = taken(json!({"conf": text}), &[]);
+        let (rest, _, others) = extracted(json!({"conf": text}), &[]);
         assert_eq!(rest["conf"], "a = 1\n# why\n\nb = 2\n");
         assert_eq!(others, ["conf[ssl_options.password]", "conf[proxy]"]);
-        let (rest, _, others) = taken(json!({"conf": "ssl_options.password = canary\n"}), &[]);
+        let (rest, _, others) = extracted(json!({"conf": "ssl_options.password = canary\n"}), &[]);
         assert_eq!((rest, others.len()), (json!({}), 1), "nothing is left of it");
         let whole = [
             "[{rabbit, [\n{default_pass, <<\"canary\">>}]}].",
@@ -346,7 +346,7 @@ mod tests {
             "a = 1\n-----BEGIN PRIVATE KEY-----\n",
         ];
         for text in whole {
-            let (rest, _, others) = taken(json!({"conf": text}), &[]);
+            let (rest, _, others) = extracted(json!({"conf": text}), &[]);
             assert_eq!((rest, others), (json!({}), vec!["conf".to_owned()]), "{text}");
         }
     }
@@ -376,7 +376,7 @@ mod tests {
             "extraConfiguration": "cluster_formation.k8s.token_path = /run/token\nheartbeat = 60\n",
             "service": {"annotations": {"example.com/note": "amqp://host:5672"}},
         });
-        let (rest, _, others) = taken(values.clone(), &[]);
+        let (rest, _, others) = extracted(values.clone(), &[]);
         assert_eq!((rest, others), (values, vec![]));
     }
 
@@ -389,7 +389,7 @@ mod tests {
         else {
             panic!("a mapping")
         };
-        let taken = extract_secrets(&mut map, &[], &[&vault]);
-        assert_eq!((Value::from(map), taken.others.len()), (json!({"alphabet": "abcdef"}), 2));
+        let extracted = extract_secrets(&mut map, &[], &[&vault]);
+        assert_eq!((Value::from(map), extracted.others.len()), (json!({"alphabet": "abcdef"}), 2));
     }
 }

@@ -3,6 +3,7 @@
 //!
 //! A plan contains placeholders and never secrets. mqctl replaces a placeholder when it starts the child process.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
@@ -37,7 +38,7 @@ pub const MIN_SECRET_LENGTH: usize = 8;
 pub struct Secret(Zeroizing<String>);
 
 /// The kind of a secret: the Erlang cookie or the password of a release, or the new one during a rotation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SecretKind {
     ErlangCookie,
     Password,
@@ -115,9 +116,9 @@ impl Secret {
         while text.len() < GENERATED_LENGTH {
             let mut byte = [0_u8; 1];
             getrandom::fill(&mut byte).map_err(|e| anyhow!("no random numbers from the system: {e}"))?;
-            // Larger bytes are skipped, so that every character is equally likely: 62 × 4 = 248.
-            if byte[0] < 248 {
-                text.push(letter(byte[0] % 62));
+            // Other bytes are skipped, so that every character is equally likely.
+            if byte[0].is_ascii_alphanumeric() {
+                text.push(char::from(byte[0]));
             }
         }
         Ok(Self(text))
@@ -134,10 +135,10 @@ impl Secret {
     /// An Erlang cookie has at most 255 printable ASCII characters and no spaces. Shells and the entry points of images
     /// process it, too, so it must not contain characters that they change. A password may be any text without control
     /// characters.
-    pub(crate) fn validation_error(&self, name: SecretKind) -> Option<&'static str> {
-        let holds = |wrong: fn(char) -> bool| self.0.contains(wrong);
-        let cookie = matches!(name, SecretKind::ErlangCookie | SecretKind::NextErlangCookie);
-        if holds(char::is_control) {
+    pub(crate) fn validation_error(&self, kind: SecretKind) -> Option<&'static str> {
+        let contains = |wrong: fn(char) -> bool| self.0.contains(wrong);
+        let cookie = matches!(kind, SecretKind::ErlangCookie | SecretKind::NextErlangCookie);
+        if contains(char::is_control) {
             return Some("it contains a line break or another control character");
         }
         if !cookie {
@@ -146,10 +147,10 @@ impl Secret {
         if self.0.len() > LONGEST_COOKIE {
             return Some("it is longer than the 255 characters that Erlang accepts");
         }
-        if holds(|c| !c.is_ascii_graphic()) {
+        if contains(|c| !c.is_ascii_graphic()) {
             return Some("it contains a space or a non-ASCII character, which Erlang does not accept");
         }
-        let mangled = holds(|c| matches!(c, '\'' | '"' | '`' | '\\' | '$'));
+        let mangled = contains(|c| matches!(c, '\'' | '"' | '`' | '\\' | '$'));
         mangled.then_some("it contains a quote, a backslash, a backtick or a `$`, which a shell would change")
     }
 
@@ -186,14 +187,6 @@ impl Secret {
     }
 }
 
-fn letter(index: u8) -> char {
-    char::from(match index {
-        0..26 => b'A' + index,
-        26..52 => b'a' + index - 26,
-        _ => b'0' + index - 52,
-    })
-}
-
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(…)")
@@ -207,55 +200,53 @@ pub struct SecretPlaceholder(pub SecretKind);
 
 /// The secrets of a release that mqctl has found or generated, at most one of each kind.
 #[derive(Debug, Default)]
-pub struct SecretStore(Vec<(SecretKind, Secret)>);
+pub struct SecretStore(BTreeMap<SecretKind, Secret>);
 
 impl SecretStore {
-    pub fn get(&self, name: SecretKind) -> Option<&Secret> {
-        self.0.iter().find(|(n, _)| *n == name).map(|(_, secret)| secret)
+    pub fn get(&self, kind: SecretKind) -> Option<&Secret> {
+        self.0.get(&kind)
     }
 
-    pub(crate) fn insert(&mut self, name: SecretKind, secret: Secret) {
-        self.remove(name);
-        self.0.push((name, secret));
+    pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret) {
+        self.0.insert(kind, secret);
     }
 
     /// Removes a secret and returns it.
-    pub(crate) fn remove(&mut self, name: SecretKind) -> Option<Secret> {
-        let at = self.0.iter().position(|(n, _)| *n == name)?;
-        Some(self.0.swap_remove(at).1)
+    pub(crate) fn remove(&mut self, kind: SecretKind) -> Option<Secret> {
+        self.0.remove(&kind)
     }
 
     /// Replaces the current secret with the new one of a rotation, if there is one.
-    pub(crate) fn activate_next(&mut self, name: SecretKind) {
-        if let Some(next) = self.remove(name.next()) {
-            self.insert(name, next);
+    pub(crate) fn activate_next(&mut self, kind: SecretKind) {
+        if let Some(next) = self.remove(kind.next()) {
+            self.insert(kind, next);
         }
     }
 
     /// Copies the new secret of a rotation to the current one, if the current one is missing.
-    pub(crate) fn use_next_if_unset(&mut self, name: SecretKind) {
-        if self.get(name).is_none()
-            && let Some(next) = self.get(name.next())
+    pub(crate) fn use_next_if_unset(&mut self, kind: SecretKind) {
+        if self.get(kind).is_none()
+            && let Some(next) = self.get(kind.next())
         {
             let copy = Secret(next.0.clone());
-            self.insert(name, copy);
+            self.insert(kind, copy);
         }
     }
 
     /// Replaces these secrets in a text with their names. Also finds them as base64 and as a JSON string.
     pub(crate) fn redact(&self, text: &str) -> String {
-        let mut known: Vec<&(SecretKind, Secret)> = self.0.iter().collect();
+        let mut known: Vec<_> = self.0.iter().collect();
         // The longest secret comes first. If a shorter secret is part of it, the rest of the longer one would stay in
         // the text.
         known.sort_by_key(|(_, secret)| std::cmp::Reverse(secret.0.len()));
         let mut text = text.to_owned();
-        for (name, secret) in known {
+        for (kind, secret) in known {
             let (base64, json) = (secret.to_base64(), secret.to_json());
             let escaped = json.strip_prefix('"').and_then(|json| json.strip_suffix('"')).unwrap_or(&secret.0);
             let mut forms = vec![secret.0.as_str(), base64.trim_end_matches('=')];
             forms.extend((escaped != secret.0.as_str()).then_some(escaped));
             for form in forms {
-                text = text.replace(form, &format!("({name})"));
+                text = text.replace(form, &format!("({kind})"));
             }
         }
         text
@@ -295,7 +286,7 @@ mod tests {
 
     #[test]
     fn rejects_secrets_that_erlang_or_a_shell_changes() {
-        let flaw = |text: &str, name| Secret::new(text).unwrap().validation_error(name).unwrap_or_default();
+        let flaw = |text: &str, kind| Secret::new(text).unwrap().validation_error(kind).unwrap_or_default();
         for good in ["A", "a-b_c.d+e/f=@%:,", &"x".repeat(255)] {
             assert_eq!(flaw(good, SecretKind::ErlangCookie), "");
         }
@@ -318,49 +309,49 @@ mod tests {
     #[test]
     fn debug_output_hides_secrets() {
         let secret = |text| Secret::new(text).unwrap();
-        let vault = SecretStore(vec![
+        let secrets = SecretStore(BTreeMap::from([
             (SecretKind::ErlangCookie, secret("canarycookie")),
             (SecretKind::Password, secret("canaryword")),
-        ]);
-        assert!(!format!("{vault:?}").contains("canary"));
+        ]));
+        assert!(!format!("{secrets:?}").contains("canary"));
     }
 
     #[test]
     fn writes_and_masks_secrets_as_json() {
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::Password, Secret::new("a\"b\\c").unwrap());
-        assert_eq!(*vault.get(SecretKind::Password).unwrap().to_json(), r#""a\"b\\c""#);
-        assert_eq!(vault.redact(r#"{"p": "a\"b\\c"} a"b\c"#), r#"{"p": "(password)"} (password)"#);
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("a\"b\\c").unwrap());
+        assert_eq!(*secrets.get(SecretKind::Password).unwrap().to_json(), r#""a\"b\\c""#);
+        assert_eq!(secrets.redact(r#"{"p": "a\"b\\c"} a"b\c"#), r#"{"p": "(password)"} (password)"#);
     }
 
     #[test]
     fn masks_new_secrets_of_a_rotation() {
-        let mut vault = SecretStore::default();
-        for (name, text) in SecretKind::ALL.into_iter().zip(["canary", "canary-1", "canary-12", "canary-123"]) {
-            vault.insert(name, Secret::new(text).unwrap());
+        let mut secrets = SecretStore::default();
+        for (kind, text) in SecretKind::ALL.into_iter().zip(["canary", "canary-1", "canary-12", "canary-123"]) {
+            secrets.insert(kind, Secret::new(text).unwrap());
         }
-        let text = SecretKind::ALL.map(|name| {
-            let secret = vault.get(name).unwrap();
+        let text = SecretKind::ALL.map(|kind| {
+            let secret = secrets.get(kind).unwrap();
             format!("{} {}", secret.reveal(), *secret.to_base64())
         });
-        let masked = vault.redact(&text.join(" "));
+        let masked = secrets.redact(&text.join(" "));
         assert_eq!(masked.matches("(new password)").count(), 2, "{masked}");
         assert!(!masked.contains("canary") && !masked.contains("Y2FuYXJ5"), "{masked}");
     }
 
     #[test]
     fn masks_a_secret_that_equals_its_name_once() {
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::Password, Secret::new("password").unwrap());
-        assert_eq!(vault.redact("wrong password"), "wrong (password)");
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("password").unwrap());
+        assert_eq!(secrets.redact("wrong password"), "wrong (password)");
     }
 
     #[test]
     fn reads_secrets_from_broker_output() {
-        let told = |stdout| from_broker_output(&crate::tools::kubectl::tests::reply(0, stdout, ""));
-        let vault = told("deprecated\nmqctl Y29va2ll -\nok\n").unwrap();
-        assert_eq!(vault.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
-        assert!(vault.get(SecretKind::Password).is_none() && told("Error: no\n").is_none());
+        let parse = |stdout| from_broker_output(&crate::tools::kubectl::tests::reply(0, stdout, ""));
+        let secrets = parse("deprecated\nmqctl Y29va2ll -\nok\n").unwrap();
+        assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
+        assert!(secrets.get(SecretKind::Password).is_none() && parse("Error: no\n").is_none());
     }
 
     #[test]

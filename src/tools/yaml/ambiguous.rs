@@ -1,21 +1,21 @@
 //! Words that YAML 1.1 and YAML 1.2 read differently. mqctl and helm do not use the same reader, so
 //! such a word must be quoted.
 
+use super::Diagnostic;
 use super::positions::{Node, PositionedValue};
-use super::{Diagnostic, at};
 
-pub(super) fn look(placed: &PositionedValue, path: &mut Vec<String>, mistakes: &mut Vec<Diagnostic>) {
-    match &placed.node {
+pub(super) fn collect(value: &PositionedValue, path: &mut Vec<String>, errors: &mut Vec<Diagnostic>) {
+    match &value.node {
         Node::Scalar { plain: Some(plain) } => {
             if let Some(other) = other_reading(plain) {
-                mistakes.push(at(placed.at, path, remark(other)));
+                errors.push(Diagnostic::at(value.at, path, remark(other)));
             }
         }
         Node::Scalar { plain: None } | Node::Unknown => {}
         Node::List(items) => {
             for (index, item) in items.iter().enumerate() {
                 path.push(index.to_string());
-                look(item, path, mistakes);
+                collect(item, path, errors);
                 path.pop();
             }
         }
@@ -23,9 +23,9 @@ pub(super) fn look(placed: &PositionedValue, path: &mut Vec<String>, mistakes: &
             for entry in &entries.list {
                 path.push(entry.key.clone());
                 if let Some(other) = other_reading(&entry.key).filter(|_| entry.key_is_plain) {
-                    mistakes.push(at(entry.at, path, remark(other)));
+                    errors.push(Diagnostic::at(entry.at, path, remark(other)));
                 }
-                look(&entry.value, path, mistakes);
+                collect(&entry.value, path, errors);
                 path.pop();
             }
         }

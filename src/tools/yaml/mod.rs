@@ -37,6 +37,16 @@ pub struct Diagnostic {
     pub message: String,
 }
 
+impl Diagnostic {
+    pub(crate) fn at(position: Position, path: &[impl AsRef<str>], message: impl Into<String>) -> Self {
+        Self { position: Some(position), path: dotted(path), message: message.into() }
+    }
+
+    fn without_path(position: Position, message: impl Into<String>) -> Self {
+        Self { position: Some(position), path: String::new(), message: message.into() }
+    }
+}
+
 /// The content of a file: a mapping, and the positions of its keys and values.
 pub(crate) struct Document {
     /// Always an object.
@@ -54,7 +64,7 @@ impl fmt::Debug for Document {
 impl Document {
     /// Returns the position of the value at this path. An empty value has the position of its key.
     pub(crate) fn place(&self, path: &[&str]) -> Option<Position> {
-        self.outline.find(path).map(|placed| placed.at)
+        self.outline.find(path).map(|value| value.at)
     }
 
     /// Returns the position of the last key in this path.
@@ -78,9 +88,9 @@ impl Document {
     /// Returns all scalars and keys without quotes that other YAML readers understand differently, such as `no` or
     /// `012`. Each message says what they may be taken for.
     pub(crate) fn ambiguous(&self) -> Vec<Diagnostic> {
-        let mut mistakes = Vec::new();
-        ambiguous::look(&self.outline, &mut Vec::new(), &mut mistakes);
-        mistakes
+        let mut errors = Vec::new();
+        ambiguous::collect(&self.outline, &mut Vec::new(), &mut errors);
+        errors
     }
 }
 
@@ -90,8 +100,8 @@ impl Document {
 /// All mistakes in the form of the file, sorted by position.
 pub(crate) fn read(text: &str) -> Result<Document, Vec<Diagnostic>> {
     match parse_with_diagnostics(text) {
-        (Some(document), mistakes) if mistakes.is_empty() => Ok(document),
-        (_, mistakes) => Err(sorted(mistakes)),
+        (Some(document), errors) if errors.is_empty() => Ok(document),
+        (_, errors) => Err(sorted(errors)),
     }
 }
 
@@ -103,7 +113,7 @@ pub(crate) fn scalar(text: &str) -> String {
         return text.to_owned();
     }
     let quoted = Value::from(text).to_string();
-    quoted.chars().map(|c| if is_foreign(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }).collect()
+    quoted.chars().map(|c| if is_forbidden(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }).collect()
 }
 
 /// Returns the content of a file in a uniform notation: no comments, sorted keys, and one way to write each value.
@@ -162,37 +172,37 @@ pub(crate) fn parse_documents(text: &str) -> Vec<Value> {
 /// Returns what can be read of a file, so that the caller can find more mistakes in it, and the mistakes found so far.
 /// If no document is returned, there is at least one mistake.
 pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagnostic>) {
-    if let Err(mistake) = acceptable(text) {
-        return (None, vec![mistake]);
+    if let Err(error) = check_text(text) {
+        return (None, vec![error]);
     }
-    let (outline, mut mistakes) = positions::parse_positions(text);
+    let (outline, mut errors) = positions::parse_positions(text);
     let Some(outline) = outline else {
-        return (None, mistakes);
+        return (None, errors);
     };
-    if let Err(mistake) = is_mapping(&outline) {
-        mistakes.push(mistake);
-        return (None, mistakes);
+    if let Err(error) = require_mapping(&outline) {
+        errors.push(error);
+        return (None, errors);
     }
     // Of two equal keys, `serde_yaml` and `positions` take the last one.
     let value = match serde_yaml::from_str::<Value>(text) {
         Ok(value) => Some(value).filter(Value::is_object),
         Err(error) => {
-            if mistakes.is_empty() {
+            if errors.is_empty() {
                 let position = error.location().map(|location| (location.line(), location.column()));
                 // The message of `serde_yaml` may quote the file.
                 let message = "cannot be read as YAML".to_owned();
-                mistakes.push(Diagnostic { position, path: String::new(), message });
+                errors.push(Diagnostic { position, path: String::new(), message });
             }
             None
         }
     };
-    (value.map(|value| Document { value, outline }), mistakes)
+    (value.map(|value| Document { value, outline }), errors)
 }
 
 /// Sorts mistakes by their positions. Those without a position come first.
-pub(crate) fn sorted(mut mistakes: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    mistakes.sort_by_key(|mistake| mistake.position);
-    mistakes
+pub(crate) fn sorted(mut errors: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    errors.sort_by_key(|error| error.position);
+    errors
 }
 
 /// Prepares a text from the file for a message: short, on one line, and without control characters for the terminal.
@@ -206,26 +216,19 @@ pub(crate) fn sanitize(text: &str) -> String {
 }
 
 /// Returns a path for a message.
-fn dotted<T: AsRef<str>>(path: &[T]) -> String {
+pub(crate) fn dotted<T: AsRef<str>>(path: &[T]) -> String {
     path.iter().map(|step| sanitize(step.as_ref())).collect::<Vec<_>>().join(".")
 }
 
-fn at(place: Position, path: &[String], text: impl Into<String>) -> Diagnostic {
-    Diagnostic { position: Some(place), path: dotted(path), message: text.into() }
-}
-
 /// Rejects what needs no YAML parser to be recognized: files that are too large, and control characters.
-fn acceptable(text: &str) -> Result<(), Diagnostic> {
+fn check_text(text: &str) -> Result<(), Diagnostic> {
     if text.len() > LARGEST {
         return Err(too_big());
     }
-    for (line, content) in text.split('\n').enumerate() {
-        if let Some((column, c)) = content.chars().enumerate().find(|(_, c)| is_foreign(*c)) {
-            let place = (line + 1, column + 1);
-            return Err(at(place, &[], describe(c)));
-        }
+    match text.char_indices().find(|(_, c)| *c != '\n' && is_forbidden(*c)) {
+        Some((offset, c)) => Err(Diagnostic::without_path(position_after(&text[..offset]), describe(c))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// Returns the mistake for a file that is larger than [`LARGEST`].
@@ -235,12 +238,16 @@ pub(crate) fn too_big() -> Diagnostic {
 
 /// Returns the mistake for a file that is not UTF-8. `valid` is the text before the first invalid byte.
 pub(crate) fn not_utf8(valid: &str) -> Diagnostic {
-    let line = valid.matches('\n').count() + 1;
-    let column = valid.rsplit('\n').next().map_or(0, |last| last.chars().count()) + 1;
-    at((line, column), &[], "not UTF-8; save the file as UTF-8")
+    Diagnostic::without_path(position_after(valid), "not UTF-8; save the file as UTF-8")
 }
 
-fn is_foreign(c: char) -> bool {
+/// Returns the position of the character that follows this text.
+pub(crate) fn position_after(text: &str) -> Position {
+    let last_line = text.rsplit('\n').next().unwrap_or_default();
+    (text.matches('\n').count() + 1, last_line.chars().count() + 1)
+}
+
+fn is_forbidden(c: char) -> bool {
     c == '\u{feff}' || (c.is_control() && !matches!(c, '\t' | '\r'))
 }
 
@@ -252,14 +259,14 @@ fn describe(c: char) -> String {
     }
 }
 
-fn is_mapping(outline: &PositionedValue) -> Result<(), Diagnostic> {
+fn require_mapping(outline: &PositionedValue) -> Result<(), Diagnostic> {
     let found = match &outline.node {
         Node::Map(_) => return Ok(()),
         Node::List(_) => "a list",
         Node::Scalar { plain: Some(plain) } if matches!(plain.as_str(), "" | "~" | "null") => "nothing",
         Node::Scalar { .. } | Node::Unknown => "a single value",
     };
-    Err(at(outline.at, &[], format!("expected `key: value` lines, found {found}")))
+    Err(Diagnostic::without_path(outline.at, format!("expected `key: value` lines, found {found}")))
 }
 
 /// Returns a value as YAML on one line.

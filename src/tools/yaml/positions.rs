@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde_json::Value;
 
-use super::{Diagnostic, EMPTY, Position, at, sanitize};
+use super::{Diagnostic, EMPTY, Position, sanitize};
 
 /// The deepest nesting that mqctl accepts. It also limits every recursion over a file.
 const DEEPEST: usize = 64;
@@ -46,9 +46,9 @@ pub(super) struct Entry {
 
 impl PositionedValue {
     pub(super) fn find(&self, path: &[&str]) -> Option<&Self> {
-        path.iter().try_fold(self, |placed, step| match &placed.node {
+        path.iter().try_fold(self, |value, step| match &value.node {
             Node::List(list) => list.get(step.parse::<usize>().ok()?),
-            _ => placed.entry(step).map(|entry| &entry.value),
+            _ => value.entry(step).map(|entry| &entry.value),
         })
     }
 
@@ -66,18 +66,14 @@ impl PositionedValue {
         };
         plain.as_deref()
     }
-
-    fn is_empty_scalar(&self) -> bool {
-        self.plain() == Some("")
-    }
 }
 
 /// Returns the positions in the only document of a text, and the mistakes in its form. If the text cannot be read to
 /// its end, there is no document, but a mistake.
 pub(super) fn parse_positions(text: &str) -> (Option<PositionedValue>, Vec<Diagnostic>) {
-    let mut outliner = PositionParser::new(text);
-    let outline = outliner.document().ok();
-    (outline, outliner.mistakes)
+    let mut parser = PositionParser { events: Parser::new_from_str(text), path: Vec::new(), errors: Vec::new() };
+    let outline = parser.document().ok();
+    (outline, parser.errors)
 }
 
 /// Says that nothing more can be read. The mistake is already recorded.
@@ -86,14 +82,10 @@ struct Stop;
 struct PositionParser<'a> {
     events: Parser<'a, StrInput<'a>>,
     path: Vec<String>,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 }
 
 impl<'a> PositionParser<'a> {
-    fn new(text: &'a str) -> Self {
-        Self { events: Parser::new_from_str(text), path: Vec::new(), mistakes: Vec::new() }
-    }
-
     fn document(&mut self) -> Result<PositionedValue, Stop> {
         let mut root = None;
         loop {
@@ -114,7 +106,7 @@ impl<'a> PositionParser<'a> {
             Some(Ok((event, span))) => Ok((event, (span.start.line(), span.start.col() + 1))),
             Some(Err(error)) => {
                 let place = (error.marker().line(), error.marker().col() + 1);
-                Err(self.stop(place, complaint(&error)))
+                Err(self.stop(place, safe_message(&error)))
             }
             None => Err(self.stop((1, 1), "unexpected end of the file")),
         }
@@ -145,7 +137,7 @@ impl<'a> PositionParser<'a> {
                 self.map()?
             }
             _ => {
-                self.note(at, "aliases (`*name`) are not supported; write the value out");
+                self.report(at, "aliases (`*name`) are not supported; write the value out");
                 Node::Unknown
             }
         };
@@ -179,7 +171,7 @@ impl<'a> PositionParser<'a> {
                 }
                 (event, at) => {
                     let template = matches!(event, Event::MappingStart(..));
-                    self.note(at, if template { TEMPLATE } else { "a key must be text" });
+                    self.report(at, if template { TEMPLATE } else { "a key must be text" });
                     self.value(event, at)?;
                     self.next_value()?;
                 }
@@ -191,13 +183,13 @@ impl<'a> PositionParser<'a> {
     fn key(&mut self, style: ScalarStyle, at: Position, entries: &mut Entries) {
         let key = self.path.last().cloned().unwrap_or_default();
         if style == ScalarStyle::Plain && !is_text(&key) {
-            self.note(at, "a key must be text; quote it");
+            self.report(at, "a key must be text; quote it");
         }
         if key == "<<" {
-            self.note(at, "merge keys are not supported; write the keys out");
+            self.report(at, "merge keys are not supported; write the keys out");
             return;
         }
-        let way_out = |earlier: &Entry| match earlier.value.node {
+        let advice = |earlier: &Entry| match earlier.value.node {
             Node::Map(_) => format!("merge both under one `{}:`", sanitize(&key)),
             _ => "keep one".to_owned(),
         };
@@ -205,7 +197,7 @@ impl<'a> PositionParser<'a> {
         if let Some(earlier) = earlier {
             let (first, second) = (earlier.at.0, at.0);
             let lines = if first == second { format!("line {first}") } else { format!("lines {first} and {second}") };
-            self.note(at, &format!("duplicate key in {lines}; {}", way_out(earlier)));
+            self.report(at, &format!("duplicate key in {lines}; {}", advice(earlier)));
         }
         entries.last.insert(key, entries.list.len());
     }
@@ -213,7 +205,7 @@ impl<'a> PositionParser<'a> {
     /// Reads the value of the last key in the path.
     fn entry(&mut self, style: ScalarStyle, at: Position) -> Result<Entry, Stop> {
         let mut value = self.next_value()?;
-        if value.is_empty_scalar() {
+        if value.plain() == Some("") {
             value.at = at;
         }
         let key = self.path.last().cloned().unwrap_or_default();
@@ -222,10 +214,10 @@ impl<'a> PositionParser<'a> {
 
     fn refuse(&mut self, anchor: usize, tag: Option<&Tag>, at: Position) {
         if anchor != 0 {
-            self.note(at, "anchors (`&name`) are not supported");
+            self.report(at, "anchors (`&name`) are not supported");
         }
         if tag.is_some() {
-            self.note(at, "tags (`!name`) are not supported");
+            self.report(at, "tags (`!name`) are not supported");
         }
     }
 
@@ -235,18 +227,18 @@ impl<'a> PositionParser<'a> {
         let digits = plain.trim_start_matches(['-', '+']);
         let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         if is_integer && !digits.starts_with('0') && digits.parse::<i64>().is_err() {
-            self.note(at, "this number is too large; quote it if it is text");
+            self.report(at, "this number is too large; quote it if it is text");
         } else if [".inf", ".nan"].iter().any(|word| digits.eq_ignore_ascii_case(word)) {
-            self.note(at, "infinity and NaN are not supported");
+            self.report(at, "infinity and NaN are not supported");
         }
     }
 
-    fn note(&mut self, place: Position, text: &str) {
-        self.mistakes.push(at(place, &self.path, text));
+    fn report(&mut self, place: Position, text: &str) {
+        self.errors.push(Diagnostic::at(place, &self.path, text));
     }
 
     fn stop(&mut self, place: Position, text: &str) -> Stop {
-        self.mistakes.push(at(place, &[], text));
+        self.errors.push(Diagnostic::without_path(place, text));
         Stop
     }
 }
@@ -257,6 +249,6 @@ fn is_text(plain: &str) -> bool {
 }
 
 /// Returns the message of the parser, except for the one message that quotes the file.
-fn complaint(error: &ScanError) -> &str {
+fn safe_message(error: &ScanError) -> &str {
     if error.info().contains('`') { "a value cannot begin with this character; quote it" } else { error.info() }
 }

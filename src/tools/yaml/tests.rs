@@ -1,14 +1,14 @@
 use super::*;
 
 /// Returns one text for each mistake, as `line:column path text`.
-fn mistakes(text: &str) -> Vec<String> {
+fn errors(text: &str) -> Vec<String> {
     read(text).err().unwrap_or_default().iter().map(line).collect()
 }
 
-fn line(mistake: &Diagnostic) -> String {
-    let place = mistake.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
-    let gap = if mistake.path.is_empty() { "" } else { " " };
-    format!("{place}{}{gap}{}", mistake.path, mistake.message)
+fn line(error: &Diagnostic) -> String {
+    let place = error.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
+    let gap = if error.path.is_empty() { "" } else { " " };
+    format!("{place}{}{gap}{}", error.path, error.message)
 }
 
 const SECOND: &str = "the file contains a second document; only one is allowed";
@@ -28,9 +28,9 @@ fn rejects_documents_without_a_mapping() {
         ("a: 1\nb: \0\n", "2:4 control character U+0000; if the file is UTF-16, save it as UTF-8"),
         ("a: 1\n---\nb: 1\n", &format!("2:1 {SECOND}")),
     ] {
-        assert_eq!(mistakes(text), [expected], "{text:?}");
+        assert_eq!(errors(text), [expected], "{text:?}");
     }
-    assert_eq!(mistakes(&"#".repeat(LARGEST + 1)), ["larger than 1 MiB"]);
+    assert_eq!(errors(&"#".repeat(LARGEST + 1)), ["larger than 1 MiB"]);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn reports_the_position_of_syntax_errors_without_the_text() {
         ("a: [1,\n", "2:1 while parsing a node, did not find expected node content"),
         ("%FOO\n---\na: 1\n", "1:5 cannot be read as YAML"),
     ] {
-        assert_eq!(mistakes(text), [expected], "{text:?}");
+        assert_eq!(errors(text), [expected], "{text:?}");
     }
 }
 
@@ -69,21 +69,21 @@ fn rejects_aliases_tags_and_other_hidden_content() {
         ("a: [0, .nan]\n", "1:8 a.1 infinity and NaN are not supported"),
         ("a: 99999999999999999999\n", "1:4 a this number is too large; quote it if it is text"),
     ] {
-        assert_eq!(mistakes(text), [expected], "{text:?}");
+        assert_eq!(errors(text), [expected], "{text:?}");
     }
 }
 
 #[test]
 fn finds_several_errors() {
-    assert_eq!(mistakes("a: &x 1\nb: *x\nb: !t 2\n").len(), 4);
+    assert_eq!(errors("a: &x 1\nb: *x\nb: !t 2\n").len(), 4);
 }
 
 #[test]
 fn limits_the_nesting_depth() {
     let nested = |depth: usize| format!("a: {}{}", "[".repeat(depth), "]".repeat(depth));
-    assert_eq!(mistakes(&nested(64)), [] as [&str; 0]);
-    assert_eq!(mistakes(&nested(65)), ["1:68 nested too deeply"]);
-    assert_eq!(mistakes(&nested(100_000)), ["1:259 recursion limit exceeded"]);
+    assert_eq!(errors(&nested(64)), [] as [&str; 0]);
+    assert_eq!(errors(&nested(65)), ["1:68 nested too deeply"]);
+    assert_eq!(errors(&nested(100_000)), ["1:259 recursion limit exceeded"]);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn finds_the_position_of_each_value() {
 fn keeps_numbers_unchanged() {
     let text = "a: 9223372036854775807\nb: -5\nc: 0.1\nd: 18446744073709551615\ne: 0x1F\n";
     let numbers = serde_json::json!({"a": i64::MAX, "b": -5, "c": 0.1, "e": 31});
-    assert_eq!(mistakes(text), ["4:4 d this number is too large; quote it if it is text"]);
+    assert_eq!(errors(text), ["4:4 d this number is too large; quote it if it is text"]);
     assert_eq!(read(&text.replace("d: 18446744073709551615\n", "")).unwrap().value, numbers);
 }
 
@@ -151,6 +151,6 @@ fn reads_back_all_written_texts() {
 
 #[test]
 fn rejects_line_breaks_of_yaml_1_1() {
-    let mistakes = read("a: 1\u{85}b: 2\n").unwrap_err();
-    assert_eq!(mistakes[0].message, "control character U+0085");
+    let errors = read("a: 1\u{85}b: 2\n").unwrap_err();
+    assert_eq!(errors[0].message, "control character U+0085");
 }

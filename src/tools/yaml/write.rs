@@ -2,16 +2,17 @@
 
 use serde_json::{Map, Value};
 
-use super::{is_foreign, scalar};
+use super::{is_forbidden, scalar};
 
 /// Returns the lines of a mapping, each indented by `indent` spaces.
 pub(crate) fn block(map: &Map<String, Value>, indent: usize) -> String {
-    let line = |(key, value): (&String, &Value)| format!("{:indent$}{}:{}\n", "", scalar(key), behind(value, indent));
+    let line =
+        |(key, value): (&String, &Value)| format!("{:indent$}{}:{}\n", "", scalar(key), after_key(value, indent));
     map.iter().map(line).collect::<Vec<_>>().concat()
 }
 
 /// Returns what follows a key or a dash, beginning with a space or a line break.
-fn behind(value: &Value, indent: usize) -> String {
+fn after_key(value: &Value, indent: usize) -> String {
     match value {
         Value::Object(map) if !map.is_empty() => below(&block(map, indent + 2)),
         Value::Array(list) if !list.is_empty() => {
@@ -33,7 +34,7 @@ fn item(value: &Value, indent: usize) -> String {
         Value::Object(map) if !map.is_empty() => block(map, indent).trim().to_owned(),
         // A list in a list is written on one line, as JSON.
         Value::Array(_) => value.to_string(),
-        other => behind(other, indent - 2).trim_start_matches(' ').to_owned(),
+        other => after_key(other, indent - 2).trim_start_matches(' ').to_owned(),
     }
 }
 
@@ -41,7 +42,7 @@ fn item(value: &Value, indent: usize) -> String {
 /// differently, or if there is only one line.
 fn lines(text: &str, indent: usize) -> Option<String> {
     let body = text.strip_suffix('\n').unwrap_or(text);
-    let plain = |line: &str| !line.contains(|c| is_foreign(c) || c == '\r') && line.trim_end() == line;
+    let plain = |line: &str| !line.contains(|c| is_forbidden(c) || c == '\r') && line.trim_end() == line;
     let begins = !body.is_empty() && !body.starts_with([' ', '\t', '\n']) && !body.ends_with('\n');
     if !text.contains('\n') || !begins || !body.split('\n').all(plain) {
         return None;
@@ -67,7 +68,7 @@ mod tests {
             "items": ["several\nlines\n", {"text": "several\nlines"}],
         });
         let text = format!("values:\n{}", block(values.as_object().unwrap(), 2));
-        let document = read(&text).unwrap_or_else(|mistakes| panic!("{mistakes:?}\n{text}"));
+        let document = read(&text).unwrap_or_else(|errors| panic!("{errors:?}\n{text}"));
         assert_eq!(document.value["values"], values, "{text}");
         assert_eq!(document.ambiguous(), [], "{text}");
     }

@@ -41,12 +41,13 @@ pub(crate) fn names_secret(key: &str) -> bool {
     let key = key.rsplit('/').next().unwrap_or(key);
     let words = words(key);
     // In camel case, `secretKey` is the name of a key in a Kubernetes Secret. `secret_key` is a secret.
-    let is_about = |word: &String| lists(ABOUT, word) || (is_camel(key) && word.starts_with("key"));
+    let is_about = |word: &String| is_listed(ABOUT, word) || (is_camel(key) && word.starts_with("key"));
     let is_secret = |at: usize| {
         let word = words[at].as_str();
         let before = at.checked_sub(1).map_or("", |before| words[before].as_str());
         let ends = ENDS.iter().any(|end| word.ends_with(end)) && !NO_ENDS.contains(&word);
-        let is_key = matches!(word, "key" | "keys") && lists(KEYS, before) && !(before == "secret" && is_camel(key));
+        let is_key =
+            matches!(word, "key" | "keys") && is_listed(KEYS, before) && !(before == "secret" && is_camel(key));
         ends || matches!(word, "pw" | "sig" | "psk" | "pin") || is_key || PARTS.iter().any(|part| word.contains(part))
     };
     !refers(key) && (0..words.len()).any(|at| is_secret(at) && !words[at + 1..].iter().any(is_about))
@@ -62,17 +63,17 @@ pub(crate) fn refers(key: &str) -> bool {
     lower.starts_with("existing")
         || PLAIN.contains(&lower.as_str())
         || words.iter().any(|word| word == "pull" || word == "inject")
-        || (is_camel(key) && words.last().is_some_and(|word| lists(ABOUT, word) || names_a_key(&words)))
+        || (is_camel(key) && words.last().is_some_and(|word| is_listed(ABOUT, word) || names_a_key(&words)))
 }
 
 /// Returns whether the key refers to a key in a Kubernetes Secret, as `passwordKey` does. An `apiKey` is a secret
 /// itself.
 fn names_a_key(words: &[String]) -> bool {
-    let is_secret = |before: &str| before != "secret" && lists(KEYS, before);
+    let is_secret = |before: &str| before != "secret" && is_listed(KEYS, before);
     matches!(words, [.., before, last] if last == "key" && !is_secret(before))
 }
 
-fn lists(words: &str, word: &str) -> bool {
+fn is_listed(words: &str, word: &str) -> bool {
     words.split(' ').any(|listed| listed == word)
 }
 
@@ -104,10 +105,10 @@ fn words(key: &str) -> Vec<String> {
 /// `default_pass = …`, `{default_pass, <<"…">>}`, `"password": "…"` or `--pass …`. Also searches inside base64.
 pub(crate) fn contains_secret(text: &str) -> bool {
     // JSON may escape each slash, and the `&` of a URL.
-    is_in(&text.replace("\\/", "/").replace("\\u0026", "&"), true)
+    search(&text.replace("\\/", "/").replace("\\u0026", "&"), true)
 }
 
-fn is_in(text: &str, encoded: bool) -> bool {
+fn search(text: &str, encoded: bool) -> bool {
     let public = ["CERTIFICATE", "PUBLIC KEY", "X509 CRL", "DH PARAMETERS"];
     let pem = |block: &str| !public.iter().any(|kind| block.starts_with(kind));
     text.contains("PRIVATE KEY")
@@ -118,9 +119,9 @@ fn is_in(text: &str, encoded: bool) -> bool {
             .any(|network| text.match_indices(network).any(|(at, _)| ends_in_login(&text[..at])))
         || has_secret_parameter(text)
         || text.split(ends_url).any(has_token_in_path)
-        || is_assigned(text)
-        || (text.contains('%') && is_assigned(&without_comments(text)))
-        || is_an_argument(text)
+        || has_secret_assignment(text)
+        || (text.contains('%') && has_secret_assignment(&without_comments(text)))
+        || has_secret_argument(text)
         || text.split(|c: char| !is_base64(c)).any(|word| is_token(word) || (encoded && is_encoded(word)))
 }
 
@@ -140,13 +141,13 @@ fn is_encoded(word: &str) -> bool {
     let decoded = (word.len() >= 12).then(|| STANDARD_NO_PAD.decode(word).ok()).flatten();
     let Some(text) = decoded.and_then(|bytes| String::from_utf8(bytes).ok()) else { return false };
     let is_login = text.chars().all(|c| c.is_ascii_graphic()) && text.matches(':').count() == 1;
-    (is_login && !text.starts_with(':') && !text.ends_with(':')) || is_in(&text, false)
+    (is_login && !text.starts_with(':') && !text.ends_with(':')) || search(&text, false)
 }
 
-/// Returns whether a URL contains `USER:PASSWORD@HOST` or, for HTTP, a long `TOKEN@HOST`. `behind` is the text after
+/// Returns whether a URL contains `USER:PASSWORD@HOST` or, for HTTP, a long `TOKEN@HOST`. `rest` is the text after
 /// `://`. A password may contain a `/`, but a number before the first `/` is a port.
-fn has_login(scheme: &str, behind: &str) -> bool {
-    let address = behind.split(ends_url).next().unwrap_or_default();
+fn has_login(scheme: &str, rest: &str) -> bool {
+    let address = rest.split(ends_url).next().unwrap_or_default();
     let Some((login, _)) = address.rsplit_once('@') else { return false };
     let Some((_, password)) = login.split_once(':') else {
         return scheme.ends_with("http") | scheme.ends_with("https") && login.len() >= 16 && !login.contains('/');
@@ -167,7 +168,7 @@ fn has_token_in_path(url: &str) -> bool {
     let segments: Vec<&str> = address.split(['?', '#']).next().unwrap_or_default().split('/').collect();
     let mut is_webhook = false;
     for (previous, segment) in segments.iter().zip(&segments[1..]) {
-        is_webhook |= previous.split('.').any(|word| lists("hook hooks webhook webhooks telegram", word));
+        is_webhook |= previous.split('.').any(|word| is_listed("hook hooks webhook webhooks telegram", word));
         if (is_webhook || names_secret(previous)) && looks_random(segment) && !is_harmless(segment) {
             return true;
         }
@@ -199,8 +200,8 @@ fn is_credential(name: &str, value: &str) -> bool {
         ["auth" | "key"] => is_random,
         ["code"] => value.len() >= 6,
         ["hmac" | "sas"] | [.., "signature"] => true,
-        [.., of, "code"] => lists(KEYS, of),
-        [.., of, "key"] => lists("app application function functions integration subscription webhook", of),
+        [.., prefix, "code"] => is_listed(KEYS, prefix),
+        [.., prefix, "key"] => is_listed("app application function functions integration subscription webhook", prefix),
         _ => false,
     }
 }
@@ -214,7 +215,7 @@ fn ends_in_login(before: &str) -> bool {
 
 /// Returns whether a key that names a secret has a value, in settings, Erlang terms, JSON, YAML, XML or a shell
 /// command.
-fn is_assigned(text: &str) -> bool {
+fn has_secret_assignment(text: &str) -> bool {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.');
     let mut from = 0;
     while let Some(start) = text[from..].find(is_word).map(|at| from + at) {
@@ -239,30 +240,30 @@ fn value_of<'t>(before: &str, word: &str, after: &'t str) -> Option<&'t str> {
         return Some(value).filter(|value| !value.starts_with(|c: char| c == '<' || c.is_whitespace()));
     }
     let closed = after.trim_start_matches(['"', '\'', '\\', '`', ']', '>']);
-    let behind = closed.trim_start();
-    if let Some(value) = value_beside(behind) {
+    let rest = closed.trim_start();
+    if let Some(value) = value_beside(rest) {
         return Some(value);
     }
     let is_flag = word.starts_with('-');
     let opened = before.trim_end_matches(['"', '\'', '\\', '<', ' ', '\n', '\r', '\t']).ends_with(['{', '(']);
-    let value = match behind.chars().next()? {
+    let value = match rest.chars().next()? {
         // The value of a setting is on the same line. The next line must not count as the value.
-        '=' if !behind.starts_with("=>") => behind.trim_start_matches('=').lines().next()?,
-        '=' | ':' => behind.trim_start_matches(['=', ':', '>']),
-        ',' if opened || is_flag => &behind[1..],
-        _ if is_flag && closed.len() > behind.len() => behind,
-        _ if word == "password" && before.contains("login ") => behind,
+        '=' if !rest.starts_with("=>") => rest.trim_start_matches('=').lines().next()?,
+        '=' | ':' => rest.trim_start_matches(['=', ':', '>']),
+        ',' if opened || is_flag => &rest[1..],
+        _ if is_flag && closed.len() > rest.len() => rest,
+        _ if word == "password" && before.contains("login ") => rest,
         _ => return None,
     };
-    let given = value.trim_start();
-    let is_next_flag = is_flag && given.starts_with('-');
-    (!given.is_empty() && !is_mapping(value) && !is_next_flag).then_some(given)
+    let trimmed = value.trim_start();
+    let is_next_flag = is_flag && trimmed.starts_with('-');
+    (!trimmed.is_empty() && !is_mapping(value) && !is_next_flag).then_some(trimmed)
 }
 
 /// Returns the value of a variable whose name and value have separate keys: `{"name": "PASSWORD", "value": "…"}`.
-fn value_beside(behind: &str) -> Option<&str> {
+fn value_beside(rest: &str) -> Option<&str> {
     let blank = |c: char| c.is_whitespace() || ",\"'\\".contains(c);
-    let value = behind.trim_start_matches(blank).strip_prefix("value")?.trim_start_matches(['"', '\'', '\\']);
+    let value = rest.trim_start_matches(blank).strip_prefix("value")?.trim_start_matches(['"', '\'', '\\']);
     Some(value.trim_start().strip_prefix([':', '='])?.trim_start())
 }
 
@@ -273,21 +274,21 @@ fn is_mapping(value: &str) -> bool {
     let in_braces = inside.starts_with(['{', '[']);
     let key = inside.trim_start_matches(|c: char| c.is_whitespace() || "{[-\"'\\".contains(c));
     let end = key.find(|c: char| !(c.is_alphanumeric() || matches!(c, '_' | '-' | '.'))).unwrap_or(key.len());
-    let behind = key[end..].trim_start_matches(['"', '\'', '\\']);
+    let rest = key[end..].trim_start_matches(['"', '\'', '\\']);
     let is_line = value.split_once(inside).is_some_and(|(blank, _)| blank.contains('\n'));
-    end > 0 && (in_braces || is_line) && behind.starts_with(':')
+    end > 0 && (in_braces || is_line) && rest.starts_with(':')
 }
 
 /// Returns whether the text is a command in which the position of an argument makes it a secret, as in
 /// `add_user USER PASSWORD`.
-fn is_an_argument(text: &str) -> bool {
+fn has_secret_argument(text: &str) -> bool {
     let ends = |c: char| c.is_whitespace() || "\"',[]".contains(c);
     let words: Vec<&str> = text.split(ends).filter(|word| !word.is_empty()).collect();
     let names_a_user = words.iter().any(|word| matches!(*word, "-u" | "--user" | "--username"));
     let is_mysql = words.iter().any(|word| word.starts_with("mysql"));
     let has_password =
         |login: &str| login.split_once(':').is_some_and(|(_, password)| !password.is_empty() && !is_harmless(password));
-    let says = |three: &[&str]| match three {
+    let passes_password = |three: &[&str]| match three {
         ["add_user" | "change_password" | "authenticate_user", _, password] => !is_harmless(password),
         ["-p", password, ..] => names_a_user && !password.starts_with('/') && !is_harmless(password),
         ["-u" | "--user", login, ..] => has_password(login),
@@ -295,7 +296,7 @@ fn is_an_argument(text: &str) -> bool {
         [flag, ..] if is_mysql && flag.starts_with("-p") => !is_harmless(&flag[2..]),
         _ => false,
     };
-    (0..words.len()).any(|at| says(&words[at..words.len().min(at + 3)]))
+    (0..words.len()).any(|at| passes_password(&words[at..words.len().min(at + 3)]))
 }
 
 /// Returns whether the value of a secret key is not secret: it is empty, a variable, a template or the path of a file.
@@ -332,7 +333,7 @@ pub(crate) fn is_harmless(value: &str) -> bool {
     value.is_empty()
         || EMPTY.iter().any(is_empty)
         || NOTHING.into_iter().any(is_all)
-        || is_a_path(word)
+        || is_path(word)
         || placeholder::after_variable(bare).is_some_and(|rest| {
             let is_parameter = rest.starts_with('&') && rest.contains('=');
             rest.is_empty()
@@ -341,7 +342,7 @@ pub(crate) fn is_harmless(value: &str) -> bool {
         })
 }
 
-fn is_a_path(word: &str) -> bool {
+fn is_path(word: &str) -> bool {
     const TOP: [&str; 11] = ["run", "etc", "var", "opt", "tmp", "home", "usr", "mnt", "secrets", "certs", "bitnami"];
     let first = word.strip_prefix('/').and_then(|path| path.split_once('/'));
     first.is_some_and(|(first, _)| TOP.contains(&first))

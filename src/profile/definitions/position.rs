@@ -4,23 +4,22 @@ use std::collections::HashMap;
 
 use serde_json::value::RawValue;
 
-use crate::tools::yaml::Position;
+use crate::tools::yaml::{Position, position_after};
 
 /// Returns line and column of the value at a path such as `queues/3/arguments`. If the value is missing, returns the
 /// position of the nearest value that should contain it.
-pub(super) fn of(text: &str, path: &str) -> Option<Position> {
+pub(super) fn find(text: &str, path: &str) -> Option<Position> {
     let mut value: &RawValue = serde_json::from_str(text).ok()?;
     for step in path.split('/') {
-        let Some(next) = below(value, step) else { break };
+        let Some(next) = child(value, step) else { break };
         value = next;
     }
     // A `RawValue` borrows from the text, so the distance between the two pointers is its offset in the text.
     let before = text.get(..value.get().as_ptr().addr() - text.as_ptr().addr())?;
-    let line = before.rsplit('\n').next().unwrap_or_default();
-    Some((before.matches('\n').count() + 1, line.chars().count() + 1))
+    Some(position_after(before))
 }
 
-fn below<'a>(value: &'a RawValue, step: &str) -> Option<&'a RawValue> {
+fn child<'a>(value: &'a RawValue, step: &str) -> Option<&'a RawValue> {
     if let Ok(list) = serde_json::from_str::<Vec<&RawValue>>(value.get()) {
         return list.get(step.parse::<usize>().ok()?).copied();
     }
@@ -32,9 +31,9 @@ mod tests {
     #[test]
     fn finds_the_position_of_values_and_missing_keys() {
         let text = "{\n  \"queues\": [{\"name\": \"a\"},\n    {\"name\": \"b\"}]\n}";
-        assert_eq!(crate::profile::definitions::place::of(text, "queues/1/name"), Some((3, 14)));
-        assert_eq!(crate::profile::definitions::place::of(text, "queues/1/vhost"), Some((3, 5)));
-        assert_eq!(crate::profile::definitions::place::of(text, "users/0"), Some((1, 1)));
-        assert_eq!(crate::profile::definitions::place::of("{", "users"), None);
+        assert_eq!(super::find(text, "queues/1/name"), Some((3, 14)));
+        assert_eq!(super::find(text, "queues/1/vhost"), Some((3, 5)));
+        assert_eq!(super::find(text, "users/0"), Some((1, 1)));
+        assert_eq!(super::find("{", "users"), None);
     }
 }

@@ -21,21 +21,21 @@ impl DefinitionsDiff {
     /// Compares the kinds of definitions that `exported` contains. An export contains all kinds, but the answer to
     /// `rabbitmq::DEFINED` contains only some.
     pub(crate) fn of(content: &Definitions, exported: &Value) -> Self {
-        let mut growth = Self::default();
+        let mut diff = Self::default();
         for kind in &KINDS {
             let Some(existing) = exported[kind.key].as_array() else { continue };
             let existing: HashMap<String, &Value> =
                 existing.iter().map(|entry| (kind.describe(entry), entry)).collect();
-            for entry in content.of(kind).iter().filter(|entry| !may_be_missing(kind, entry)) {
+            for entry in content.entries(kind).iter().filter(|entry| !may_be_missing(kind, entry)) {
                 let name = kind.describe(entry);
                 match existing.get(&name) {
-                    None => growth.added.push(name),
-                    Some(other) if differs(kind, entry, other) => growth.changed.push(name),
+                    None => diff.added.push(name),
+                    Some(other) if differs(kind, entry, other) => diff.changed.push(name),
                     Some(_) => {}
                 }
             }
         }
-        growth
+        diff
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -140,16 +140,16 @@ mod tests {
                 "parameters": [{"vhost": "/", "component": "shovel", "name": "s", "value": {"src-uri": read, "ack": limit}}],
             })
         };
-        let growth = |desired: &Value, existing: &Value| {
+        let diff = |desired: &Value, existing: &Value| {
             let map = desired.as_object().unwrap().clone();
             DefinitionsDiff::of(&Definitions::select(map, "user", false), existing).lines()
         };
         let one = entry(1, "", &json!([]), "AA==");
-        assert_eq!(growth(&one, &one), [""; 0]);
-        assert_eq!(growth(&entry(1, "", &json!(""), ""), &one), [""; 0], "no hash is no other password");
+        assert_eq!(diff(&one, &one), [""; 0]);
+        assert_eq!(diff(&entry(1, "", &json!(""), ""), &one), [""; 0], "no hash is no other password");
         let changed = ["~ user `shop`", "~ permission `/ shop`", "~ parameter `/ shovel s`", "~ policy `/ limit`"];
-        assert_eq!(growth(&entry(2, "x", &json!("monitoring"), "AA=="), &one), changed);
-        assert_eq!(growth(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &one), ["+ virtual host `new`"]);
+        assert_eq!(diff(&entry(2, "x", &json!("monitoring"), "AA=="), &one), changed);
+        assert_eq!(diff(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &one), ["+ virtual host `new`"]);
     }
 
     /// Without this, mqctl would plan the same import again and again.
