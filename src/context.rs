@@ -92,10 +92,10 @@ impl Context {
         let path = self.profile_path(name)?;
         self.report_hidden(name, &path);
         let person = if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
-        let eyes = ChartLookup { tools: &self.tools, person, asking };
+        let eyes = ChartLookup { tools: &self.tools, interactivity: person, policy: asking };
         self.tools.remove_from_env(secret_variables::in_file(&path));
-        let mut profile = profile::load_with(&path, &|wanted| eyes.look(wanted)).map_err(bad_profile)?;
-        self.tools.remove_from_env(secret_variables::of(&profile.credentials));
+        let mut profile = profile::load_with(&path, &|wanted| eyes.metadata(wanted)).map_err(bad_profile)?;
+        self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
         let mut target = self.target(&profile)?;
         if profile.chart_family() == chart::CUSTOM {
             self.read_names(&mut profile, &target)?;

@@ -56,8 +56,8 @@ impl ChartRef {
     }
 
     /// Returns the paths of values that the chart accepts but ignores.
-    pub(crate) fn unread(&self) -> Vec<Path> {
-        let table = self.external().and_then(|chart| Some((chart.at(), chart.family()?.table())));
+    pub(crate) fn ignored_values(&self) -> Vec<Path> {
+        let table = self.external().and_then(|chart| Some((chart.parsed_version(), chart.family()?.table())));
         table.map_or_else(Vec::new, |(version, table)| table.ignored(version).collect())
     }
 
@@ -93,7 +93,7 @@ pub(crate) fn in_json(chart: &ChartRef) -> Value {
     match chart {
         ChartRef::Builtin => json!({"ref": "builtin", "version": BUILTIN_VERSION, "digest": builtin_digest()}),
         ChartRef::External(chart) => json!({
-            "ref": chart.location.name(), "name": chart.name, "version": chart.version, "dialect": chart.dialect.word(),
+            "ref": chart.location.name(), "name": chart.name, "version": chart.version, "dialect": chart.dialect.as_str(),
         }),
     }
 }

@@ -35,13 +35,13 @@ impl ExternalChart {
         if let Some(family) = self.family()
             && self.contents.defaults.is_null()
         {
-            self.contents.defaults = family_defaults(family, family.table().paths(self.at()).volume);
+            self.contents.defaults = family_defaults(family, family.table().paths(self.parsed_version()).volume);
         }
         self
     }
 
     /// Returns the chart as an argument for Helm.
-    pub(crate) fn located(&self) -> ChartSource {
+    pub(crate) fn source(&self) -> ChartSource {
         ChartSource {
             reference: self.location.name(),
             version: self.location.is_remote().then(|| self.version.clone()),
@@ -55,15 +55,15 @@ impl ExternalChart {
 
     /// Returns the version for lookups in the family's table. The default does not matter, because a profile is refused
     /// if its chart version cannot be parsed.
-    pub(crate) fn at(&self) -> Version {
-        Version::of(&self.version).unwrap_or(Version::LAST)
+    pub(crate) fn parsed_version(&self) -> Version {
+        Version::parse(&self.version).unwrap_or(Version::LAST)
     }
 
     /// Returns the paths of the values that mqctl sets from the profile, each with its content.
     pub(crate) fn profile_values(&self) -> Vec<(Vec<&str>, ProfileField)> {
         match &self.dialect {
             ValuesLayout::Family(dialect) => {
-                dialect.table().values(self.at()).map(|(path, field)| (path.to_vec(), field)).collect()
+                dialect.table().values(self.parsed_version()).map(|(path, field)| (path.to_vec(), field)).collect()
             }
             ValuesLayout::Custom(custom) => custom.values.iter().map(|(key, field)| (steps(key), *field)).collect(),
         }
@@ -77,7 +77,7 @@ impl ExternalChart {
     /// Returns the paths that `values:` of the profile must not contain, each with the reason.
     pub(crate) fn reserved_values(&self) -> Vec<(Vec<&str>, String)> {
         let ValuesLayout::Family(dialect) = &self.dialect else { return Vec::new() };
-        dialect.table().refused(self.at()).map(|(path, why)| (path.to_vec(), why)).collect()
+        dialect.table().refused(self.parsed_version()).map(|(path, why)| (path.to_vec(), why)).collect()
     }
 
     /// Returns the family, or nothing if the profile describes the chart itself.
@@ -165,7 +165,7 @@ pub(crate) fn first_document(text: &str) -> Value {
 
 /// Splits `NAME-VERSION`, as Helm writes it, into name and version. The version begins after the first hyphen that a
 /// digit follows.
-pub(crate) fn parted(title: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
     let at = title.match_indices('-').find(|(at, _)| title[at + 1..].starts_with(|c: char| c.is_ascii_digit()))?.0;
     (at > 0).then(|| (&title[..at], &title[at + 1..]))
 }

@@ -35,7 +35,7 @@ pub(crate) enum LookupPolicy {
 #[derive(Debug)]
 pub enum LookupError {
     /// The reference is wrong. Contains the reason: a part of a sentence.
-    Mistake(String),
+    InvalidReference(String),
     /// The chart's family cannot be determined. Contains the reason: a part of a sentence.
     UnknownFamily(String),
     /// Helm could not be run or did not find the chart, or the user cancelled the prompt.
@@ -51,16 +51,16 @@ impl From<anyhow::Error> for LookupError {
 /// Looks up the metadata of charts.
 pub(crate) struct ChartLookup<'a> {
     pub(crate) tools: &'a CommandRunner,
-    pub(crate) person: Interactivity,
-    pub(crate) asking: LookupPolicy,
+    pub(crate) interactivity: Interactivity,
+    pub(crate) policy: LookupPolicy,
 }
 
 impl ChartLookup<'_> {
     /// Returns the metadata of the chart. Runs Helm only if the policy and the kind of chart require it.
-    pub(crate) fn look(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
-        match (&request.location, self.asking, request.inferred.clone()) {
+    pub(crate) fn metadata(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
+        match (&request.location, self.policy, request.inferred.clone()) {
             (ChartLocation::Local(path), ..) if !request.location.is_packed() => {
-                self.settle_family(request, describe(path).map_err(LookupError::Mistake)?)
+                self.settle_family(request, describe(path).map_err(LookupError::InvalidReference)?)
             }
             (_, LookupPolicy::IfNeeded, Some(metadata)) => Ok(metadata),
             (_, LookupPolicy::IfReachable, Some(metadata)) => match self.fetch(request) {
@@ -91,11 +91,11 @@ impl ChartLookup<'_> {
         let [chart_yaml, defaults] = [0, 1].map(|which| first_document(&replies[which].stdout));
         // Helm prints no schema; it checks the values itself when it renders them.
         let contents = Contents { defaults, schema: Value::Null };
-        self.settle_family(request, ChartMetadata::read(&chart_yaml, contents).map_err(LookupError::Mistake)?)
+        self.settle_family(request, ChartMetadata::read(&chart_yaml, contents).map_err(LookupError::InvalidReference)?)
     }
 
     fn settle_family(&self, request: &ChartRequest, metadata: ChartMetadata) -> Result<ChartMetadata, LookupError> {
-        match (family_ambiguity(request, &metadata), self.person) {
+        match (family_ambiguity(request, &metadata), self.interactivity) {
             (None, _) => Ok(metadata),
             (Some(ambiguity), Interactivity::Interactive) => {
                 Ok(ChartMetadata { dialect: Some(ask_for_family(request, &ambiguity)?), ..metadata })
@@ -110,7 +110,7 @@ impl ChartLookup<'_> {
 fn require_readable(path: &Path) -> Result<(), LookupError> {
     match input_file::read_start(path, 1) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(LookupError::Mistake(input_file::named(path, &error).to_string()))
+            Err(LookupError::InvalidReference(input_file::named(path, &error).to_string()))
         }
         _ => Ok(()),
     }
@@ -121,7 +121,7 @@ fn require_readable(path: &Path) -> Result<(), LookupError> {
 pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
     match (&request.location, request.inferred.clone()) {
         (ChartLocation::Local(path), _) if !request.location.is_packed() => {
-            let metadata = describe(path).map_err(LookupError::Mistake)?;
+            let metadata = describe(path).map_err(LookupError::InvalidReference)?;
             family_ambiguity(request, &metadata)
                 .map_or(Ok(metadata), |ambiguity| Err(LookupError::UnknownFamily(ambiguity)))
         }
@@ -171,7 +171,7 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     let name = request.location.name();
     let words = kubectl::last_error_line(reply);
     let ChartLocation::Remote(reference) = &request.location else {
-        return LookupError::Mistake(format!("helm: {words}"));
+        return LookupError::InvalidReference(format!("helm: {words}"));
     };
     let version = request.version.as_deref().unwrap_or_default();
     let text = format!("no chart `{name}` {version}: helm: {words}");

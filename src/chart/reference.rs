@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{ChartFamily, ChartMetadata, parted};
+use super::{ChartFamily, ChartMetadata, split_title};
 use crate::tools::units::is_name_char;
 use crate::tools::yaml::sanitize;
 
@@ -124,7 +124,7 @@ const KINDS: &str = "builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./
 
 /// Returns the name and the version of a packed chart such as `rabbitmq-16.0.16.tgz`.
 fn packed(path: &Path) -> Option<(&str, &str)> {
-    parted(path.file_name()?.to_str()?.strip_suffix(".tgz")?)
+    split_title(path.file_name()?.to_str()?.strip_suffix(".tgz")?)
 }
 
 /// Returns the family of a publisher's chart. bitnami/rabbitmq 6 has the keys of stable/rabbitmq.

@@ -14,7 +14,7 @@ impl Version {
     /// Parses the version of a chart or an image tag: `16.0.16`, `4.0.5-management@sha256:…`. A missing number counts
     /// as the highest one, so that `4.0` is later than every `4.0.x`. Returns `None` for text without a version, such
     /// as `latest`.
-    pub(crate) fn of(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut numbers = text.split(['-', '+', '@']).next()?.split('.').map(|number| number.parse().ok());
         let first = numbers.next()??;
         let rest: Vec<u64> = numbers.collect::<Option<_>>()?;
@@ -73,19 +73,19 @@ mod tests {
 
     #[test]
     fn parses_versions_of_charts_and_tags() {
-        let of = |text: &str| Version::of(text);
-        assert_eq!(of("16.0.16"), Some(Version(16, 0, 16)));
-        assert_eq!(of("0.21.18-rc.1+build"), Some(Version(0, 21, 18)));
-        assert_eq!(of("4.0.5-management@sha256:ab"), Some(Version(4, 0, 5)));
-        assert!(of("3.8") > of("3.8.18") && of("3.8") < of("3.9.0"), "the newest of its series");
-        assert!(of("4-management") > of("4.1.0"));
-        assert_eq!([of("latest"), of(""), of("4.x"), of("1.2.3.4")], [None; 4]);
+        let parse = |text: &str| Version::parse(text);
+        assert_eq!(parse("16.0.16"), Some(Version(16, 0, 16)));
+        assert_eq!(parse("0.21.18-rc.1+build"), Some(Version(0, 21, 18)));
+        assert_eq!(parse("4.0.5-management@sha256:ab"), Some(Version(4, 0, 5)));
+        assert!(parse("3.8") > parse("3.8.18") && parse("3.8") < parse("3.9.0"), "the newest of its series");
+        assert!(parse("4-management") > parse("4.1.0"));
+        assert_eq!([parse("latest"), parse(""), parse("4.x"), parse("1.2.3.4")], [None; 4]);
     }
 
     #[test]
     fn version_range_excludes_its_end() {
         let span = between((8, 6, 0), (10, 1, 14));
-        let has = |text: &str| span.contains(Version::of(text).unwrap());
+        let has = |text: &str| span.contains(Version::parse(text).unwrap());
         assert_eq!(["8.5.9", "8.6.0", "10.1.13", "10.1.14"].map(has), [false, true, true, false]);
         assert!(ALL.contains(Version(0, 0, 0)) && !NONE.contains(Version(1, 0, 0)) && !NONE.contains(Version::LAST));
         assert!(from(1, 0, 0).starts_after(Version(0, 9, 9)) && before(1, 0, 0).contains(Version(0, 9, 9)));

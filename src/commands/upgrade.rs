@@ -49,7 +49,7 @@ fn show_upgrade_path(name: Option<&str>, to: &str, context: &Context) -> Result<
 
 fn series(text: &str) -> Result<Series> {
     let unknown = || Failure::new(ExitCode::Usage, format!("`{text}` is not a version of RabbitMQ, such as 4.2"));
-    Ok(Series::of(text).ok_or_else(unknown)?)
+    Ok(Series::parse(text).ok_or_else(unknown)?)
 }
 
 fn to_json(from: Series, path: &[Series]) -> serde_json::Value {

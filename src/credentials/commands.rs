@@ -92,7 +92,7 @@ impl<'a> Commands<'a> {
     /// Returns one line for each command: its place in the profile, its field, and the command as a shell would take
     /// it.
     fn in_words(&self) -> String {
-        let places = profile::places(&self.profile.path).ok();
+        let places = profile::read_document(&self.profile.path).ok();
         let line = |(name, words): &(SecretKind, &[String])| {
             let path = ["credentials", name.key(), "command"];
             let place = places.as_ref().and_then(|document| document.place(&path));

@@ -11,7 +11,7 @@ use crate::cluster::{IMAGE_TAG, ROTATING_ANNOTATION};
 use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
-use crate::tools::secret::{KEYS, SecretKind, SecretPlaceholder};
+use crate::tools::secret::{KEYS, SecretKind};
 
 /// The input for the manifest.
 pub(super) struct Object<'a> {
@@ -55,7 +55,7 @@ impl Object<'_> {
             let name = ahead.filter(|next| *next == name.next()).unwrap_or(name);
             parts.extend([
                 StdinPart::Text(format!(r#","{key}":""#)),
-                StdinPart::Secret(SecretPlaceholder(name)),
+                StdinPart::Secret(name),
                 StdinPart::Text("\"".to_owned()),
             ]);
         }

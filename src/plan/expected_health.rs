@@ -57,7 +57,7 @@ impl ExpectedHealth {
             return failed(format!("`{pod}` sees {up} of {size} members: the brokers are not one cluster"));
         }
         if let Some(alarm) = answer.alarms.as_ref().and_then(|a| a.first()) {
-            return failed(format!("`{pod}` has an alarm: {}", alarm::in_words(alarm)));
+            return failed(format!("`{pod}` has an alarm: {}", alarm::describe(alarm)));
         }
         if answer.login != Some(true) && answer.external_login().is_none() {
             let user = &self.username;

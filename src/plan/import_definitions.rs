@@ -16,15 +16,15 @@ impl Import {
     pub(super) fn step(&self, change: &ReleaseChange<'_>) -> Step {
         let (definitions, pod) = (self.definitions.clone(), format!("{}-0", change.release.target.stateful_set));
         let file = definitions.file.file_name().unwrap_or_default().to_string_lossy();
-        let when = if self.growth.is_some() { "nothing is deleted" } else { "after the first boot" };
+        let when = if self.diff.is_some() { "nothing is deleted" } else { "after the first boot" };
         let detail = format!("{file}: {}; {when}", self.summary);
         let import = rabbitmq::import(definitions.clone());
         let left_out = self.left_out.summary().map_or_else(String::new, |words| format!("; {words}"));
         let step = Step::changes("import definitions", detail)
-            .notes(self.growth.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
+            .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
             .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, &change.release.target, &pod, import))
             .action(Action::VerifyDefinitions { definitions, pod });
-        let step = if self.growth.is_some() { step } else { step.action(note_boot(change)) };
+        let step = if self.diff.is_some() { step } else { step.action(note_boot(change)) };
         step.done(format!("definitions imported and verified: {}{left_out}", self.summary))
     }
 }

@@ -71,7 +71,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let Release { profile, target, names } = change.release;
     let (name, release) = (&profile.name, &target.release);
     let revision = change.observed.release.as_ref().map_or("0", |r| r.revision.as_str());
-    let (amqp, port) = listeners::Listeners::of(profile).amqp();
+    let (amqp, port) = listeners::Listeners::from_profile(profile).amqp();
     let host = format!("{}.{}.svc", names.client_service(), target.namespace);
     let address = amqp.url(&profile.credentials.username, &host, port);
     let mut warnings: Vec<String> = notes::warnings(change).collect();
@@ -219,7 +219,7 @@ fn boot(change: &ReleaseChange<'_>) -> Step {
     let step = Step::reads(title, detail)
         .wait(Condition::AllReady)
         .done(format!("{} ready", format_nodes(change.release.profile.replicas)));
-    if change.boot_is_noted() || change.import.is_some_and(|import| import.growth.is_none()) {
+    if change.boot_is_noted() || change.import.is_some_and(|import| import.diff.is_none()) {
         step
     } else {
         step.action(note_boot(change))

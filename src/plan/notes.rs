@@ -75,5 +75,5 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> impl Iterator<Item = Strin
     let own = lint::remaining_warnings(&change.release.profile.warnings, change.forecast)
         .map(|w| format!("`{}`: {}", w.path, w.text));
     let alarms = change.answers().filter_map(|(_, answer)| answer.as_ref().ok()?.alarms.as_ref()).flatten();
-    own.chain(alarms.map(|term| alarm::in_words(term)).collect::<BTreeSet<_>>())
+    own.chain(alarms.map(|term| alarm::describe(term)).collect::<BTreeSet<_>>())
 }

@@ -19,11 +19,11 @@ pub(super) fn version(change: &ReleaseChange<'_>) -> Option<Failure> {
     let desired = &change.release.profile.image.tag;
     let brokers = brokers(change);
     let newest = brokers.iter().max_by_key(|broker| broker.series);
-    if newest.zip(Series::of(desired)).is_some_and(|(newest, to)| newest.series > to) {
+    if newest.zip(Series::parse(desired)).is_some_and(|(newest, to)| newest.series > to) {
         return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
     }
     let existing = change.observed.volume_image().filter(|existing| existing != desired)?;
-    if Series::of(existing).is_some() && Series::of(existing) == Series::of(desired) {
+    if Series::parse(existing).is_some() && Series::parse(existing) == Series::parse(desired) {
         return None;
     }
     if change.verb == Operation::Install { Some(no_install(change, existing)) } else { step(change, &brokers) }
@@ -41,7 +41,7 @@ struct Broker<'a> {
 impl<'a> Broker<'a> {
     fn of(pod: &'a str, answer: &'a BrokerStatus) -> Option<Self> {
         let version = answer.version.as_deref().filter(|_| answer.running == Some(true))?;
-        Some(Self { pod, version, series: Series::of(version)?, answer })
+        Some(Self { pod, version, series: Series::parse(version)?, answer })
     }
 
     fn node(&self) -> BrokerVersion<'a> {
@@ -68,7 +68,7 @@ fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
 
 /// Refuses an upgrade that RabbitMQ does not support from the versions that the brokers report.
 fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
-    let Some(to) = Series::of(&change.release.profile.image.tag) else {
+    let Some(to) = Series::parse(&change.release.profile.image.tag) else {
         let reason = "mqctl cannot tell the RabbitMQ version from this tag";
         return Some(refuse(change, brokers, reason).hint("begin the tag with the version, such as 4.2.1-ours"));
     };
@@ -96,8 +96,8 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 
 /// Returns the additional query for the brokers, which is needed before this upgrade.
 pub(crate) fn question(change: &ReleaseChange<'_>) -> &'static str {
-    let from = change.observed.volume_image().and_then(Series::of);
-    let to = Series::of(&change.release.profile.image.tag);
+    let from = change.observed.volume_image().and_then(Series::parse);
+    let to = Series::parse(&change.release.profile.image.tag);
     let crosses = from.zip(to).is_some_and(|(from, to)| from < DENIES_TRANSIENT && to >= DENIES_TRANSIENT);
     if crosses { queues::TRANSIENT } else { "" }
 }
@@ -128,7 +128,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
             format!("image: {{tag: {}}}   # in the profile", tag_of_newest(change, brokers))
         }
         UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri => {
-            let to = Series::of(&change.release.profile.image.tag).map_or_else(String::new, |to| to.to_string());
+            let to = Series::parse(&change.release.profile.image.tag).map_or_else(String::new, |to| to.to_string());
             format!("mqctl upgrade {name} --to {to}   # shows the upgrade path")
         }
     })
@@ -139,7 +139,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
 fn from_to(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
     let desired = &change.release.profile.image.tag;
     let existing = change.observed.volume_image().unwrap_or_default();
-    if brokers.iter().all(|broker| Some(broker.series) == Series::of(existing)) {
+    if brokers.iter().all(|broker| Some(broker.series) == Series::parse(existing)) {
         return format!("from {existing} to {desired}");
     }
     let runs = |broker: &Broker<'_>| format!("`{}` runs {}", broker.pod, broker.version);
@@ -153,5 +153,5 @@ fn tag_of_newest<'a>(change: &'a ReleaseChange<'_>, brokers: &'a [Broker<'_>]) -
         return observed.volume_image().unwrap_or_default();
     };
     let tags = [observed.secret_annotations.tag.as_deref(), observed.volume_image()];
-    tags.into_iter().flatten().find(|tag| Series::of(tag) == Some(newest.series)).unwrap_or(newest.version)
+    tags.into_iter().flatten().find(|tag| Series::parse(tag) == Some(newest.series)).unwrap_or(newest.version)
 }

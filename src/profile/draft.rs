@@ -104,7 +104,7 @@ impl InitAnswers {
 
     /// Adds the part of the profile that describes a release.
     #[must_use]
-    pub fn of(mut self, imported: ImportedRelease) -> Self {
+    pub fn with_release(mut self, imported: ImportedRelease) -> Self {
         self.imported = Some(imported);
         self
     }

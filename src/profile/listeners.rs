@@ -50,7 +50,7 @@ const BY_CHART: [&[&str]; 4] =
 const SERVICE: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port"]];
 
 impl Listeners {
-    pub(crate) fn of(profile: &Profile) -> Self {
+    pub(crate) fn from_profile(profile: &Profile) -> Self {
         Self::from_values(&profile.values)
     }
 
@@ -110,7 +110,7 @@ const SERVED: [u16; 5] = [4369, 5672, 25672, 15672, 15692];
 /// Returns warnings about listeners that no Service exposes or that lack a certificate. If AMQP without TLS is off,
 /// also returns warnings about what does not work then.
 pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
-    let found = Listeners::of(profile);
+    let found = Listeners::from_profile(profile);
     let closed: Vec<PortSetting> = texts(&profile.values).flat_map(ports::closed).collect();
     let is_builtin = profile.chart == ChartRef::Builtin;
     let mut warnings = Vec::new();

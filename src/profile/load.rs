@@ -77,33 +77,33 @@ impl ProfileNotFound {
 /// # Errors
 /// No such file exists. The error lists the files that were looked for, and the existing profiles.
 #[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
-pub fn find(name: &str, explicit: Option<&Path>, places: &SearchPath) -> Result<PathBuf, ProfileNotFound> {
+pub fn find(name: &str, explicit: Option<&Path>, search_path: &SearchPath) -> Result<PathBuf, ProfileNotFound> {
     if let Some(path) = explicit {
         let not_found =
             || ProfileNotFound { name: name.to_owned(), searched: vec![path.to_owned()], found: Vec::new() };
         return if path.exists() { Ok(path.to_owned()) } else { Err(not_found()) };
     }
-    let searched = candidates(name, places);
+    let searched = candidates(name, search_path);
     match searched.iter().find(|path| path.exists() && !path.is_dir()) {
         Some(path) => Ok(path.clone()),
-        None => Err(ProfileNotFound { name: name.to_owned(), searched, found: names(places) }),
+        None => Err(ProfileNotFound { name: name.to_owned(), searched, found: names(search_path) }),
     }
 }
 
 /// Returns the possible files of the profile `name`. There are none if the name is a path or the name of a file.
-fn candidates(name: &str, places: &SearchPath) -> Vec<PathBuf> {
+fn candidates(name: &str, search_path: &SearchPath) -> Vec<PathBuf> {
     let is_path = name.is_empty() || name.starts_with('.') || name.contains(['/', '\\', '\0']);
     let ending = Path::new(name).extension();
     let is_file = ending.is_some_and(|ending| ending == "yaml" || ending == "yml" || ending == "secrets");
     if is_path || is_file {
         return Vec::new();
     }
-    places.folders().map(|folder| folder.join(format!("{name}.yaml"))).collect()
+    search_path.folders().map(|folder| folder.join(format!("{name}.yaml"))).collect()
 }
 
 /// Returns the names of the profiles in all folders of the search path.
-fn names(places: &SearchPath) -> Vec<String> {
-    let mut names: Vec<String> = places.folders().flat_map(names_in).collect();
+fn names(search_path: &SearchPath) -> Vec<String> {
+    let mut names: Vec<String> = search_path.folders().flat_map(names_in).collect();
     names.sort();
     names.dedup();
     names
@@ -119,9 +119,9 @@ pub struct ProfileEntry {
 }
 
 /// Returns every profile in every folder, in the order of the search path.
-pub fn list(places: &SearchPath) -> Vec<ProfileEntry> {
+pub fn list(search_path: &SearchPath) -> Vec<ProfileEntry> {
     let mut listed: Vec<ProfileEntry> = Vec::new();
-    for folder in places.folders() {
+    for folder in search_path.folders() {
         let mut names = names_in(folder);
         names.sort();
         for name in names {
@@ -148,9 +148,9 @@ pub enum Namesake {
 /// Returns another file of the profile `name` that mqctl uses instead of this file, or that it does not use because of
 /// this file. This file need not exist yet.
 #[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
-pub fn namesake(name: &str, path: &Path, places: &SearchPath) -> Option<Namesake> {
+pub fn namesake(name: &str, path: &Path, search_path: &SearchPath) -> Option<Namesake> {
     let same = |other: &PathBuf| std::path::absolute(other).ok() == std::path::absolute(path).ok();
-    let all = candidates(name, places);
+    let all = candidates(name, search_path);
     let own = all.iter().position(same);
     let (index, other) = all.iter().enumerate().find(|(_, file)| file.is_file() && !same(file))?;
     let is_earlier = own.is_none_or(|own| index < own);
@@ -236,7 +236,7 @@ pub fn load_with(path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, Load
 ///
 /// # Errors
 /// The file cannot be read, or was changed since and is no longer valid.
-pub(crate) fn places(path: &Path) -> anyhow::Result<yaml::Document> {
+pub(crate) fn read_document(path: &Path) -> anyhow::Result<yaml::Document> {
     let changed = || anyhow::anyhow!("`{}` was changed while it was read", path.display());
     let bytes = read_bytes(path)?;
     yaml::read(std::str::from_utf8(&bytes)?).map_err(|_| changed())
@@ -278,7 +278,7 @@ mod tests {
         path
     }
 
-    fn places(root: &Path) -> SearchPath {
+    fn search_path(root: &Path) -> SearchPath {
         SearchPath { working: root.join("a"), named: Some(root.join("b")), user: Some(root.join("c")) }
     }
 
@@ -287,37 +287,37 @@ mod tests {
     #[test]
     fn uses_the_first_matching_folder() {
         let root = tempfile::tempdir().unwrap();
-        let places = places(root.path());
+        let search_path = search_path(root.path());
         for folder in ["c", "b", "a"] {
             let path = write(&root.path().join(folder), "prodmq.yaml", SMALLEST);
-            assert_eq!(find("prodmq", None, &places), Ok(path));
+            assert_eq!(find("prodmq", None, &search_path), Ok(path));
         }
     }
 
     #[test]
     fn finds_another_profile_of_the_same_name() {
         let root = tempfile::tempdir().unwrap();
-        let mut places = places(root.path());
+        let mut search_path = search_path(root.path());
         let file = |folder: &str| root.path().join(folder).join("prodmq.yaml");
-        let seen = |folder, places: &SearchPath| namesake("prodmq", &file(folder), places);
-        assert_eq!(seen("a", &places), None);
+        let seen = |folder, search_path: &SearchPath| namesake("prodmq", &file(folder), search_path);
+        assert_eq!(seen("a", &search_path), None);
         write(&root.path().join("b"), "prodmq.yaml", SMALLEST);
-        assert_eq!(seen("a", &places), Some(Namesake::Shadows(file("b"))));
-        assert_eq!(seen("b", &places), None, "it is no namesake of its own");
+        assert_eq!(seen("a", &search_path), Some(Namesake::Shadows(file("b"))));
+        assert_eq!(seen("b", &search_path), None, "it is no namesake of its own");
         for folder in ["c", "elsewhere"] {
-            assert_eq!(seen(folder, &places), Some(Namesake::ShadowedBy(file("b"))), "{folder}");
+            assert_eq!(seen(folder, &search_path), Some(Namesake::ShadowedBy(file("b"))), "{folder}");
         }
-        places.user = places.named.clone();
-        assert_eq!(seen("b", &places), None, "one folder that is two of the places");
+        search_path.user = search_path.named.clone();
+        assert_eq!(seen("b", &search_path), None, "one folder that is two of the places");
     }
 
     #[test]
     fn profile_names_are_no_paths_or_secrets_files() {
         let root = tempfile::tempdir().unwrap();
-        let places = places(root.path());
+        let search_path = search_path(root.path());
         write(&root.path().join("a"), "prodmq.secrets.yaml", "");
         for name in ["", "profiles/prodmq", "../prodmq", "prodmq.yaml", ".", "prodmq.secrets", "a\\b"] {
-            let error = find(name, None, &places).unwrap_err();
+            let error = find(name, None, &search_path).unwrap_err();
             assert_eq!(error.searched, Vec::<PathBuf>::new(), "{name}");
             assert!(error.hint().unwrap().contains("--profile"));
         }

@@ -25,7 +25,7 @@ mod validate;
 
 pub use crate::tools::yaml::{Diagnostic, Position};
 pub use errors::InvalidProfile;
-pub(crate) use load::places;
+pub(crate) use load::read_document;
 pub use load::{
     LoadError, Namesake, ProfileEntry, ProfileNotFound, SearchPath, decode, find, list, load, load_with, namesake,
 };

@@ -17,7 +17,7 @@ use crate::tools::yaml;
 /// The text has mistakes. The error lists all of them.
 pub fn read(text: &str, path: &Path) -> Result<Profile, InvalidProfile> {
     let no_lookup = |request: &ChartRequest| {
-        request.inferred.clone().ok_or_else(|| LookupError::Mistake("not looked at".to_owned()))
+        request.inferred.clone().ok_or_else(|| LookupError::InvalidReference("not looked at".to_owned()))
     };
     read_with(text, path, &no_lookup).map_err(|error| error.into_invalid(path))
 }

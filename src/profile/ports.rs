@@ -128,7 +128,8 @@ impl PortSetting {
             ChartRef::Builtin => None,
             ChartRef::External(chart) => Some(chart.family()?),
         };
-        let has_service_ports = || matches!(chart, ChartRef::External(chart) if from(9, 0, 0).contains(chart.at()));
+        let has_service_ports =
+            || matches!(chart, ChartRef::External(chart) if from(9, 0, 0).contains(chart.parsed_version()));
         let has_service = || self.numbers().any(|number| has_number(values, number));
         let is_another = || self.setting.starts_with("listeners.tcp.") && self.setting != "listeners.tcp.default";
         match (self.port, family) {

@@ -78,7 +78,7 @@ impl ChartFamily {
     pub(crate) fn unsupported_version(self, version: &str, declared: bool) -> Option<String> {
         let (name, table) = (self.as_str(), self.table());
         let known = table.known;
-        let Some(number) = Version::of(version) else {
+        let Some(number) = Version::parse(version) else {
             return Some(format!(
                 "`{}` is not a version, so mqctl cannot tell which keys the chart has",
                 sanitize(version)
@@ -108,7 +108,7 @@ pub enum ValuesLayout {
 
 impl ValuesLayout {
     /// Returns the value of `chart.dialect` in a profile.
-    pub const fn word(&self) -> &'static str {
+    pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Family(family) => family.as_str(),
             Self::Custom(_) => CUSTOM,

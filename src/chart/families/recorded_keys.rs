@@ -93,7 +93,7 @@ impl Row {
         let version = if version.is_empty() { newest(family) } else { version };
         let key = |set: &str| set.split_once('=').unwrap().0.replace("[0]", "").split('.').map(str::to_owned).collect();
         let keys = words[3].split(',').map(key).collect();
-        Some(Self { verb, name: words[1].clone(), family, version: Version::of(version).unwrap(), keys })
+        Some(Self { verb, name: words[1].clone(), family, version: Version::parse(version).unwrap(), keys })
     }
 
     /// Returns whether one of the row's keys is this path or lies below it.

@@ -167,9 +167,9 @@ pub(crate) const OWN_SECRET: &str = "mqctl's Secret has the chart's default keys
 /// With this delay Kubernetes does not restart a booting broker before 750 s. A broker waits 300 s for its peers and
 /// then exits by itself, and RabbitMQ 3.10 was seen to do so after 716 s. If a broker hangs later, the probe finds it
 /// as soon as before.
-pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(PATIENCE);
+pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(LIVENESS_DELAY_SECONDS);
 /// The initial delay of the liveness probe, in seconds.
-pub(crate) const PATIENCE: u32 = 600;
+pub(crate) const LIVENESS_DELAY_SECONDS: u32 = 600;
 
 impl FamilySpec {
     /// Returns the values that mqctl sets from the profile in a chart of this version.

@@ -7,7 +7,7 @@ use regex::Regex;
 use serde_json::{Map, Value, json};
 
 use super::Wanted;
-use crate::chart::source_order::{Place, Setting};
+use crate::chart::settings::{Place, Setting};
 use crate::tools::pattern::pattern;
 
 /// The pods of the release, as a quota counts them.
@@ -211,7 +211,7 @@ fn shown(name: &str, thousandths: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::source_order::lines;
+    use crate::chart::settings::lines;
 
     fn fix(words: &str) -> String {
         let resources =

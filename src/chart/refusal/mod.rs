@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
-use super::source_order::{Place, Setting, lines};
+use super::settings::{Place, Setting, lines};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::tools::pattern::pattern;

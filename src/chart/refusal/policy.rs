@@ -7,7 +7,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use super::field;
-use crate::chart::source_order::{Place, Setting};
+use crate::chart::settings::{Place, Setting};
 use crate::tools::pattern::pattern;
 
 /// Gatekeeper's library, `k8spspallowedusers`: `Allowed runAsUser: {"ranges": [{"max": 200, "min": 100}]}`.
@@ -151,7 +151,7 @@ fn labels(words: &str) -> Vec<Setting> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::source_order::lines;
+    use crate::chart::settings::lines;
 
     #[test]
     fn suggests_a_line_for_each_field_that_a_policy_names() {

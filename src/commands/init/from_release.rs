@@ -40,19 +40,24 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
     let named = reference(args, &reading, asking)?;
     let reference = relative_to_profile(path, &named);
     let own_secret = secret_of_chart(context, &target, &reading)?;
-    let lookup =
-        ChartLookup { tools: &context.tools, person: Interactivity::NonInteractive, asking: LookupPolicy::Always };
+    let lookup = ChartLookup {
+        tools: &context.tools,
+        interactivity: Interactivity::NonInteractive,
+        policy: LookupPolicy::Always,
+    };
     // The profile's folder may not exist yet, so the lookup uses the path from the current folder.
     let from_here = (reference != named).then(|| ChartLocation::Local(named.into()));
     // Helm's own error says more than the message that no profile can be made.
     let refused = RefCell::new(None);
     let look = |wanted: &ChartRequest| {
-        let seen = lookup
-            .look(&ChartRequest { location: from_here.clone().unwrap_or(wanted.location.clone()), ..wanted.clone() });
+        let seen = lookup.metadata(&ChartRequest {
+            location: from_here.clone().unwrap_or(wanted.location.clone()),
+            ..wanted.clone()
+        });
         seen.map_err(|unseen| match unseen {
             LookupError::Failed(error) => {
                 refused.replace(Some(error));
-                LookupError::Mistake("Helm could not read the chart".to_owned())
+                LookupError::InvalidReference("Helm could not read the chart".to_owned())
             }
             other => other,
         })

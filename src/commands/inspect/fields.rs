@@ -105,7 +105,7 @@ impl Page<'_> {
             let version = if chart.location.is_remote() { helm("--version") } else { Destination::None };
             fields.extend([
                 self.field("chart.version", chart.version.as_str().into(), version).derived("chart"),
-                self.field("chart.dialect", chart.dialect.word().into(), Destination::None).derived("chart"),
+                self.field("chart.dialect", chart.dialect.as_str().into(), Destination::None).derived("chart"),
             ]);
         }
         fields.extend([

@@ -27,7 +27,7 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
     }
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
     let profile = &release.profile;
-    let places = profile::places(&profile.path)?;
+    let places = profile::read_document(&profile.path)?;
     let kept = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
     let rendered = rendered(context, &release)?;
     let globals = &context.globals;
@@ -64,7 +64,7 @@ fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
 fn refused(why: &str, profile: &Profile) -> anyhow::Error {
     let show = match &profile.chart {
         ChartRef::Builtin => "mqctl inspect --chart".to_owned(),
-        ChartRef::External(chart) => helm::show("values", &chart.located()).to_string(),
+        ChartRef::External(chart) => helm::show("values", &chart.source()).to_string(),
     };
     let text = format!("{}: the chart rejects these settings: {why}", profile.path.display());
     Failure::new(ExitCode::InvalidProfile, text).hint(format!("{show}   # lists the possible `values`")).into()

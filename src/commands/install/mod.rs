@@ -206,7 +206,7 @@ fn drifted(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<
 fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Import>> {
     let ReleaseChange { release, observed, .. } = *change;
     let Release { profile, target, .. } = release;
-    let Some(definitions) = DefinitionsFile::of(profile) else { return Ok(None) };
+    let Some(definitions) = DefinitionsFile::from_profile(profile) else { return Ok(None) };
     if observed.secret_annotations.booted.is_none() {
         return Ok(Some(definitions.examine(profile)?.import()?));
     }
@@ -215,7 +215,7 @@ fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Imp
     let reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     match serde_json::from_str(rabbitmq::definitions_json(&reply.stdout)) {
-        Ok(exported) if reply.success() => Ok(examined.growth(&exported)?),
+        Ok(exported) if reply.success() => Ok(examined.import_changes(&exported)?),
         _ => Ok(None),
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
 
 /// Refuses a migration if clients could not connect to the new brokers as before, or if messages could not be moved.
 fn require_listeners(old: &Profile, to_builtin: bool) -> Result<()> {
-    let (name, listeners) = (&old.name, listeners::Listeners::of(old));
+    let (name, listeners) = (&old.name, listeners::Listeners::from_profile(old));
     let (text, hint) = if to_builtin && listeners.have_tls() {
         (
             format!("`{name}` has listeners with TLS, which the built-in chart does not support"),

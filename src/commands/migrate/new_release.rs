@@ -139,7 +139,8 @@ fn draft_profile(
             dialect: None,
             values,
         };
-        let draft = answers.clone().of(release).draft(&path, &|request: &ChartRequest| lookup.look(request));
+        let draft =
+            answers.clone().with_release(release).draft(&path, &|request: &ChartRequest| lookup.metadata(request));
         draft.map_err(|error| invalid_draft(&error, chart))
     };
     // The names of the values depend on the chart, which only a first draft tells.
@@ -150,7 +151,7 @@ fn draft_profile(
 }
 
 fn chart_lookup(context: &Context) -> ChartLookup<'_> {
-    ChartLookup { tools: &context.tools, person: Interactivity::NonInteractive, asking: LookupPolicy::Always }
+    ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy: LookupPolicy::Always }
 }
 
 /// Reports mistakes by the names of the fields, because there is no file with line numbers yet.
@@ -181,7 +182,7 @@ fn require_supported_change(old: &Profile, new: &Profile, chart: &str) -> Result
 fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<Profile>> {
     let path = old.path.with_file_name(format!("{name}.yaml"));
     let lookup = chart_lookup(context);
-    match profile::load_with(&path, &|request| lookup.look(request)) {
+    match profile::load_with(&path, &|request| lookup.metadata(request)) {
         Ok(profile) => Ok(Some(profile)),
         Err(LoadError::Unreadable(error)) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(LoadError::ChartLookup(error)) => Err(error),

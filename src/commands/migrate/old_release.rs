@@ -75,7 +75,7 @@ pub(super) fn ready_endpoint(release: &Release, observed: &ClusterState) -> Resu
 /// Returns the endpoint of a cluster, which mqctl reaches through this pod.
 pub(super) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {
     let Release { profile, target, names } = release;
-    let port = listeners::Listeners::of(profile).amqp().1;
+    let port = listeners::Listeners::from_profile(profile).amqp().1;
     let host = format!("{}.{}.svc:{port}", names.client_service(), target.namespace);
     let user = profile.credentials.username.clone();
     ClusterEndpoint { name: profile.name.clone(), target: target.clone(), pod: pod.to_owned(), user, host }

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::credentials::{self, SourceCheck};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::profile::definitions::{DefinitionsFile, Examined};
+use crate::profile::definitions::{CheckedDefinitions, DefinitionsFile};
 use crate::profile::{self, LoadError, Profile, secret_variables};
 use crate::terminal::output;
 use crate::terminal::prompt::Interactivity;
@@ -40,7 +40,7 @@ struct Checked {
     secrets: Result<SecretStore>,
     sources: Vec<SourceCheck>,
     /// The path and the content of the definitions file, if the profile names one.
-    definitions: Option<(PathBuf, Result<Examined, Failure>)>,
+    definitions: Option<(PathBuf, Result<CheckedDefinitions, Failure>)>,
     /// Whether Git tracks the secrets file. `None` without Git or without a repository.
     tracked: Option<bool>,
 }
@@ -48,15 +48,16 @@ struct Checked {
 impl Checked {
     fn new(path: PathBuf, args: &Check, context: &Context) -> Self {
         let tools = &context.tools;
-        let lookup = ChartLookup { tools, person: Interactivity::NonInteractive, asking: LookupPolicy::IfNeeded };
+        let lookup =
+            ChartLookup { tools, interactivity: Interactivity::NonInteractive, policy: LookupPolicy::IfNeeded };
         tools.remove_from_env(secret_variables::in_file(&path));
-        let profile = profile::load_with(&path, &|request| lookup.look(request));
+        let profile = profile::load_with(&path, &|request| lookup.metadata(request));
         let (mut sources, mut definitions) = (Vec::new(), None);
         if let Ok(profile) = &profile {
             if !args.no_sources {
                 sources = credentials::try_sources(context, profile);
             }
-            definitions = DefinitionsFile::of(profile).map(|file| (file.file.clone(), file.examine(profile)));
+            definitions = DefinitionsFile::from_profile(profile).map(|file| (file.file.clone(), file.examine(profile)));
         }
         let file = secrets_file::secrets_file_path(&path, &profile::name_of(&path));
         let tracked = git::is_tracked(tools.run(&git::tracked(&file), &SecretStore::default()));
@@ -98,7 +99,7 @@ impl Checked {
         }
     }
 
-    fn examined(&self) -> Option<(&Path, &Examined)> {
+    fn examined(&self) -> Option<(&Path, &CheckedDefinitions)> {
         let (path, examined) = self.definitions.as_ref()?;
         Some((path, examined.as_ref().ok()?))
     }
@@ -146,7 +147,7 @@ impl Checked {
             let examined = read.as_ref().ok();
             let mistakes: Vec<Value> = examined.into_iter().flat_map(|e| &e.mistakes).map(mistake).collect();
             json!({
-                "path": path, "holds": examined.map(Examined::summary), "mistakes": mistakes,
+                "path": path, "holds": examined.map(CheckedDefinitions::summary), "mistakes": mistakes,
                 "message": self.definitions_error().map(|(text, _)| text),
             })
         });

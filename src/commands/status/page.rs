@@ -267,7 +267,7 @@ impl Page<'_> {
         }
         // Each broker reports the alarms of the whole cluster.
         let alarms: BTreeSet<&String> = self.running().filter_map(|a| a.alarms.as_ref()).flatten().collect();
-        facts.extend(alarms.into_iter().map(|term| ("alarm", alarm::in_words(term))));
+        facts.extend(alarms.into_iter().map(|term| ("alarm", alarm::describe(term))));
         facts.into_iter().map(|(heading, text)| vec![heading.to_owned(), text]).collect()
     }
 

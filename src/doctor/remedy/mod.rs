@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::chart::refusal;
-use crate::chart::source_order::{self, Place, Setting, lines};
+use crate::chart::settings::{self, Place, Setting, lines};
 
 pub(super) use rows::{ADMISSION, CLAIM, IMAGE, SCHEDULER, START};
 
@@ -76,7 +76,7 @@ const TOKENS: [(&str, Token); 16] = [
     }),
     ("{after}", |_| "     in the profile{then}".to_owned()),
     ("{then}", |_| ", then: mqctl upgrade {name}".to_owned()),
-    ("{conf}", |case| source_order::name(case.snapshot.profile.chart_family(), Place::Configuration)),
+    ("{conf}", |case| settings::name(case.snapshot.profile.chart_family(), Place::Configuration)),
     ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.volume.clone()).unwrap_or_default()),
     ("{account}", |case| {
         let account = case.broker.object["spec"]["serviceAccountName"].as_str().unwrap_or("default");

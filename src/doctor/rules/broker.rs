@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::disk::larger_volume;
-use crate::chart::source_order::{Place, Setting, lines};
+use crate::chart::settings::{Place, Setting, lines};
 use crate::doctor::finding::{Finding, plural, pods_do};
 use crate::doctor::probe_script::Process;
 use crate::doctor::remedy;

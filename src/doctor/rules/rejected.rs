@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::chart::source_order::{Place, Setting, lines};
+use crate::chart::settings::{Place, Setting, lines};
 use crate::doctor::failure;
 use crate::doctor::finding::{Finding, plural};
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
@@ -139,7 +139,9 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let flags = quoted(&matches(&UNSUPPORTED, &reasons));
     let title = format!("{} does not start: the other brokers do not support its feature flag {flags}", broker.name());
     let mut fix = snapshot.upgrade_with(&format!("image: {{tag: {previous}}}"));
-    if let Some(series) = broker.pod.tag().and_then(Series::of).filter(|series| Series::of(previous) != Some(*series)) {
+    if let Some(series) =
+        broker.pod.tag().and_then(Series::parse).filter(|series| Series::parse(previous) != Some(*series))
+    {
         fix += &format!("; mqctl upgrade {} --to {series}     prints the steps", snapshot.profile.name);
     }
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))

@@ -1,7 +1,7 @@
 //! Rules for pods that Kubernetes does not create or schedule, and for their volumes.
 
 use crate::chart::refusal::{self, Pods};
-use crate::chart::source_order::lines;
+use crate::chart::settings::lines;
 use crate::cluster::PodState;
 use crate::doctor::finding::Finding;
 use crate::doctor::remedy;

@@ -119,6 +119,6 @@ impl<'a> Manifests<'a> {
     /// Returns the RabbitMQ series from the image's tag. `None` if the tag does not contain it.
     pub(super) fn series(&self) -> Option<Series> {
         let image = self.broker()["image"].as_str()?.split('@').next()?;
-        Series::of(image.rsplit_once(':')?.1)
+        Series::parse(image.rsplit_once(':')?.1)
     }
 }

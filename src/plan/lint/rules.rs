@@ -233,7 +233,7 @@ pub(super) fn longer(family: &str, probe: &Probe<'_>) -> String {
         let failures = (WAIT + LEAD).saturating_sub(probe.delay()).div_ceil(probe.period()) + 1;
         return line(family, ChartSetting::Startup, failures);
     }
-    line(family, ChartSetting::Liveness, chart::PATIENCE.into())
+    line(family, ChartSetting::Liveness, chart::LIVENESS_DELAY_SECONDS.into())
 }
 
 /// Warns if the grace period is too short for a busy broker.

@@ -125,7 +125,7 @@ impl Recovery<'_> {
 pub(super) fn with_booted(set: Value, booted: Option<&str>, target: &Target) -> Result<Value, Failure> {
     let image = broker_image(&set, &target.container).unwrap_or_default();
     let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, ""));
-    let knows_mnesia = |tag: &&str| Series::of(tag).is_some_and(|series| series < KHEPRI_ONLY);
+    let knows_mnesia = |tag: &&str| Series::parse(tag).is_some_and(|series| series < KHEPRI_ONLY);
     match booted.filter(knows_mnesia) {
         _ if knows_mnesia(&tag) => Ok(set),
         Some(booted) => Ok(with_image(set, &target.container, &format!("{repository}:{booted}"))),

@@ -27,7 +27,7 @@ use crate::plan::install::log_in;
 use crate::plan::{Action, Condition, Step, recover};
 use crate::tools::kubectl::{self, restart};
 use crate::tools::process::{CommandSpec, StdinPart};
-use crate::tools::secret::{SecretKind, SecretPlaceholder};
+use crate::tools::secret::SecretKind;
 
 pub(super) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDelivery) -> Vec<Step> {
     let (old, between) = match delivery {
@@ -110,7 +110,7 @@ fn refresh(input: &RotationInput<'_>, file: &str) -> Step {
 fn has_new_password(input: &RotationInput<'_>, pod: &str, file: &str) -> CommandSpec {
     let script = vec![
         StdinPart::Text(format!("[ \"$(base64 -w 0 <{})\" = \"", shell_words::quote(file))),
-        StdinPart::Secret(SecretPlaceholder(SecretKind::NextPassword)),
+        StdinPart::Secret(SecretKind::NextPassword),
         StdinPart::Text("\" ]\n".to_owned()),
     ];
     kubectl::exec_script(&input.release.target, pod, &input.release.target.container, script)

@@ -36,7 +36,7 @@ pub struct Import {
     pub summary: String,
     pub left_out: LeftOut,
     /// Entries that the broker lacks or has with other values. `None` for the first import.
-    pub growth: Option<DefinitionsDiff>,
+    pub diff: Option<DefinitionsDiff>,
     /// Problems of entries that RabbitMQ imports, but that do not work afterwards.
     pub warnings: Vec<String>,
 }
@@ -100,7 +100,7 @@ impl StdinSource for DefinitionsFile {
 
 impl DefinitionsFile {
     /// Returns `None` if the profile names no definitions file.
-    pub(crate) fn of(profile: &Profile) -> Option<Self> {
+    pub(crate) fn from_profile(profile: &Profile) -> Option<Self> {
         Some(Self {
             file: profile.definitions.clone()?,
             excluded_user: profile.credentials.username.clone(),
@@ -112,7 +112,7 @@ impl DefinitionsFile {
     /// Returns the definitions of the profile's file, to compare them with the brokers. If the file cannot be read,
     /// mqctl prints a warning and skips the comparison.
     pub(crate) fn readable(profile: &Profile) -> Option<Definitions> {
-        match Self::of(profile)?.read() {
+        match Self::from_profile(profile)?.read() {
             Ok(definitions) => Some(definitions),
             Err(error) => {
                 output::print_status(&format!("warning: {error}; mqctl did not compare the brokers with this file"));

@@ -20,7 +20,7 @@ const LISTED: usize = 20;
 impl DefinitionsDiff {
     /// Compares the kinds of definitions that `exported` contains. An export contains all kinds, but the answer to
     /// `rabbitmq::DEFINED` contains only some.
-    pub(crate) fn of(content: &Definitions, exported: &Value) -> Self {
+    pub(crate) fn between(content: &Definitions, exported: &Value) -> Self {
         let mut diff = Self::default();
         for kind in &KINDS {
             let Some(existing) = exported[kind.key].as_array() else { continue };
@@ -47,7 +47,7 @@ impl DefinitionsDiff {
     }
 
     /// Returns the entries that the broker lacks, and the entries that it has with other values.
-    pub(crate) fn in_words(&self) -> [Option<String>; 2] {
+    pub(crate) fn summaries(&self) -> [Option<String>; 2] {
         [&self.added, &self.changed].map(|names| {
             let more = names.len().saturating_sub(LISTED);
             let more = (more > 0).then(|| format!("{more} more"));
@@ -142,7 +142,7 @@ mod tests {
         };
         let diff = |desired: &Value, existing: &Value| {
             let map = desired.as_object().unwrap().clone();
-            DefinitionsDiff::of(&Definitions::select(map, "user", false), existing).lines()
+            DefinitionsDiff::between(&Definitions::select(map, "user", false), existing).lines()
         };
         let one = entry(1, "", &json!([]), "AA==");
         assert_eq!(diff(&one, &one), [""; 0]);
@@ -164,7 +164,8 @@ mod tests {
         };
         let desired = parameters(&json!({"O=client": "/"}), &json!({"max-length": 10}));
         let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
-        let lines = |global: &Value, limits: &Value| DefinitionsDiff::of(&content, &parameters(global, limits)).lines();
+        let lines =
+            |global: &Value, limits: &Value| DefinitionsDiff::between(&content, &parameters(global, limits)).lines();
         assert_eq!(lines(&json!([["O=client", "/"]]), &json!([["max-length", 10]])), [""; 0]);
         let changed = ["~ global parameter `mqtt_default_vhosts`", "~ parameter `/ operator_policy p`"];
         assert_eq!(lines(&json!([]), &json!([["max-length", 11]])), changed);

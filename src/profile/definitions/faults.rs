@@ -62,7 +62,7 @@ pub(super) fn find(
         None => chart_change::BUILTIN_PLUGINS.map(str::to_owned).to_vec(),
     };
     let filter = ImportFilter::new(content, own_user, false);
-    let series = Series::of(&profile.image.tag);
+    let series = Series::parse(&profile.image.tag);
     let mut checker = Checker {
         content,
         own_user,

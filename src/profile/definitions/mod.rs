@@ -4,13 +4,13 @@
 use crate::profile::definitions::content::{KINDS, Kind, counted_words, may_be_missing};
 
 pub use crate::profile::definitions::content::{Definitions, DefinitionsFile, Import};
+pub use check::CheckedDefinitions;
 pub use diff::DefinitionsDiff;
-pub use examined::Examined;
 pub use left_out::LeftOut;
 
+mod check;
 pub mod content;
 mod diff;
-mod examined;
 mod faults;
 mod known;
 mod left_out;

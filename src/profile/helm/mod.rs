@@ -51,13 +51,13 @@ impl Profile {
     pub fn chart_title(&self) -> String {
         match &self.chart {
             ChartRef::Builtin => format!("builtin {BUILTIN_VERSION}"),
-            ChartRef::External(chart) => format!("{} {}", chart.dialect.word(), chart.title()),
+            ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
         }
     }
 
     /// Returns the name of the chart's family, which determines the keys of its values.
     pub fn chart_family(&self) -> &'static str {
-        self.chart.external().map_or("builtin", |chart| chart.dialect.word())
+        self.chart.external().map_or("builtin", |chart| chart.dialect.as_str())
     }
 
     /// Returns whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
@@ -73,7 +73,7 @@ impl Profile {
             ChartRef::Builtin => {
                 ChartSource { reference: chart::cache_dir(cache).display().to_string(), version: None }
             }
-            ChartRef::External(chart) => chart.located(),
+            ChartRef::External(chart) => chart.source(),
         }
     }
 
@@ -102,7 +102,7 @@ impl Profile {
     /// Returns whether a broker delays its stop until no quorum queue would lose its majority.
     pub(crate) fn waits_for_quorum_on_stop(&self) -> bool {
         let ChartRef::External(chart) = &self.chart else { return true };
-        chart.family().is_some_and(|family| family.table().waits_for_quorum.contains(chart.at()))
+        chart.family().is_some_and(|family| family.table().waits_for_quorum.contains(chart.parsed_version()))
     }
 
     /// Returns the key of the chart's value that forces a boot.
@@ -126,7 +126,8 @@ impl Profile {
     /// Returns why the chart would change this password on its way to the broker. The text is a part of a sentence.
     pub(crate) fn password_problem(&self, password: &Secret) -> Option<&'static str> {
         let chart = self.chart.external()?;
-        let mut limits = chart.family()?.table().passwords.iter().filter(|limit| limit.versions.contains(chart.at()));
+        let mut limits =
+            chart.family()?.table().passwords.iter().filter(|limit| limit.versions.contains(chart.parsed_version()));
         limits.find(|limit| !password.all_chars(limit.fits)).map(|limit| limit.why)
     }
 

@@ -62,7 +62,7 @@ impl Profile {
             ValuesLayout::Family(family) => family.table(),
             ValuesLayout::Custom(custom) => return custom.names.clone(),
         };
-        let (name, paths) = (full_name(self, chart), table.paths(chart.at()));
+        let (name, paths) = (full_name(self, chart), table.paths(chart.parsed_version()));
         RenderedNames {
             headless_service: format!("{name}{}", table.headless),
             client_service: name.clone(),

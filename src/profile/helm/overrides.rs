@@ -52,13 +52,13 @@ impl Profile {
         let (Some(chart), Some(family)) = (self.chart.external(), self.chart.family()) else { return Vec::new() };
         let mut overrides = Vec::new();
         let parallel = parallel.unwrap_or(true);
-        if self.parallel_reason().is_some() && parallel != family.table().parallel.contains(chart.at()) {
+        if self.parallel_reason().is_some() && parallel != family.table().parallel.contains(chart.parsed_version()) {
             let (policy, why) = if parallel { (PARALLEL, DEADLOCK) } else { (IN_ORDER, IMMUTABLE) };
             overrides.push(Override { path: &[POLICY], value: policy.into(), why });
         }
-        let broker = Version::of(&self.image.tag);
+        let broker = Version::parse(&self.image.tag);
         for row in family.table().overrides {
-            if row.versions.contains(chart.at())
+            if row.versions.contains(chart.parsed_version())
                 && broker.is_none_or(|broker| row.brokers.contains(broker))
                 && !is_set_by_profile(self, chart, row.path)
                 && !row.unless.is_some_and(|path| is_set_by_profile(self, chart, path))
@@ -86,7 +86,8 @@ impl Profile {
         if let Some(policy) = self.values.get(POLICY) {
             return policy == PARALLEL;
         }
-        let forms_one = Version::of(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
-        table.parallel.contains(chart.at()) || (table.publishes_unready.contains(chart.at()) && forms_one)
+        let forms_one = Version::parse(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
+        table.parallel.contains(chart.parsed_version())
+            || (table.publishes_unready.contains(chart.parsed_version()) && forms_one)
     }
 }

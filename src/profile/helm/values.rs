@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::chart::{ExternalChart, ProfileField, set};
 use crate::profile::Profile;
 use crate::tools::process::StdinPart;
-use crate::tools::secret::{SecretKind, SecretPlaceholder};
+use crate::tools::secret::SecretKind;
 
 /// Returns the profile's `values:`, the values for the other fields of the profile, and the overrides of the chart's
 /// defaults. The text `(password)` stands for the password. `parallel` says whether the existing StatefulSet creates
@@ -61,7 +61,7 @@ fn registry(repository: &str) -> (&str, String) {
 /// Returns the values as text for Helm's standard input, with a placeholder for each secret.
 pub(super) fn with_placeholders(values: &Value, secrets: &[(Vec<&str>, SecretKind)]) -> Vec<StdinPart> {
     if let Some((_, name)) = secrets.iter().find(|(path, _)| path.is_empty()) {
-        return vec![StdinPart::JsonSecret(SecretPlaceholder(*name))];
+        return vec![StdinPart::JsonSecret(*name)];
     }
     let (Value::Object(map), false) = (values, secrets.is_empty()) else {
         return vec![StdinPart::Text(values.to_string())];

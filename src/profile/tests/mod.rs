@@ -36,7 +36,7 @@ fn mistakes(text: &str) -> Vec<String> {
 
 /// Refuses every chart, because these tests do not look at charts.
 fn nobody(_: &crate::chart::ChartRequest) -> Result<crate::chart::ChartMetadata, LookupError> {
-    Err(LookupError::Mistake("not looked at".to_owned()))
+    Err(LookupError::InvalidReference("not looked at".to_owned()))
 }
 
 fn line(mistake: &Diagnostic) -> String {

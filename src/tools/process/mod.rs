@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::atomic_file::TemporaryFile;
 use super::pause::interruptible_sleep;
-use super::secret::{SecretPlaceholder, SecretStore};
+use super::secret::{SecretKind, SecretStore};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
@@ -69,9 +69,10 @@ pub struct Stdin(pub Vec<StdinPart>);
 #[derive(Clone, Debug, PartialEq)]
 pub enum StdinPart {
     Text(String),
-    Secret(SecretPlaceholder),
+    /// A secret as base64, which needs no quotes.
+    Secret(SecretKind),
     /// A secret as a JSON string, with its quotes.
-    JsonSecret(SecretPlaceholder),
+    JsonSecret(SecretKind),
     /// Text that a plan must not contain, or that is too large for a plan.
     Source(Arc<dyn StdinSource>),
 }
@@ -128,7 +129,7 @@ impl fmt::Display for Stdin {
         for part in &self.0 {
             match part {
                 StdinPart::Text(text) => f.write_str(text)?,
-                StdinPart::Secret(secret) | StdinPart::JsonSecret(secret) => write!(f, "({})", secret.0)?,
+                StdinPart::Secret(secret) | StdinPart::JsonSecret(secret) => write!(f, "({secret})")?,
                 StdinPart::Source(source) => write!(f, "({source})")?,
             }
         }
@@ -147,8 +148,8 @@ impl Stdin {
         for part in &self.0 {
             let text = match part {
                 StdinPart::Text(text) => Zeroizing::new(text.clone()),
-                StdinPart::Secret(placeholder) => secrets.resolve(*placeholder)?.to_base64(),
-                StdinPart::JsonSecret(placeholder) => secrets.resolve(*placeholder)?.to_json(),
+                StdinPart::Secret(kind) => secrets.resolve(*kind)?.to_base64(),
+                StdinPart::JsonSecret(kind) => secrets.resolve(*kind)?.to_json(),
                 StdinPart::Source(source) => source.read()?,
             };
             bytes.extend_from_slice(text.as_bytes());

@@ -10,7 +10,7 @@ fn fills_placeholders_only_on_stdin() {
     let mut secrets = SecretStore::default();
     secrets.insert(SecretKind::Password, Secret::new("canary").unwrap());
     let call = CommandSpec::new(Program::Named("cat".into()), Vec::<String>::new())
-        .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretPlaceholder(SecretKind::Password))]);
+        .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretKind::Password)]);
     assert_eq!(*tools().run(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
     assert_eq!(format!("{} < {}", call, call.stdin), "cat < p=(password)");
 }
@@ -47,7 +47,7 @@ fn ends_a_process_after_the_last_needed_line() {
 #[test]
 fn starts_no_process_without_its_secret() {
     let call = CommandSpec::new(Program::Named("no-such-program".into()), [""])
-        .with_stdin(vec![StdinPart::Secret(SecretPlaceholder(SecretKind::Password))]);
+        .with_stdin(vec![StdinPart::Secret(SecretKind::Password)]);
     let Err(error) = tools().run(&call, &SecretStore::default()) else { panic!("it ran") };
     assert!(error.to_string().contains("the password was never generated"), "{error}");
 }

@@ -17,7 +17,7 @@ pub fn parse(term: &str) -> Option<(String, String)> {
 
 /// Describes an alarm such as `{{resource_limit,memory,'rabbit@q-1'},[]}` for people. Other alarms are returned
 /// unchanged.
-pub fn in_words(term: &str) -> String {
+pub fn describe(term: &str) -> String {
     match parse(term) {
         Some((resource, pod)) => format!("{resource} alarm on {pod}: publishers are blocked"),
         None => term.to_owned(),
@@ -30,9 +30,9 @@ mod tests {
 
     #[test]
     fn names_the_resource_and_the_broker() {
-        let memory = in_words("{{resource_limit,memory,'rabbit@q-1.q-headless.mq.svc.cluster.local'},[]}");
+        let memory = describe("{{resource_limit,memory,'rabbit@q-1.q-headless.mq.svc.cluster.local'},[]}");
         assert_eq!(memory, "memory alarm on q-1: publishers are blocked");
-        assert_eq!(in_words("{resource_limit,disk,rabbit@q-0}"), "disk alarm on q-0: publishers are blocked");
-        assert_eq!(in_words("file_descriptor_limit"), "file_descriptor_limit");
+        assert_eq!(describe("{resource_limit,disk,rabbit@q-0}"), "disk alarm on q-0: publishers are blocked");
+        assert_eq!(describe("file_descriptor_limit"), "file_descriptor_limit");
     }
 }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::{BrokerStatus, one_line};
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
-use crate::tools::secret::{Secret, SecretKind, SecretPlaceholder, SecretStore};
+use crate::tools::secret::{Secret, SecretKind, SecretStore};
 use crate::tools::target::Target;
 use crate::tools::{kubectl, rabbitmq};
 
@@ -40,7 +40,7 @@ pub(super) fn check(user: &str) -> Vec<StdinPart> {
         StdinPart::Text(format!(
             r#"true -> case {INTERNAL}:user_login_authentication(base64:decode("{user}"), [{{password, base64:decode(""#
         )),
-        StdinPart::Secret(SecretPlaceholder(SecretKind::Password)),
+        StdinPart::Secret(SecretKind::Password),
         StdinPart::Text(r#"")}]) of {ok, _} -> true; _ -> false end end end)"#.to_owned()),
     ]
 }
@@ -70,7 +70,7 @@ pub fn change_password(username: &str) -> Vec<StdinPart> {
         StdinPart::Text(format!(
             r#"ok = rabbit_auth_backend_internal:change_password(base64:decode("{user}"), base64:decode(""#
         )),
-        StdinPart::Secret(SecretPlaceholder(SecretKind::NextPassword)),
+        StdinPart::Secret(SecretKind::NextPassword),
         StdinPart::Text(r#""), <<"mqctl">>)."#.to_owned()),
     ]
 }

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::inventory::Queue;
 use super::one_line;
 use crate::tools::process::StdinPart;
-use crate::tools::secret::{SecretKind, SecretPlaceholder};
+use crate::tools::secret::SecretKind;
 
 /// The user with which the shovels log in to the other cluster. It exists only as long as the shovels.
 pub const USER: &str = "mqctl-migrate";
@@ -72,7 +72,7 @@ fn with_login(code: &str) -> Vec<StdinPart> {
         Login = Made([atom_to_binary(erlang:get_cookie(), utf8), 0, base64:decode(""#;
     vec![
         one_line(before),
-        StdinPart::Secret(SecretPlaceholder(SecretKind::Password)),
+        StdinPart::Secret(SecretKind::Password),
         one_line(&format!(r#""), 0, <<"{USER}">>]), {}"#, code.trim())),
     ]
 }

@@ -19,7 +19,7 @@ impl fmt::Display for Series {
 impl Series {
     /// Returns the series of a version, a tag or a series, such as `4.0.5`, `4.0.5-management` or `4.0`. Returns `None`
     /// for `latest` and for a digest.
-    pub fn of(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let mut numbers = text.split(['-', '@']).next()?.split('.');
         let series = Self(numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?);
         numbers.all(|n| n.parse::<u64>().is_ok()).then_some(series)
@@ -140,14 +140,17 @@ mod tests {
     use super::*;
 
     fn series(text: &str) -> Series {
-        Series::of(text).unwrap()
+        Series::parse(text).unwrap()
     }
 
     #[test]
     fn reads_the_series_of_a_tag() {
         assert_eq!(series("4.0.5-management"), Series(4, 0));
         assert_eq!([series("3.10"), series("4.3.6@sha256:00")], [Series(3, 10), Series(4, 3)]);
-        assert_eq!([Series::of("latest"), Series::of("management"), Series::of("4"), Series::of("4.x.1")], [None; 4]);
+        assert_eq!(
+            [Series::parse("latest"), Series::parse("management"), Series::parse("4"), Series::parse("4.x.1")],
+            [None; 4]
+        );
     }
 
     #[test]

@@ -193,11 +193,6 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The place of a secret in the standard input of a child process. `StdinPart` determines how the secret is written
-/// there: in base64, which needs no quotes, or as a JSON string.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SecretPlaceholder(pub SecretKind);
-
 /// The secrets of a release that mqctl has found or generated, at most one of each kind.
 #[derive(Debug, Default)]
 pub struct SecretStore(BTreeMap<SecretKind, Secret>);
@@ -254,9 +249,9 @@ impl SecretStore {
 
     /// Returns the secret for a placeholder. A missing secret is a bug in the plan: it must generate a secret before it
     /// uses it.
-    pub(crate) fn resolve(&self, placeholder: SecretPlaceholder) -> Result<&Secret> {
-        let missing = || Failure::new(ExitCode::InternalError, format!("the {} was never generated", placeholder.0));
-        Ok(self.get(placeholder.0).ok_or_else(missing)?)
+    pub(crate) fn resolve(&self, kind: SecretKind) -> Result<&Secret> {
+        let missing = || Failure::new(ExitCode::InternalError, format!("the {kind} was never generated"));
+        Ok(self.get(kind).ok_or_else(missing)?)
     }
 }
 

@@ -108,7 +108,7 @@ impl ReleaseSnapshot {
 impl ReleaseSnapshot {
     /// Returns the command that downloads the chart of the release.
     pub(crate) fn chart_pull_command(&self) -> String {
-        let (name, version) = chart::parted(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));
+        let (name, version) = chart::split_title(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));
         format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}")
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn to_profile(
     bare.chart.contents().remove_defaults(&mut values);
     let unread = leave_out_unread(&mut values, &bare);
     parallel(reading, &bare, &mut values);
-    let answers = answers.of(ImportedRelease { values, ..is_made_by(reading, chart, dialect) });
+    let answers = answers.with_release(ImportedRelease { values, ..is_made_by(reading, chart, dialect) });
     let draft = answers.draft(chart.profile, chart.look).map_err(|error| unsayable(reading, &error))?;
     agree(reading, &draft.profile)?;
     let warnings = warnings(reading, &taken).into_iter().chain(unread).collect();
@@ -86,7 +86,7 @@ fn claim(reading: &ReleaseSnapshot) -> Option<&Value> {
 }
 
 fn is_made_by(reading: &ReleaseSnapshot, chart: &Chart<'_>, dialect: Option<ChartFamily>) -> ImportedRelease {
-    let version = chart::parted(&reading.revision.chart).map_or("", |(_, version)| version);
+    let version = chart::split_title(&reading.revision.chart).map_or("", |(_, version)| version);
     ImportedRelease {
         release: reading.release.clone(),
         chart: chart.reference.to_owned(),
@@ -102,7 +102,8 @@ fn with_chart(
     answers: &InitAnswers,
     chart: &Chart<'_>,
 ) -> Result<(Profile, Option<ChartFamily>), Failure> {
-    let of = |dialect| answers.clone().of(is_made_by(reading, chart, dialect)).draft(chart.profile, chart.look);
+    let of =
+        |dialect| answers.clone().with_release(is_made_by(reading, chart, dialect)).draft(chart.profile, chart.look);
     let first = match of(None) {
         Ok(draft) => return Ok((draft.profile, None)),
         Err(error) => error,
@@ -185,7 +186,7 @@ fn take_out(values: &mut Map<String, Value>, bare: &Profile, known: &[&SecretSto
 fn leave_out_unread(values: &mut Map<String, Value>, bare: &Profile) -> Vec<String> {
     let all = Value::Object(values.clone());
     let holds = |path: &&[&str]| path.iter().try_fold(&all, |at, key| at.get(*key)).is_some();
-    let there: Vec<_> = bare.chart.unread().into_iter().filter(holds).collect();
+    let there: Vec<_> = bare.chart.ignored_values().into_iter().filter(holds).collect();
     for path in &there {
         remove(values, path);
     }

@@ -13,7 +13,7 @@ use crate::tools::yaml::{self, Diagnostic};
 const LISTED: usize = 20;
 
 /// The result of the check of a definitions file.
-pub struct Examined {
+pub struct CheckedDefinitions {
     pub(crate) definitions: DefinitionsFile,
     content: Definitions,
     /// Entries that RabbitMQ would refuse, and users that everyone can log in as.
@@ -28,7 +28,7 @@ impl DefinitionsFile {
     ///
     /// # Errors
     /// The file cannot be read, or it is not a JSON object with definitions. Exit code 65.
-    pub(crate) fn examine(self, profile: &Profile) -> Result<Examined, Failure> {
+    pub(crate) fn examine(self, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
         let text = self.text()?;
         let map = self.parsed(&text)?;
         let (mut faults, mut plugins) = (find_malformed_entries(&map), None);
@@ -39,11 +39,11 @@ impl DefinitionsFile {
         let locate =
             |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(&text)).collect());
         let (mistakes, warnings) = (locate(errors), locate(warnings));
-        Ok(Examined { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
+        Ok(CheckedDefinitions { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
     }
 }
 
-impl Examined {
+impl CheckedDefinitions {
     /// Returns an error with all mistakes that prevent the import, or `None` if the file can be imported.
     pub(crate) fn failure(&self) -> Option<Failure> {
         if self.mistakes.is_empty() {
@@ -85,7 +85,7 @@ impl Examined {
             return Err(failure);
         }
         let (summary, left_out) = (self.content.summary(), self.content.left_out.clone());
-        Ok(Import { warnings: self.warnings(), definitions: self.definitions, summary, left_out, growth: None })
+        Ok(Import { warnings: self.warnings(), definitions: self.definitions, summary, left_out, diff: None })
     }
 
     /// Returns an import of the entries that a broker lacks or has with other values. `exported` is the broker's
@@ -93,16 +93,16 @@ impl Examined {
     ///
     /// # Errors
     /// There is something to import, but the file has mistakes. The error lists all of them.
-    pub(crate) fn growth(mut self, exported: &Value) -> Result<Option<Import>, Failure> {
-        let growth = DefinitionsDiff::of(&self.content, exported);
-        if growth.is_empty() {
+    pub(crate) fn import_changes(mut self, exported: &Value) -> Result<Option<Import>, Failure> {
+        let diff = DefinitionsDiff::between(&self.content, exported);
+        if diff.is_empty() {
             return Ok(None);
         }
-        let names = growth.names();
+        let names = diff.names();
         self.content.keep(&names);
         self.definitions.only = Some(names);
         let import = self.import()?;
-        Ok(Some(Import { growth: Some(growth), left_out: LeftOut::default(), ..import }))
+        Ok(Some(Import { diff: Some(diff), left_out: LeftOut::default(), ..import }))
     }
 }
 
