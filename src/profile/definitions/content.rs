@@ -193,7 +193,7 @@ impl Definitions {
         }
     }
 
-    /// Returns the definitions that a migration imports from a broker's export, without the user `excluded_user`. Returns `None`
+    /// Returns the definitions that a migration imports from a broker's export, without `excluded_user`. Returns `None`
     /// if the value is not an export.
     pub(crate) fn from_export(exported: Value, excluded_user: &str) -> Option<Self> {
         let Value::Object(map) = exported else { return None };
