@@ -147,11 +147,10 @@ fn describe(exposure: &Exposure) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::CONTAINER;
     use crate::cluster::ExternalService;
     use crate::plan::drift::exposure::LIMIT;
     use crate::profile;
-    use crate::tools::target::INSTANCE;
+    use crate::tools::target::Target;
     use serde_json::Value;
     use serde_json::json;
     use std::path::Path;
@@ -160,16 +159,7 @@ mod tests {
     fn planned(expose: &str, live: Option<&Value>) -> Result<Plan> {
         let text = format!("format: 1\nnamespace: mq\nexpose: {expose}\n");
         let profile = profile::read(&text, Path::new("q.yaml")).unwrap();
-        let target = Target {
-            kubeconfig: None,
-            context: None,
-            namespace: "mq".to_owned(),
-            release: "q".to_owned(),
-            stateful_set: "q".into(),
-            label: INSTANCE.to_owned(),
-            broker_selector: String::new(),
-            container: CONTAINER.to_owned(),
-        };
+        let target = Target { namespace: "mq".to_owned(), release: "q".to_owned(), ..Target::default() };
         let observed = ClusterState {
             stateful_set: Some(crate::cluster::StatefulSet::read(&json!({"spec": {"replicas": 3}}))),
             external: live.map(ExternalService::read),
