@@ -1,101 +1,37 @@
 //! The Service for clients outside the cluster, as it exists in the cluster. Pure.
 
+use std::fmt;
+
 use serde_json::{Value, json};
 
+use super::ClusterState;
 use crate::profile::exposure::{ExposedPort, host_port};
+use crate::tools::kubectl::objects::{Service, ServicePort};
 
 /// The annotation with a digest of what mqctl applied last. Fields that other programs added do not change it.
 pub const EXPOSURE_DIGEST: &str = "mqctl/exposed";
 
-/// A Service with the name of mqctl's external Service.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ExternalService {
-    /// Whether mqctl created the Service, as its label says.
-    pub ours: bool,
-    pub uid: String,
-    pub kind: String,
-    pub load_balancer_ip: Option<String>,
-    pub ports: Vec<ServicePort>,
-    pub source_ranges: Vec<String>,
-    pub selector: Value,
-    pub digest: Option<String>,
-    /// Whether pods that are not ready also get connections.
-    pub publishes_unready: bool,
-    /// The addresses that the load balancer got; on some clouds these are host names.
-    given: Vec<String>,
-}
-
-/// A port of the Service.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServicePort {
-    pub name: String,
-    pub number: u16,
-    pub target: u16,
-    node_port: Option<u16>,
-}
-
-impl ExternalService {
-    pub fn read(object: &Value) -> Self {
-        let spec = &object["spec"];
-        let text = |value: &Value| value.as_str().map(str::to_owned);
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let metadata = &object["metadata"];
-        Self {
-            ours: metadata["labels"]["app.kubernetes.io/managed-by"] == "mqctl",
-            uid: text(&metadata["uid"]).unwrap_or_default(),
-            kind: text(&spec["type"]).unwrap_or_else(|| "ClusterIP".to_owned()),
-            load_balancer_ip: text(&spec["loadBalancerIP"]),
-            ports: list(&spec["ports"]).iter().map(ServicePort::read).collect(),
-            source_ranges: list(&spec["loadBalancerSourceRanges"]).iter().filter_map(text).collect(),
-            selector: spec["selector"].clone(),
-            digest: text(&metadata["annotations"][EXPOSURE_DIGEST]),
-            publishes_unready: spec["publishNotReadyAddresses"] == true,
-            given: list(&object["status"]["loadBalancer"]["ingress"])
-                .iter()
-                .filter_map(|ingress| text(&ingress["ip"]).or_else(|| text(&ingress["hostname"])))
-                .collect(),
-        }
-    }
-
-    /// Returns the address for clients; `None` until there is one. A node port is open on every Kubernetes node. mqctl
-    /// names the nodes that the brokers run on, because it finds these addresses in the pods and needs no permission to
-    /// read nodes.
-    pub fn way(&self, nodes: &[String]) -> Option<ExternalAddress> {
-        let by_node = self.kind == "NodePort";
-        let addresses = if by_node { nodes } else { &self.given };
-        let number = |port: &ServicePort| if by_node { port.node_port } else { Some(port.number) };
-        let ports: Vec<(String, u16)> =
-            self.ports.iter().filter_map(|port| Some((port.name.clone(), number(port)?))).collect();
-        let whole = !addresses.is_empty() && !ports.is_empty() && ports.len() == self.ports.len();
-        whole.then(|| ExternalAddress { kind: self.kind.clone(), addresses: addresses.to_vec(), ports })
-    }
-
-    /// Returns the address and the permitted source ranges, as text for the status page.
-    pub fn in_words(&self, nodes: &[String]) -> String {
-        let way = self.way(nodes).map_or_else(|| format!("{}, no address yet", self.kind), |way| way.in_words());
-        if self.source_ranges.is_empty() { way } else { format!("{way}  ({})", self.source_ranges.join(", ")) }
+impl ClusterState {
+    pub(crate) fn external_address(&self) -> Option<ExternalAddress> {
+        ExternalAddress::from_service(self.external.as_ref()?, &self.nodes)
     }
 }
 
-impl ServicePort {
-    /// Returns the port's name. If it does not lead to the broker's usual port, the text also contains both numbers.
-    pub fn in_words(&self) -> String {
-        let usual = self
-            .name
-            .parse()
-            .is_ok_and(|port: ExposedPort| (self.number, self.target) == (port.number(), port.number()));
-        if usual { self.name.clone() } else { format!("{} {} to {}", self.name, self.number, self.target) }
-    }
+/// Returns the address and the permitted source ranges, as text for the status page.
+pub(crate) fn describe(service: &Service, nodes: &[String]) -> String {
+    let address = match ExternalAddress::from_service(service, nodes) {
+        Some(address) => address.to_string(),
+        None => format!("{}, no address yet", service.service_type()),
+    };
+    let ranges = &service.spec.load_balancer_source_ranges;
+    if ranges.is_empty() { address } else { format!("{address}  ({})", ranges.join(", ")) }
+}
 
-    fn read(object: &Value) -> Self {
-        let number = |key: &str| object[key].as_u64().and_then(|n| u16::try_from(n).ok());
-        Self {
-            name: object["name"].as_str().unwrap_or_default().to_owned(),
-            number: number("port").unwrap_or(0),
-            target: number("targetPort").unwrap_or(0),
-            node_port: number("nodePort").filter(|&n| n > 0),
-        }
-    }
+/// Returns the port's name. If it does not lead to the broker's usual port, the text also contains both numbers.
+pub(crate) fn describe_port(port: &ServicePort) -> String {
+    let ServicePort { name, port, target_port, .. } = port;
+    let is_usual = name.parse().is_ok_and(|usual: ExposedPort| usual.number() == *port && *target_port == *port);
+    if is_usual { name.clone() } else { format!("{name} {port} to {}", target_port.as_u64().unwrap_or(0)) }
 }
 
 /// The addresses and ports for clients outside the cluster.
@@ -106,23 +42,40 @@ pub struct ExternalAddress {
     ports: Vec<(String, u16)>,
 }
 
+/// Prints a text such as `LoadBalancer 192.168.1.39:5672`. If there are several ports, each one has its name.
+impl fmt::Display for ExternalAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut ports = Vec::new();
+        for (name, number) in &self.ports {
+            let address = host_port(self.address(), *number);
+            ports.push(if self.ports.len() == 1 { address } else { format!("{name} {address}") });
+        }
+        write!(f, "{} {}", self.kind, ports.join(", "))?;
+        if self.addresses.len() > 1 {
+            write!(f, " and {} more", self.addresses.len() - 1)?;
+        }
+        Ok(())
+    }
+}
+
 impl ExternalAddress {
-    fn address(&self) -> &str {
-        self.addresses.first().map_or("", String::as_str)
+    /// Returns the address for clients; `None` until there is one. A node port is open on every Kubernetes node. mqctl
+    /// names the nodes that the brokers run on, because it finds these addresses in the pods and needs no permission to
+    /// read nodes.
+    pub fn from_service(service: &Service, nodes: &[String]) -> Option<Self> {
+        let kind = service.service_type().to_owned();
+        let is_node_port = kind == "NodePort";
+        let addresses = if is_node_port { nodes.to_vec() } else { service.load_balancer_addresses() };
+        let mut ports = Vec::new();
+        for port in &service.spec.ports {
+            let number = if is_node_port { port.node_port.filter(|&number| number > 0)? } else { port.port };
+            ports.push((port.name.clone(), number));
+        }
+        (!addresses.is_empty() && !ports.is_empty()).then_some(Self { kind, addresses, ports })
     }
 
-    /// Returns a text such as `LoadBalancer 192.168.1.39:5672`. If there are several ports, each one has its name.
-    pub fn in_words(&self) -> String {
-        let port = |(name, number): &(String, u16)| match self.ports.len() {
-            1 => host_port(self.address(), *number),
-            _ => format!("{name} {}", host_port(self.address(), *number)),
-        };
-        let ports: Vec<String> = self.ports.iter().map(port).collect();
-        let more = match self.addresses.len() {
-            0 | 1 => String::new(),
-            count => format!(" and {} more", count - 1),
-        };
-        format!("{} {}{more}", self.kind, ports.join(", "))
+    fn address(&self) -> &str {
+        self.addresses.first().map_or("", String::as_str)
     }
 
     /// Returns one connection string for each port, with the first address and without a password.
@@ -151,9 +104,10 @@ impl ExternalAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::kubectl::objects;
 
-    fn service(kind: &str, status: &Value) -> ExternalService {
-        ExternalService::read(&json!({
+    fn service(kind: &str, status: &Value) -> Service {
+        objects::read(&json!({
             "metadata": {"labels": {"app.kubernetes.io/managed-by": "mqctl"}},
             "spec": {"type": kind, "ports": [
                 {"name": "amqp", "port": 5672, "targetPort": 5672, "nodePort": 31672},
@@ -161,34 +115,37 @@ mod tests {
             ]},
             "status": status,
         }))
+        .unwrap()
     }
 
     #[test]
     fn load_balancer_needs_an_address() {
         let none = service("LoadBalancer", &json!({"loadBalancer": {}}));
-        assert_eq!((none.way(&["10.0.0.1".into()]), none.ours), (None, true));
+        assert_eq!(
+            (ExternalAddress::from_service(&none, &["10.0.0.1".into()]), none.is_managed_by_mqctl()),
+            (None, true)
+        );
         for ingress in [json!({"ip": "192.168.1.39"}), json!({"hostname": "192.168.1.39"})] {
             let service = service("LoadBalancer", &json!({"loadBalancer": {"ingress": [ingress]}}));
-            let way = service.way(&[]).unwrap();
-            assert_eq!(way.in_words(), "LoadBalancer amqp 192.168.1.39:5672, management 192.168.1.39:15672");
-            assert_eq!(way.urls("app"), ["amqp://app@192.168.1.39:5672", "http://192.168.1.39:15672"]);
-            assert_eq!(way.test_address(), ("192.168.1.39", 5672, true));
+            let address = ExternalAddress::from_service(&service, &[]).unwrap();
+            assert_eq!(address.to_string(), "LoadBalancer amqp 192.168.1.39:5672, management 192.168.1.39:15672");
+            assert_eq!(address.urls("app"), ["amqp://app@192.168.1.39:5672", "http://192.168.1.39:15672"]);
+            assert_eq!(address.test_address(), ("192.168.1.39", 5672, true));
         }
     }
 
     #[test]
     fn node_port_uses_the_addresses_of_the_nodes() {
         let service = service("NodePort", &Value::Null);
-        assert_eq!(service.way(&[]), None);
-        let way = service.way(&["10.0.0.1".into(), "10.0.0.2".into()]).unwrap();
-        assert_eq!(way.in_words(), "NodePort amqp 10.0.0.1:31672, management 10.0.0.1:31567 and 1 more");
-        assert_eq!(way.test_address(), ("10.0.0.1", 31672, true));
+        assert_eq!(ExternalAddress::from_service(&service, &[]), None);
+        let address = ExternalAddress::from_service(&service, &["10.0.0.1".into(), "10.0.0.2".into()]).unwrap();
+        assert_eq!(address.to_string(), "NodePort amqp 10.0.0.1:31672, management 10.0.0.1:31567 and 1 more");
+        assert_eq!(address.test_address(), ("10.0.0.1", 31672, true));
     }
 
     #[test]
     fn detects_services_of_other_programs_by_their_label() {
-        assert!(
-            !ExternalService::read(&json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "Helm"}}})).ours
-        );
+        let service = json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "Helm"}}});
+        assert!(!objects::read::<Service>(&service).unwrap().is_managed_by_mqctl());
     }
 }

@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 use semver::Version;
-use serde_json::Value;
 
 use super::Target;
+use crate::tools::kubectl::{VersionInfo, Versions, objects};
 use crate::tools::process::{CommandOutput, CommandRunner};
 use crate::tools::secret::SecretStore;
 use crate::tools::{helm, kubectl};
@@ -74,10 +74,10 @@ fn require_answer(reply: &Result<CommandOutput>) -> Result<&CommandOutput, Strin
 fn read_objects(reply: &CommandOutput, options: &mut InstallOptions) {
     let mut classes = Vec::new();
     for object in kubectl::items(reply) {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        if object["kind"] == "StorageClass" {
-            let default = &object["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"];
-            classes.push(StorageClass { name, default: default == "true" });
+        let name = objects::name(&object).to_owned();
+        if objects::kind(&object) == "StorageClass" {
+            let default = objects::annotation(&object, "storageclass.kubernetes.io/is-default-class");
+            classes.push(StorageClass { name, default: default == Some("true") });
         } else {
             options.namespaces.push(name);
         }
@@ -93,14 +93,14 @@ const OLDEST_KUBERNETES: (u64, u64) = (1, 25);
 
 /// Returns a message for each version that is too old: that of kubectl and that of the cluster.
 fn too_old(reply: &CommandOutput) -> Vec<String> {
-    let versions: Value = serde_json::from_str(&reply.stdout).unwrap_or_default();
-    let older = |who: &str, oldest: (u64, u64), what: &str| {
-        let version = versions[who]["gitVersion"].as_str()?;
+    let versions: Versions = serde_json::from_str(&reply.stdout).unwrap_or_default();
+    let older = |info: Option<VersionInfo>, oldest: (u64, u64), what: &str| {
+        let version = info?.git_version;
         let (major, minor) = oldest;
-        (series(version)? < oldest).then(|| format!("{what} is {version}; mqctl needs {major}.{minor} or later"))
+        (series(&version)? < oldest).then(|| format!("{what} is {version}; mqctl needs {major}.{minor} or later"))
     };
-    let client = older("clientVersion", OLDEST_KUBECTL, "`kubectl`");
-    client.into_iter().chain(older("serverVersion", OLDEST_KUBERNETES, "the cluster's Kubernetes")).collect()
+    let client = older(versions.client_version, OLDEST_KUBECTL, "`kubectl`");
+    client.into_iter().chain(older(versions.server_version, OLDEST_KUBERNETES, "the cluster's Kubernetes")).collect()
 }
 
 const OLDEST_HELM: (u64, u64) = (3, 8);
@@ -128,38 +128,39 @@ mod tests {
     use super::*;
     use crate::tools::kubectl::tests::reply;
 
-    fn missing(seen: CommandOutput, versions: &str, helm: CommandOutput) -> Vec<String> {
-        parse(&Ok(seen), &Ok(reply(0, versions, "")), &Ok(helm)).missing
+    fn missing(objects: CommandOutput, versions: &str, helm: CommandOutput) -> Vec<String> {
+        parse(&Ok(objects), &Ok(reply(0, versions, "")), &Ok(helm)).missing
     }
 
     #[test]
     fn reports_old_versions() {
         let cluster = |version: &str| format!(r#"{{"serverVersion":{{"gitVersion":"{version}"}}}}"#);
-        let told = |kubernetes: &str, helm: &str| missing(reply(0, "", ""), &cluster(kubernetes), reply(0, helm, ""));
-        assert_eq!(told("v1.34.4+k3s1", "v3.19.0+g3d8990f\n"), [""; 0]);
-        assert_eq!(told("v1.30.5-gke.1014001", "v4.1.0"), [""; 0]);
-        assert_eq!(told("v1.24.9", "v3.8.0"), ["the cluster's Kubernetes is v1.24.9; mqctl needs 1.25 or later"]);
+        let problems =
+            |kubernetes: &str, helm: &str| missing(reply(0, "", ""), &cluster(kubernetes), reply(0, helm, ""));
+        assert_eq!(problems("v1.34.4+k3s1", "v3.19.0+g3d8990f\n"), [""; 0]);
+        assert_eq!(problems("v1.30.5-gke.1014001", "v4.1.0"), [""; 0]);
+        assert_eq!(problems("v1.24.9", "v3.8.0"), ["the cluster's Kubernetes is v1.24.9; mqctl needs 1.25 or later"]);
         assert_eq!(
-            told("v1.34.4", "Client: v2.17.0+ga690bad"),
+            problems("v1.34.4", "Client: v2.17.0+ga690bad"),
             ["`helm` is Client: v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"]
         );
-        assert_eq!(told("v1.34.4", "v3.7.2"), ["`helm` is v3.7.2; mqctl needs 3.8 to 4.x"]);
+        assert_eq!(problems("v1.34.4", "v3.7.2"), ["`helm` is v3.7.2; mqctl needs 3.8 to 4.x"]);
     }
 
     #[test]
     fn unreadable_lists_are_unknown() {
-        let said = r#"Error from server (Forbidden): storageclasses.storage.k8s.io is forbidden: User "ci" cannot list resource"#;
-        let seen = reply(1, r#"{"items":[{"kind":"Namespace","metadata":{"name":"mq"}}]}"#, said);
-        let offer = parse(&Ok(seen), &Ok(reply(0, "{}", "")), &Ok(reply(0, "v3.19.0", "")));
-        assert_eq!((offer.namespaces, offer.classes, offer.complete), (vec!["mq".to_owned()], None, true));
+        let stderr = r#"Error from server (Forbidden): storageclasses.storage.k8s.io is forbidden: User "ci" cannot list resource"#;
+        let objects = reply(1, r#"{"items":[{"kind":"Namespace","metadata":{"name":"mq"}}]}"#, stderr);
+        let options = parse(&Ok(objects), &Ok(reply(0, "{}", "")), &Ok(reply(0, "v3.19.0", "")));
+        assert_eq!((options.namespaces, options.classes, options.complete), (vec!["mq".to_owned()], None, true));
     }
 
     #[test]
     fn finds_the_default_storage_class() {
-        let seen = r#"{"items":[{"kind":"StorageClass","metadata":{"name":"a"}},{"kind":"StorageClass","metadata":{"name":"b",
+        let objects = r#"{"items":[{"kind":"StorageClass","metadata":{"name":"a"}},{"kind":"StorageClass","metadata":{"name":"b",
             "annotations":{"storageclass.kubernetes.io/is-default-class":"true"}}}]}"#;
         let mut options = InstallOptions::default();
-        read_objects(&reply(0, seen, ""), &mut options);
+        read_objects(&reply(0, objects, ""), &mut options);
         let classes = options.classes.unwrap();
         assert_eq!(classes.iter().map(|class| class.default).collect::<Vec<_>>(), [false, true]);
     }

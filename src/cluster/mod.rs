@@ -5,28 +5,29 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use crate::chart::{ResourceNames, SecretField, VALUES_DIGEST};
+use crate::error::Failure;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
 use crate::tools::kubectl::annotations::{BOOTED_TAG, MIGRATION, Migration, RECOVERY_ANNOTATION};
-use crate::tools::secret::{Secret, SecretKind, SecretStore};
+use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
+use crate::tools::secret::{SecretKind, SecretStore};
 
 use crate::tools::kubectl::lease_object::Lease;
 use crate::tools::kubectl::stop_note::{STOPPED, StopNote};
 use crate::tools::target::Target;
-pub use external_service::ExternalService;
 pub use helm_records::UnusableRecord;
+pub use objects::VolumeClaim;
 pub use pod::{Pod, PodState};
 pub use scaled_to_zero::ScaledToZero;
-pub use volume_claim::{Access, VolumeClaim};
 
 pub(crate) mod chart_match;
+pub(crate) mod events;
 pub mod external_service;
 pub(crate) mod helm_records;
 pub mod install_options;
 pub(crate) mod observe;
 pub(crate) mod ownership;
 pub(crate) mod permissions;
-mod platform;
 pub(crate) mod pod;
 pub mod pod_secrets;
 mod pod_template;
@@ -175,24 +176,25 @@ impl SecretAnnotations {
         keys.iter().all(|(key, _)| self.keys.contains(key))
     }
 
-    fn read(object: &Value) -> Self {
-        let username = object["data"]["username"].as_str().and_then(|data| STANDARD.decode(data).ok());
-        let annotation = |key: &str| object["metadata"]["annotations"][key].as_str().map(str::to_owned);
+    fn from_secret(secret: &SecretObject) -> Self {
+        let username = secret.data.get("username").and_then(|data| STANDARD.decode(data).ok());
+        let annotation = |key: &str| secret.metadata.annotations.get(key).cloned();
+        let list = |key: &str| annotation(key).map(|list| list.split(',').map(str::to_owned).collect());
         Self {
             there: true,
             username: username.and_then(|bytes| String::from_utf8(bytes).ok()),
             tag: annotation(IMAGE_TAG),
             booted: annotation(BOOTED_TAG),
-            keys: object["data"].as_object().map(|data| data.keys().cloned().collect()).unwrap_or_default(),
-            outgoing: annotation(REPLACED_SECRETS_ANNOTATION)
-                .iter()
-                .flat_map(|names| names.split(','))
-                .map(str::to_owned)
-                .collect(),
-            rotating: annotation(ROTATING_ANNOTATION).map(|uids| uids.split(',').map(str::to_owned).collect()),
+            keys: secret.data.keys().cloned().collect(),
+            outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
+            rotating: list(ROTATING_ANNOTATION),
         }
     }
 }
+
+/// Annotations by which `OpenShift` shows that it assigns user ids: the range of a namespace, and the security context
+/// constraint that accepted a pod.
+const OPENSHIFT_ANNOTATIONS: [&str; 2] = ["openshift.io/sa.scc.uid-range", "openshift.io/scc"];
 
 /// Everything that `observe` fetched about one release.
 #[derive(Debug, Default)]
@@ -203,7 +205,7 @@ pub struct ClusterState {
     pub claims: Vec<VolumeClaim>,
     pub services: Vec<String>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
-    pub external: Option<ExternalService>,
+    pub external: Option<Service>,
     /// The addresses of the Kubernetes nodes that the brokers run on.
     pub nodes: Vec<String>,
     /// The metadata of mqctl's own Secret.
@@ -225,7 +227,9 @@ pub struct ClusterState {
     /// The StorageClasses that exist. They are fetched only if the requested one does not exist.
     pub storage_classes: Option<Vec<String>>,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
-    pub evidence: Option<Value>,
+    pub evidence: Option<ConfigMap>,
+    /// The events of the namespace. Only `doctor` fetches them, and only if a pod is not ready.
+    pub events: Vec<Event>,
     /// Whether the start gate holds pods back.
     pub pods_held_back: bool,
     /// Whether the headless Service publishes only ready pods.
@@ -238,51 +242,58 @@ pub struct ClusterState {
 
 impl ClusterState {
     /// Reads the state from these objects.
-    pub fn of(objects: &[Value], names: &ResourceNames) -> Self {
-        let mut observed = Self::default();
+    ///
+    /// # Errors
+    /// An object cannot be parsed.
+    pub fn from_objects(objects: &[Value], names: &ResourceNames) -> Result<Self, Failure> {
+        let mut state = Self::default();
         for object in objects {
-            observed.take(object, names);
+            state.add_object(object, names)?;
         }
-        observed.retain_release_volumes(names);
-        observed
+        state.retain_release_volumes(names);
+        Ok(state)
     }
 
     /// Adds one object to the state. Other objects with the release's label, which the chart created for other
     /// purposes, are ignored.
-    fn take(&mut self, object: &Value, names: &ResourceNames) {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    fn add_object(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {
+        let name = objects::name(object);
         let is = |other: &str| name == other;
-        self.assigns_users |= platform::assigns_users(object);
-        match object["kind"].as_str().unwrap_or_default() {
+        self.assigns_users |= OPENSHIFT_ANNOTATIONS.iter().any(|key| objects::annotation(object, key).is_some());
+        match objects::kind(object) {
             "StatefulSet" if is(&names.stateful_set) => self.stateful_set = Some(StatefulSet::read(object)),
             "Pod" if names.volume_readers.iter().any(|reader| is(reader)) => {
                 self.leftover_readers.push(name.to_owned());
             }
             "ConfigMap" if is(&names.start_gate) => self.pods_held_back = true,
-            "ConfigMap" if is(&names.evidence) => self.evidence = Some(object.clone()),
+            "ConfigMap" if is(&names.evidence) => self.evidence = Some(objects::read(object)?),
             "Pod" if names.is_broker_pod(name) => {
                 self.pods.push(Pod::read(object, &names.container));
                 self.nodes.extend(node_address(object).filter(|node| !self.nodes.contains(node)));
             }
-            "PersistentVolumeClaim" => self.claims.push(VolumeClaim::read(object)),
-            "Service" if is(&names.external_service) => self.external = Some(ExternalService::read(object)),
+            "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
+            "Service" if is(&names.external_service) => self.external = Some(objects::read(object)?),
             "Service" => {
-                self.hides_not_ready_pods |= is(names.headless_service()) && hides_waiting(&object["spec"]);
+                self.hides_not_ready_pods |=
+                    is(names.headless_service()) && objects::read::<Service>(object)?.hides_not_ready_pods();
                 self.services.push(name.to_owned());
             }
             "Secret" if is(&names.secret) => {
-                self.secret_annotations = SecretAnnotations::read(object);
-                self.secret = Some(read_secret(object));
+                let secret = objects::read(object)?;
+                self.secret_annotations = SecretAnnotations::from_secret(&secret);
+                self.secret = Some(read_secret(&secret));
             }
             "Secret" if name.starts_with(&record::copies_of(&names.lease)) => self.copies.push(name.to_owned()),
-            "Lease" if is(&names.lease) => self.lease = Some(Lease::read(object)),
+            "Lease" if is(&names.lease) => self.lease = Some(objects::read(object)?),
             "Namespace" => {
                 self.namespace = Existence::Present;
-                self.namespace_ends = ending(object);
+                self.namespace_ends = objects::read::<Namespace>(object)?.deletion_blockers();
             }
             "StorageClass" => self.storage_class = Existence::Present,
+            "Event" => self.events.push(objects::read(object)?),
             _ => {}
         }
+        Ok(())
     }
 
     /// Returns the pods whose broker container runs, so that mqctl can ask the broker.
@@ -311,7 +322,7 @@ impl ClusterState {
     fn never_ran(&self) -> bool {
         let without_image = |pod: &Pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0;
         let first = self.release.as_ref().is_some_and(|r| r.revision == "1");
-        let new = |set: &StatefulSet| self.claims.iter().all(|claim| claim.created >= set.created);
+        let new = |set: &StatefulSet| self.claims.iter().all(|claim| claim.metadata.creation_timestamp >= set.created);
         first
             && !self.pods.is_empty()
             && self.pods.iter().all(without_image)
@@ -325,28 +336,15 @@ impl ClusterState {
     }
 }
 
-/// Returns what the deletion of a namespace waits for; `None` if it is not being deleted.
-fn ending(namespace: &Value) -> Option<String> {
-    namespace.pointer("/metadata/deletionTimestamp")?;
-    let conditions = namespace.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();
-    let holding = conditions.filter(|condition| condition["status"] == "True");
-    let words: Vec<&str> = holding.filter_map(|condition| condition["message"].as_str()).collect();
-    Some(words.join("; "))
-}
-
-fn hides_waiting(headless: &Value) -> bool {
-    headless["clusterIP"] == "None" && headless["publishNotReadyAddresses"] != true
-}
-
 /// Returns the address of the Kubernetes node that a pod runs on.
 pub fn node_address(pod: &Value) -> Option<String> {
     pod["status"]["hostIP"].as_str().map(str::to_owned)
 }
 
-fn read_secret(object: &Value) -> SecretStore {
+fn read_secret(object: &SecretObject) -> SecretStore {
     let mut vault = SecretStore::default();
     for name in SecretKind::BOTH.into_iter().flat_map(|name| [name, name.next()]) {
-        if let Some(secret) = object["data"][name.secret_key()].as_str().and_then(Secret::from_base64) {
+        if let Some(secret) = object.decode(name.secret_key()) {
             vault.insert(name, secret);
         }
     }

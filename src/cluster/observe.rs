@@ -1,7 +1,7 @@
 //! Fetches the state of a release with a few parallel calls that change nothing.
 
 use anyhow::Result;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use super::permissions::{INSTALL_PERMISSIONS, LEASE_RIGHTS, RECREATE_PERMISSIONS, RESTART_RIGHTS};
 use super::readable::{empty_answer, require_whole};
@@ -10,6 +10,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
 use crate::profile::Release;
+use crate::tools::kubectl::objects::{self, ConfigMap};
 use crate::tools::kubectl::{self, Permission, permissions};
 use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
@@ -84,34 +85,22 @@ impl<'a> StateQuery<'a> {
 
     /// Reads the state from the reply to `kubectl get` alone.
     pub(crate) fn understand_objects(&self, get: &CommandOutput) -> Result<ClusterState> {
-        let mut observed = ClusterState::default();
         tolerate_forbidden_scopes(get)?;
         require_whole(get)?;
-        self.missing_until_seen(get, &mut observed);
-        self.take_all(get, &mut observed);
-        Ok(observed)
-    }
-
-    fn take_all(&self, get: &CommandOutput, observed: &mut ClusterState) {
-        for object in kubectl::items(get) {
-            observed.take(&object, &self.release.names);
-        }
-        observed.retain_release_volumes(&self.release.names);
-        if let Some(lease) = &mut observed.lease {
+        let mut state = ClusterState::from_objects(&kubectl::items(get), &self.release.names)?;
+        if let Some(lease) = &mut state.lease {
             lease.is_expired = machine::has_exited(&lease.process);
         }
-    }
-
-    /// Marks the namespace and the StorageClass as missing if the user may read them. `take_all` corrects this for
-    /// those that exist.
-    fn missing_until_seen(&self, get: &CommandOutput, observed: &mut ClusterState) {
-        let may_look = |kind: &str| !get.stderr.contains(&format!("{kind} \""));
-        if may_look("namespaces") {
-            observed.namespace = Existence::Missing;
+        // An object that the answer lacks is missing only if the user may read it.
+        let is_missing =
+            |existence, kind: &str| existence != Existence::Present && !get.stderr.contains(&format!("{kind} \""));
+        if is_missing(state.namespace, "namespaces") {
+            state.namespace = Existence::Missing;
         }
-        if self.storage_class.is_some() && may_look("storageclasses.storage.k8s.io") {
-            observed.storage_class = Existence::Missing;
+        if self.storage_class.is_some() && is_missing(state.storage_class, "storageclasses.storage.k8s.io") {
+            state.storage_class = Existence::Missing;
         }
+        Ok(state)
     }
 }
 
@@ -197,22 +186,22 @@ pub(crate) fn fetch_for_recovery(tools: &CommandRunner, question: &StateQuery<'_
 ///
 /// # Errors
 /// An unreachable cluster, kubectl not installed, a missing permission to read the ConfigMap.
-pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Option<Value>> {
+pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Option<ConfigMap>> {
     fetch_object(tools, &release.target, format!("configmap/{}", release.names.evidence))
 }
 
 /// Fetches one object by its name, such as `secret/q`.
-fn fetch_object(tools: &CommandRunner, target: &Target, name: String) -> Result<Option<Value>> {
+fn fetch_object<T: DeserializeOwned>(tools: &CommandRunner, target: &Target, name: String) -> Result<Option<T>> {
     let reply = tools.run(&kubectl::get(target, &[name]), &SecretStore::default())?;
     if reply.success() {
-        Ok(kubectl::items(&reply).pop())
+        Ok(objects::read_all(&reply)?.pop())
     } else {
         Err(kubectl::from_output("kubectl get", &reply).into())
     }
 }
 
 /// Returns `None` instead of the error if the user lacks the permission to read the object.
-fn if_permitted(object: Result<Option<Value>>) -> Result<Option<Value>> {
+fn if_permitted<T>(object: Result<Option<T>>) -> Result<Option<T>> {
     match object {
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Rights) => Ok(None),
         other => other,
@@ -231,8 +220,7 @@ pub(crate) fn secret_in_cluster(tools: &CommandRunner, target: &Target, name: &s
 /// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be listed.
 fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<String>>> {
     let reply = tools.run(&kubectl::list_all(target, "storageclasses"), &SecretStore::default())?;
-    let name = |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned);
-    Ok(reply.success().then(|| kubectl::items(&reply).iter().filter_map(name).collect()))
+    Ok(reply.success().then(|| kubectl::items(&reply).iter().map(|class| objects::name(class).to_owned()).collect()))
 }
 
 /// Checks what every change needs that creates objects. The permissions to recreate a StatefulSet are checked later,

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::Target;
 use super::preview::{refused, with_helm_metadata};
 use crate::tools::helm::manifest_diff::object_name;
+use crate::tools::kubectl::objects::{self, annotation};
 use crate::tools::process::{CommandRunner, StdinPart};
 use crate::tools::secret::SecretStore;
 use crate::tools::{helm, kubectl};
@@ -51,16 +52,14 @@ pub(crate) struct Conflicts {
 
 /// Returns whether Helm accepts this object as one of the release.
 pub(crate) fn is_ours(object: &Value, target: &Target) -> bool {
-    let metadata = &object["metadata"];
-    let mark = |key: &str| &metadata["annotations"][key];
-    mark(RELEASE) == target.release.as_str()
-        && mark(NAMESPACE) == target.namespace.as_str()
-        && metadata["labels"][MANAGED_BY] == "Helm"
+    release_of(object) == Some(&target.release)
+        && annotation(object, NAMESPACE) == Some(&target.namespace)
+        && object["metadata"]["labels"][MANAGED_BY] == "Helm"
 }
 
 /// Returns the release that Helm's annotation on an object names.
 pub(crate) fn release_of(object: &Value) -> Option<&str> {
-    object["metadata"]["annotations"][RELEASE].as_str()
+    annotation(object, RELEASE)
 }
 
 /// Adds the ownership metadata that Helm adds to every object that it applies.
@@ -75,10 +74,15 @@ pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
 /// # Errors
 /// Helm or kubectl cannot be started.
 pub(crate) fn look(tools: &CommandRunner, target: &Target, desired: &[Value]) -> Result<Conflicts> {
-    let here = |object: &&Value| object["metadata"]["namespace"].as_str().is_none_or(|name| name == target.namespace);
-    // Helm recreates the objects of hooks each time, regardless of their owner.
-    let kept = |object: &&Value| object["metadata"]["annotations"][HOOK].is_null();
-    let names: Vec<String> = desired.iter().filter(here).filter(kept).filter_map(name).collect();
+    let mut names = Vec::new();
+    for object in desired {
+        let (kind, name) = (objects::kind(object), objects::name(object));
+        let is_in_namespace = object["metadata"]["namespace"].as_str().is_none_or(|name| name == target.namespace);
+        // Helm recreates the objects of hooks each time, regardless of their owner.
+        if is_in_namespace && annotation(object, HOOK).is_none() && !kind.is_empty() && !name.is_empty() {
+            names.push(format!("{}/{name}", kind.to_lowercase()));
+        }
+    }
     if names.is_empty() {
         return Ok(Conflicts::default());
     }
@@ -99,17 +103,11 @@ pub(crate) fn look(tools: &CommandRunner, target: &Target, desired: &[Value]) ->
     Ok(Conflicts { all, desired, unlike })
 }
 
-fn name(object: &Value) -> Option<String> {
-    let (kind, name) = (object["kind"].as_str()?, object["metadata"]["name"].as_str()?);
-    Some(format!("{}/{name}", kind.to_lowercase()))
-}
-
 /// Returns the owner of an object. An object that remains after its release was deleted still has the release's name,
 /// so that mqctl asks Helm whether that release exists.
 fn owner(tools: &CommandRunner, target: &Target, object: &Value) -> Result<Owner> {
-    let mark = |key: &str| object["metadata"]["annotations"][key].as_str();
-    let Some(release) = mark(RELEASE).filter(|name| *name != target.release) else { return Ok(Owner::Unmanaged) };
-    if mark(NAMESPACE).is_some_and(|namespace| namespace != target.namespace) {
+    let Some(release) = release_of(object).filter(|name| *name != target.release) else { return Ok(Owner::Unmanaged) };
+    if annotation(object, NAMESPACE).is_some_and(|namespace| namespace != target.namespace) {
         return Ok(Owner::OtherRelease(release.to_owned()));
     }
     let other = Target { release: release.to_owned(), ..target.clone() };

@@ -26,7 +26,7 @@ fn without_image() -> ClusterState {
     ClusterState {
         release: serde_json::from_value(release).unwrap(),
         stateful_set: Some(StatefulSet::read(&set)),
-        claims: vec![VolumeClaim::read(&claim)],
+        claims: vec![objects::read(&claim).unwrap()],
         pods: vec![pod],
         secret_annotations: SecretAnnotations { tag: Some("4.0.55".into()), ..SecretAnnotations::default() },
         ..ClusterState::default()
@@ -43,7 +43,11 @@ fn finds_the_image_that_wrote_the_volumes() {
     assert_eq!(image(|_| ()), None, "a slip of the pen binds nobody");
     let bound = Some("4.0.55".to_owned());
     assert_eq!(image(|o| o.release.as_mut().unwrap().revision = "2".into()), bound);
-    assert_eq!(image(|o| o.claims[0].created = "2025-12-31T23:59:59Z".into()), bound, "older volumes have a past");
+    assert_eq!(
+        image(|o| o.claims[0].metadata.creation_timestamp = "2025-12-31T23:59:59Z".into()),
+        bound,
+        "older volumes have a past"
+    );
     assert_eq!(image(|o| o.pods[0].restarts = 1), bound);
     assert_eq!(image(|o| o.pods[0].state = PodState::Ready), bound);
     assert_eq!(image(|o| o.pods.clear()), bound, "after a delete nobody can tell");
@@ -62,14 +66,15 @@ fn explains_why_a_namespace_is_still_terminating() {
     ]);
     let status = json!({"phase": "Terminating", "conditions": conditions});
     let ends = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:01Z"}, "status": status});
-    assert_eq!(ending(&ends).unwrap(), "Some content has finalizers");
-    assert_eq!(ending(&json!({"metadata": {}, "status": {"phase": "Active"}})), None);
+    let blockers = |object: &Value| objects::read::<Namespace>(object).unwrap().deletion_blockers();
+    assert_eq!(blockers(&ends).unwrap(), "Some content has finalizers");
+    assert_eq!(blockers(&json!({"metadata": {}, "status": {"phase": "Active"}})), None);
 }
 
 #[test]
 fn reads_credentials_from_the_keys_of_a_secret() {
-    let vault =
-        read_secret(&json!({"data": {"erlang-cookie": "Y29va2ll", "password": "cGFzcw==", "username": "dXNlcg=="}}));
+    let secret = json!({"data": {"erlang-cookie": "Y29va2ll", "password": "cGFzcw==", "username": "dXNlcg=="}});
+    let vault = read_secret(&objects::read(&secret).unwrap());
     assert_eq!(vault.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
     assert_eq!(vault.get(SecretKind::Password).unwrap().reveal(), "pass");
 }

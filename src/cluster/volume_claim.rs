@@ -2,63 +2,8 @@
 
 use serde_json::Value;
 
-use super::{ClusterState, created};
+use super::ClusterState;
 use crate::chart::ResourceNames;
-
-/// A volume claim of a release.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VolumeClaim {
-    pub name: String,
-    /// When it was created, as RFC 3339 in UTC.
-    pub created: String,
-    pub size: String,
-    pub class: String,
-    pub phase: String,
-    /// The name of its `PersistentVolume`. Empty if none was ever bound.
-    pub volume: String,
-    /// When its deletion was requested. It exists until its pod has ended.
-    pub deleted: Option<String>,
-    pub access: Access,
-}
-
-impl VolumeClaim {
-    pub(super) fn read(object: &Value) -> Self {
-        let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-        Self {
-            name: text("/metadata/name"),
-            created: created(object),
-            size: text("/spec/resources/requests/storage"),
-            class: text("/spec/storageClassName"),
-            phase: text("/status/phase"),
-            volume: text("/spec/volumeName"),
-            deleted: object["metadata"]["deletionTimestamp"].as_str().map(str::to_owned),
-            access: Access::read(object),
-        }
-    }
-}
-
-/// Which pods can mount a volume at the same time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    ReadWriteOncePod,
-    /// All pods on one Kubernetes node, because the volume is attached to this node only.
-    ReadWriteOnce,
-    ReadWriteMany,
-}
-
-impl Access {
-    fn read(claim: &Value) -> Self {
-        let modes = claim.pointer("/spec/accessModes").and_then(Value::as_array);
-        let has = |mode: &str| modes.is_some_and(|modes| modes.iter().any(|known| known == mode));
-        if has("ReadWriteOncePod") {
-            Self::ReadWriteOncePod
-        } else if !has("ReadWriteOnce") && (has("ReadWriteMany") || has("ReadOnlyMany")) {
-            Self::ReadWriteMany
-        } else {
-            Self::ReadWriteOnce
-        }
-    }
-}
 
 impl ClusterState {
     /// Keeps only the claims of broker pods. They were created from the chart's usual volume claim template, or from
@@ -68,7 +13,7 @@ impl ClusterState {
         let others = set.pointer("/spec/volumeClaimTemplates").and_then(Value::as_array).into_iter().flatten();
         let templates: Vec<&str> = others.filter_map(|one| one["metadata"]["name"].as_str()).collect();
         let all = templates.iter().copied().chain([names.claim_template()]);
-        self.claims.retain(|claim| all.clone().any(|template| names.is_broker_volume(&claim.name, template)));
+        self.claims.retain(|claim| all.clone().any(|template| names.is_broker_volume(&claim.metadata.name, template)));
     }
 
     /// Returns a message about the brokers that have no volume although others have one. mqctl cannot tell a new broker
@@ -77,7 +22,7 @@ impl ClusterState {
         if self.claims.is_empty() {
             return None;
         }
-        let is_missing = |claim: &String| !self.claims.iter().any(|known| known.name == *claim);
+        let is_missing = |claim: &String| !self.claims.iter().any(|known| known.metadata.name == *claim);
         let brokers = names.pods.iter().zip(&names.claims).filter(|(_, claim)| is_missing(claim));
         let brokers: Vec<&str> = brokers.map(|(pod, _)| pod.as_str()).collect();
         let why = match brokers.len() {
@@ -94,12 +39,13 @@ impl ClusterState {
     /// The volume is `ReadWriteOncePod` and belongs to a pod that has a node, so that no other pod can mount it.
     pub fn node_for_helper_pod(&self, pod: &str, claim: &str) -> Result<Option<&str>, String> {
         let placed = self.pods.iter().find(|known| known.name == pod).and_then(|pod| pod.node.as_deref());
-        let access = self.claims.iter().find(|known| known.name == claim).map_or(Access::ReadWriteOnce, |c| c.access);
-        match (placed, access) {
-            (Some(_), Access::ReadWriteOncePod) => Err(format!("{claim} is ReadWriteOncePod: only {pod} can mount it")),
-            (node, Access::ReadWriteOnce) => Ok(node),
-            (None, Access::ReadWriteOncePod) | (_, Access::ReadWriteMany) => Ok(None),
+        let volume = self.claims.iter().find(|known| known.metadata.name == claim);
+        let has_mode = |mode: &str| volume.is_some_and(|volume| volume.has_access_mode(mode));
+        if placed.is_some() && has_mode("ReadWriteOncePod") {
+            return Err(format!("{claim} is ReadWriteOncePod: only {pod} can mount it"));
         }
+        let is_shared = !has_mode("ReadWriteOnce") && (has_mode("ReadWriteMany") || has_mode("ReadOnlyMany"));
+        Ok(if is_shared { None } else { placed })
     }
 }
 
@@ -109,24 +55,25 @@ mod tests {
 
     use super::*;
     use crate::cluster::Pod;
+    use crate::tools::kubectl::objects;
 
     #[test]
     fn volume_is_bound_to_the_node_of_its_pod_unless_shared() {
-        let beside = |modes: &[&str], machine: Option<&str>| {
+        let helper_node = |modes: &[&str], machine: Option<&str>| {
             let object = json!({"metadata": {"name": "q-0"}, "spec": {"nodeName": machine}});
             let claim = json!({"metadata": {"name": "data-q-0"}, "spec": {"accessModes": modes}});
-            let (pods, claims) = (vec![Pod::read(&object, "rabbitmq")], vec![VolumeClaim::read(&claim)]);
+            let (pods, claims) = (vec![Pod::read(&object, "rabbitmq")], vec![objects::read(&claim).unwrap()]);
             let observed = ClusterState { pods, claims, ..ClusterState::default() };
             observed.node_for_helper_pod("q-0", "data-q-0").map(|machine| machine.map(str::to_owned))
         };
-        let there = Ok(Some("m-2".to_owned()));
-        assert_eq!(beside(&["ReadWriteOnce"], Some("m-2")), there);
-        assert_eq!(beside(&["ReadWriteOnce", "ReadWriteMany"], Some("m-2")), there, "it may be attached so");
-        assert_eq!(beside(&[], Some("m-2")), there, "the narrower is the safer guess");
-        assert_eq!(beside(&["ReadWriteOnce"], None), Ok(None));
-        assert_eq!(beside(&["ReadWriteMany"], Some("m-2")), Ok(None));
-        assert_eq!(beside(&["ReadWriteOncePod"], None), Ok(None), "nobody has it yet");
+        let same_node = Ok(Some("m-2".to_owned()));
+        assert_eq!(helper_node(&["ReadWriteOnce"], Some("m-2")), same_node);
+        assert_eq!(helper_node(&["ReadWriteOnce", "ReadWriteMany"], Some("m-2")), same_node, "it may be attached so");
+        assert_eq!(helper_node(&[], Some("m-2")), same_node, "the narrower is the safer guess");
+        assert_eq!(helper_node(&["ReadWriteOnce"], None), Ok(None));
+        assert_eq!(helper_node(&["ReadWriteMany"], Some("m-2")), Ok(None));
+        assert_eq!(helper_node(&["ReadWriteOncePod"], None), Ok(None), "nobody has it yet");
         let only = "data-q-0 is ReadWriteOncePod: only q-0 can mount it".to_owned();
-        assert_eq!(beside(&["ReadWriteOncePod"], Some("m-2")), Err(only));
+        assert_eq!(helper_node(&["ReadWriteOncePod"], Some("m-2")), Err(only));
     }
 }

@@ -1,6 +1,6 @@
 //! `mqctl version`
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::chart::{BUILTIN_VERSION, builtin_digest};
 use crate::context::Context;
@@ -40,6 +40,6 @@ pub(crate) fn run(context: &Context) -> ExitCode {
 }
 
 fn client_version(reply: &CommandOutput) -> Option<String> {
-    let version: Value = serde_json::from_str(&reply.stdout).ok()?;
-    version["clientVersion"]["gitVersion"].as_str().map(str::to_owned)
+    let versions: kubectl::Versions = serde_json::from_str(&reply.stdout).ok()?;
+    Some(versions.client_version?.git_version)
 }

@@ -279,7 +279,7 @@ fn join(names: &[SecretKind]) -> String {
 
 fn unknown(missing: &[SecretKind], profile: &Profile, observed: &ClusterState) -> anyhow::Error {
     let (what, verb) = (join(missing), if missing.len() == 1 { "was" } else { "were" });
-    let volumes = observed.claims.iter().map(|claim| claim.name.as_str()).collect::<Vec<_>>().join(", ");
+    let volumes = observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect::<Vec<_>>().join(", ");
     let text = format!("the {what} for the existing volumes of `{}` ({volumes}) {verb} not found", profile.release);
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
     Failure::before_changes(ExitCode::Mismatch, text)

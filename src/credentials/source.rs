@@ -10,6 +10,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
 use crate::profile::{Profile, SecretSource};
 use crate::tools::kubectl;
+use crate::tools::kubectl::objects::{self, SecretObject};
 use crate::tools::process::{CommandOutput, CommandSpec, Program};
 use crate::tools::secret::{self, Secret, SecretKind, SecretStore, placeholder};
 
@@ -98,10 +99,9 @@ fn read_source(context: &Context, profile: &Profile, source: &SecretSource) -> R
             if !reply.success() {
                 return Err(kubectl::from_output("kubectl get secret", &reply).into());
             }
-            let object =
-                kubectl::items(&reply).into_iter().next().with_context(|| format!("Secret `{name}` was not found"))?;
-            let data = object["data"][key].as_str().and_then(Secret::from_base64);
-            data.with_context(|| format!("Secret `{name}` has no key `{key}`"))
+            let object: SecretObject =
+                objects::read_all(&reply)?.pop().with_context(|| format!("Secret `{name}` was not found"))?;
+            object.decode(key).with_context(|| format!("Secret `{name}` has no key `{key}`"))
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Reads Helm, the Kubernetes objects, the logs and every broker in parallel, for `mqctl doctor`.
 
 use anyhow::Result;
-use serde_json::Value;
 
 use super::probe_script::script_of_doctor;
 use super::read_nodes::{LINES, PodOutput, ProbeOutput, all_pods, probe_held_back_pod};
@@ -12,6 +11,7 @@ use crate::cluster::observe::StateQuery;
 use crate::cluster::{ClusterState, Pod, PodState};
 use crate::context::Context;
 use crate::profile::Release;
+use crate::tools::kubectl::objects;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::rabbitmq::character_codes;
 use crate::tools::secret::{SecretKind, SecretStore};
@@ -50,7 +50,7 @@ pub(crate) fn examine(context: &Context, patient: &DoctorInput<'_>) -> Result<Sn
         failed,
     };
     let mut objects = kubectl::items(get);
-    look_closer(context, patient, &observed, &mut heard, &mut objects)?;
+    look_closer(context, patient, &mut observed, &mut heard)?;
     if observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
         // This copy shows who scaled the StatefulSet. It is first, because the rules use the first object of a name.
         let set = context.tools.run(&kubectl::get_with_managers(target), &SecretStore::default())?;
@@ -117,9 +117,8 @@ fn unready(observed: &ClusterState) -> Vec<&Pod> {
 fn look_closer(
     context: &Context,
     patient: &DoctorInput<'_>,
-    observed: &ClusterState,
+    observed: &mut ClusterState,
     heard: &mut PodOutput,
-    objects: &mut Vec<Value>,
 ) -> Result<()> {
     let pods = all_pods(&patient.release.names, observed);
     let held: Vec<usize> = (0..pods.len()).filter(|&n| pods[n].state == PodState::HeldBack).collect();
@@ -142,9 +141,10 @@ fn look_closer(
         heard.logs[1] = logs.stdout.to_string();
     }
     for events in replies {
-        let failed = !kubectl::is_whole_list(events);
-        heard.failed.extend(failed.then(|| FailedRead::from_reply("kubectl get events", events)));
-        objects.extend(kubectl::items(events));
+        match objects::read_all(events) {
+            Ok(parsed) if kubectl::is_whole_list(events) => observed.events = parsed,
+            _ => heard.failed.push(FailedRead::from_reply("kubectl get events", events)),
+        }
     }
     Ok(())
 }

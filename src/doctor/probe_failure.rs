@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use crate::execute::wait::time_of;
+use crate::tools::kubectl::objects::{Event, Metadata};
 use crate::tools::pattern::pattern;
 use crate::tools::timestamp::Timestamp;
 
@@ -22,9 +22,8 @@ pub struct ProbeFailure {
 
 impl ProbeFailure {
     /// Finds the event for this container among the events of the namespace.
-    pub fn of(objects: &[Value], pod: &str, container: &str) -> Option<Self> {
-        let about = |event: &Value| event["kind"] == "Event" && event["involvedObject"]["name"] == pod;
-        let kills = objects.iter().filter(|object| about(object) && object["reason"] == "Killing");
+    pub fn of(events: &[Event], pod: &str, container: &str) -> Option<Self> {
+        let kills = events.iter().filter(|event| event.involved_object.name == pod && event.reason == "Killing");
         kills.filter_map(|event| read(event, container)).max_by_key(|kill| kill.at)
     }
 
@@ -37,26 +36,21 @@ impl ProbeFailure {
 
 /// Returns the complete newest warning about this pod or volume claim, such as a volume that cannot be mounted or a
 /// Secret that does not exist. Warnings about restarts are skipped, because the state of the pod shows them.
-pub fn warning(objects: &[Value], object: &Value) -> Option<String> {
-    let (name, uid) = (object["metadata"]["name"].as_str()?, &object["metadata"]["uid"]);
-    let about = |event: &&Value| {
-        let about = &event["involvedObject"];
-        event["kind"] == "Event" && about["name"] == name && (about["uid"].is_null() || about["uid"] == *uid)
-    };
-    let repeats = |event: &Value| {
-        let message = event["message"].as_str().unwrap_or_default();
-        event["reason"] == "BackOff" || matches!(message, "Error: ErrImagePull" | "Error: ImagePullBackOff")
-    };
-    let tells = |event: &&Value| event["type"] == "Warning" && !repeats(event);
+pub fn warning(events: &[Event], object: &Metadata) -> Option<String> {
+    let warnings = events.iter().filter(|event| {
+        let about = &event.involved_object;
+        let is_about_object = about.name == object.name && about.uid.as_ref().is_none_or(|uid| *uid == object.uid);
+        let is_retry = event.reason == "BackOff"
+            || matches!(event.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
+        is_about_object && event.r#type == "Warning" && !is_retry
+    });
     // A failed probe is usually a consequence, so any other warning is preferred.
-    let rank = |event: &&Value| (event["reason"] != "Unhealthy", time_of(event).to_owned());
-    let newest = objects.iter().filter(about).filter(tells).max_by_key(rank)?;
-    Some(newest["message"].as_str()?.split_whitespace().collect::<Vec<_>>().join(" "))
+    warnings.max_by_key(|event| (event.reason != "Unhealthy", event.time())).map(Event::one_line_message)
 }
 
-fn read(event: &Value, container: &str) -> Option<ProbeFailure> {
-    let message = event["message"].as_str()?;
+fn read(event: &Event, container: &str) -> Option<ProbeFailure> {
+    let message = event.message.as_str();
     let found = KILLING.captures(message).filter(|found| &found["container"] == container)?;
     let probe = format!("{}Probe", &found["probe"]);
-    Some(ProbeFailure { probe, message: message.to_owned(), at: Timestamp::read(time_of(event)) })
+    Some(ProbeFailure { probe, message: message.to_owned(), at: Timestamp::read(event.time()) })
 }

@@ -150,8 +150,8 @@ fn use_saved_readings(request: &ReadRequest<'_>, nodes: &mut [PartialReading]) {
         return;
     }
     for node in nodes.iter_mut().filter(|node| node.pod.state == PodState::Missing && node.reading.is_err()) {
-        let claim = request.observed.claims.iter().find(|claim| claim.name == node.claim);
-        let created = claim.and_then(|claim| Timestamp::read(&claim.created));
+        let claim = request.observed.claims.iter().find(|claim| claim.metadata.name == node.claim);
+        let created = claim.and_then(|claim| Timestamp::read(&claim.metadata.creation_timestamp));
         if let Some(saved) = request.saved.of_volume(&node.pod.name, created) {
             node.reading = Ok(saved.clone());
         }
@@ -216,7 +216,8 @@ impl PartialReading {
     /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to. If the container
     /// runs, it has a volume, even if the claim has an unexpected name.
     pub(super) fn mark_empty_volume(&mut self, taken: Timestamp, observed: &ClusterState) {
-        let bound = observed.claims.iter().any(|claim| claim.name == self.claim && claim.phase == "Bound");
+        let bound =
+            observed.claims.iter().any(|claim| claim.metadata.name == self.claim && claim.status.phase == "Bound");
         if !bound && self.reading.is_err() && !self.pod.is_running() {
             self.reading = Ok(NodeReading::blank(&self.pod.name, taken));
         }

@@ -9,14 +9,15 @@ use super::probe_failure::{self, ProbeFailure};
 use super::probe_script::ProbeResult;
 use super::read_nodes::{self, PartialReading, PodOutput};
 use crate::chart::ResourceNames;
+use crate::cluster::events;
 use crate::cluster::{ClusterState, Pod, PodState, VolumeClaim};
-use crate::execute::wait;
 use crate::profile::Profile;
 use crate::recovery::evidence::{Evidence, NodeEvidence};
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::recovery::saved_readings::SavedReadings;
 use crate::terminal::output;
 use crate::tools::kubectl::lease_object::Lease;
+use crate::tools::kubectl::objects::{Event, Metadata};
 use crate::tools::rabbitmq::{self, BootPhase, pod_of};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::tools::target::Target;
@@ -34,7 +35,7 @@ const LONGEST_PROBE_DELAY: i64 = 660;
 /// The answers of Helm, kubectl and the brokers, from which a snapshot is made.
 pub struct SnapshotInput {
     pub observed: ClusterState,
-    /// The objects that `observed` was read from. If a pod is not ready, events are included.
+    /// The objects that `observed` was read from.
     pub objects: Vec<Value>,
     pub heard: PodOutput,
     pub now: Timestamp,
@@ -93,7 +94,8 @@ impl Snapshot {
     /// Makes a snapshot from the answers.
     pub fn of(input: SnapshotInput, profile: &Profile, names: &ResourceNames, local: &SecretStore) -> Self {
         let SnapshotInput { observed: cluster, objects, heard, now } = input;
-        let pods = read_nodes::all_pods(names, &cluster).into_iter().map(|pod| with_refusal(pod, &objects)).collect();
+        let pods =
+            read_nodes::all_pods(names, &cluster).into_iter().map(|pod| with_refusal(pod, &cluster.events)).collect();
         let readings = read_nodes::understood(names, pods, &heard);
         let saved = cluster.evidence.as_ref().map(SavedReadings::read);
         let saved = saved.filter(|saved| read_nodes::is_current_outage(saved, &readings)).unwrap_or_default();
@@ -221,14 +223,16 @@ impl BrokerSnapshot {
         saved: &SavedReadings,
     ) -> Self {
         let pod = object(objects, "Pod", &reading.pod.name);
+        let claim = cluster.claims.iter().find(|claim| claim.metadata.name == reading.claim);
+        let metadata = Metadata { name: reading.pod.name.clone(), uid: reading.pod.uid.clone(), ..Metadata::default() };
         let [log, previous_log] = reading.logs.clone();
         Self {
             container: container(&pod["spec"]["containers"], &names.container).clone(),
             container_status: container(&pod["status"]["containerStatuses"], &names.container).clone(),
-            warning: probe_failure::warning(objects, &pod),
-            claim_warning: probe_failure::warning(objects, &object(objects, "PersistentVolumeClaim", &reading.claim)),
-            probe_failure: ProbeFailure::of(objects, &reading.pod.name, &names.container),
-            claim: cluster.claims.iter().find(|claim| claim.name == reading.claim).cloned(),
+            warning: probe_failure::warning(&cluster.events, &metadata).filter(|_| !pod.is_null()),
+            claim_warning: claim.and_then(|claim| probe_failure::warning(&cluster.events, &claim.metadata)),
+            probe_failure: ProbeFailure::of(&cluster.events, &reading.pod.name, &names.container),
+            claim: claim.cloned(),
             pod: reading.pod.clone(),
             evidence: reading.into_evidence(saved),
             object: pod,
@@ -340,9 +344,9 @@ pub(super) fn duration(seconds: i64) -> String {
 }
 
 /// Marks a missing pod as rejected if a quota or a policy refuses it. Only an event of the StatefulSet says so.
-fn with_refusal(mut pod: Pod, objects: &[Value]) -> Pod {
+fn with_refusal(mut pod: Pod, events: &[Event]) -> Pod {
     if pod.state == PodState::Missing
-        && let Some(refusal) = wait::refusal(objects, &pod.name)
+        && let Some(refusal) = events::pod_rejection(events, &pod.name)
     {
         pod.state = PodState::Rejected(refusal);
     }

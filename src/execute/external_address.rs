@@ -8,13 +8,14 @@ use serde_json::Value;
 
 use super::wait;
 use crate::cluster::external_service::ExternalAddress;
-use crate::cluster::{ExternalService, node_address};
+use crate::cluster::{events, node_address};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{Execution, ReachableAddress};
 use crate::plan::step::AddressCheck;
 use crate::profile::exposure::host_port;
 use crate::terminal::output;
+use crate::tools::kubectl::objects::{self, Service};
 use crate::tools::units::format_duration;
 use crate::tools::{kubectl, network};
 
@@ -35,7 +36,7 @@ pub(crate) fn find_reachable_address(run: &Execution<'_>, reach: &AddressCheck) 
 
 /// Reads the Service once, and its address if it has one. Also reads the pods, because clients reach a NodePort Service
 /// at the nodes that the brokers run on.
-fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(ExternalService, Option<ExternalAddress>)>> {
+fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(Service, Option<ExternalAddress>)>> {
     let pods = run.plan.names.pods.iter().map(|pod| format!("pod/{pod}"));
     let names: Vec<String> = std::iter::once(format!("service/{service}")).chain(pods).collect();
     let reply = run.run(&kubectl::get(&run.plan.target, &names))?;
@@ -43,11 +44,11 @@ fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(ExternalSe
         return Ok(None);
     }
     let (services, pods): (Vec<Value>, Vec<Value>) =
-        kubectl::items(&reply).into_iter().partition(|object| object["kind"] == "Service");
+        kubectl::items(&reply).into_iter().partition(|object| objects::kind(object) == "Service");
     let mut nodes: Vec<String> = pods.iter().filter_map(node_address).collect();
     nodes.dedup();
-    let live = services.first().map(ExternalService::read).unwrap_or_default();
-    let way = live.way(&nodes);
+    let live = services.first().map(objects::read).transpose()?.unwrap_or_default();
+    let way = ExternalAddress::from_service(&live, &nodes);
     Ok(Some((live, way)))
 }
 
@@ -68,15 +69,15 @@ fn wait_for_address(run: &Execution<'_>, reach: &AddressCheck) -> Result<Externa
 
 /// Returns the error for a Service without an address. The newest event of the Service gives the reason. If a
 /// LoadBalancer Service has no event, the cluster has no controller for it.
-fn no_address(run: &Execution<'_>, reach: &AddressCheck, live: &ExternalService) -> Result<anyhow::Error> {
+fn no_address(run: &Execution<'_>, reach: &AddressCheck, live: &Service) -> Result<anyhow::Error> {
     let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
-    let reason = match wait::newest_event(&kubectl::items(&reply), &live.uid) {
+    let reason = match events::newest_message(&objects::read_all(&reply)?, &live.metadata.uid) {
         Some(message) => message,
-        None if live.kind == "NodePort" => "no broker runs on any node".to_owned(),
+        None if live.service_type() == "NodePort" => "no broker runs on any node".to_owned(),
         None => "the cluster has no load balancer; kind, k3d and bare metal need one to be installed".to_owned(),
     };
     let text = format!("`{}` has no address after {}: {reason}", reach.service, format_duration(reach.limit));
-    let hint = match live.kind.as_str() {
+    let hint = match live.service_type() {
         "NodePort" => format!("mqctl doctor {}", reach.profile),
         _ => format!("mqctl expose {} --type NodePort   # needs no load balancer", reach.profile),
     };

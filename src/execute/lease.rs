@@ -21,6 +21,7 @@ use crate::plan::{LeaseRequest, Plan};
 use crate::profile::Release;
 use crate::terminal::output;
 use crate::tools::kubectl::lease_object::{LEASE_DURATION, Lease};
+use crate::tools::kubectl::objects;
 use crate::tools::kubectl::{self, lease};
 use crate::tools::machine;
 use crate::tools::pause::interruptible_sleep;
@@ -107,9 +108,9 @@ impl<'a> ReleaseLease<'a> {
         let namespace = with_namespace.then(|| kubectl::namespace(target));
         let reply = self.context.tools.run(&lease::create_with(target, namespace, object, secret), vault)?;
         let made = kubectl::items(&reply);
-        let of_kind = |kind: &str| made.iter().find(|object| object["kind"] == kind);
+        let of_kind = |kind: &str| made.iter().find(|object| objects::kind(object) == kind);
         if let Some(object) = of_kind("Lease") {
-            self.hold(Lease::read(object));
+            self.hold(objects::read(object)?);
         } else if asked && already_exists(&reply, "leases") {
             return Err(self.outrun());
         }
@@ -125,8 +126,8 @@ impl<'a> ReleaseLease<'a> {
         let call = lease::replace(target, &mine.manifest(target, self.name));
         let reply = self.context.tools.run(&call, &SecretStore::default())?;
         if let (true, Some(object)) = (reply.success(), kubectl::items(&reply).first()) {
-            output::print_status(&format!("took over the lock of {}", left.in_words()));
-            self.hold(Lease::read(object));
+            output::print_status(&format!("took over the lock of {left}"));
+            self.hold(objects::read(object)?);
             return Ok(());
         }
         if !is_another(&reply) {
@@ -181,7 +182,7 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
     let Some(left) = left.filter(|_| !plan.changes()) else { return };
     let reply = context.tools.run(&lease::remove(&plan.target, &plan.names.lease, left), &SecretStore::default());
     if reply.is_ok_and(|reply| reply.success()) {
-        output::print_status(&format!("removed the lock of {}: that process has ended", left.in_words()));
+        output::print_status(&format!("removed the lock of {left}: that process has ended"));
     }
 }
 
@@ -212,8 +213,8 @@ impl ReleaseLease<'_> {
         let Some(mine) = self.lease() else { return };
         let call = lease::renew(self.target, self.name, &mine, &self.now());
         let Ok(reply) = self.context.tools.run(&call, &SecretStore::default()) else { return };
-        match kubectl::items(&reply).first().filter(|_| reply.success()) {
-            Some(object) => self.hold(Lease::read(object)),
+        match objects::read_all(&reply).unwrap_or_default().pop().filter(|_| reply.success()) {
+            Some(renewed) => self.hold(renewed),
             None if is_another(&reply) => self.set(LeaseState::Lost),
             // The API server may be unreachable for a moment. This process still holds the Lease.
             None => {}
@@ -307,7 +308,7 @@ pub(crate) fn fetch_when_free(
 fn watch(context: &Context, release: &Release, seen: &Lease) -> Result<Option<String>> {
     let Release { profile, target, names } = release;
     let seconds = seen.duration.as_secs();
-    output::print_status(&format!("`{}` is locked by {}; waiting up to {seconds} s", target.release, seen.in_words()));
+    output::print_status(&format!("`{}` is locked by {seen}; waiting up to {seconds} s", target.release));
     let end = Instant::now() + seen.duration;
     while Instant::now() < end {
         interruptible_sleep(READ_INTERVAL, &|| context.interrupted());
@@ -329,7 +330,7 @@ fn read_lease(context: &Context, target: &Target, name: &str) -> Result<Option<L
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }
-    Ok(kubectl::items(&reply).first().map(Lease::read))
+    Ok(objects::read_all(&reply)?.pop())
 }
 
 fn already_exists(reply: &CommandOutput, kind: &str) -> bool {

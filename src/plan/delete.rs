@@ -28,7 +28,7 @@ pub fn delete(release: &Release, observed: &ClusterState, purge: bool, limit: Du
     }
     // A Service of another owner is not deleted.
     let service = match &observed.external {
-        Some(service) if service.ours => format!(", Service {}", names.external_service),
+        Some(service) if service.is_managed_by_mqctl() => format!(", Service {}", names.external_service),
         _ => String::new(),
     };
     Plan {
@@ -99,7 +99,7 @@ fn delete_volumes(release: &Release, observed: &ClusterState) -> Option<Step> {
         return None;
     }
     let mut objects: Vec<String> =
-        observed.claims.iter().map(|c| format!("persistentvolumeclaim/{}", c.name)).collect();
+        observed.claims.iter().map(|c| format!("persistentvolumeclaim/{}", c.metadata.name)).collect();
     let title = format!("{} ({})", super::count(objects.len(), "volume"), total(observed));
     objects.push(format!("configmap/{}", release.names.evidence));
     Some(destroy(&release.target, &title, "with all messages, queues, users and definitions", &objects))
@@ -127,7 +127,8 @@ fn destroy(target: &Target, title: &str, detail: &str, objects: &[String]) -> St
 
 /// Returns the total size, such as `24Gi`. It is in Mi if it is not a whole number of Gi.
 fn total(observed: &ClusterState) -> String {
-    let bytes = observed.claims.iter().filter_map(|c| c.size.parse::<Quantity>().ok()).map(|q| q.bytes()).sum::<u64>();
+    let bytes =
+        observed.claims.iter().filter_map(|c| c.size().parse::<Quantity>().ok()).map(|q| q.bytes()).sum::<u64>();
     let gi = 1 << 30;
     if bytes % gi == 0 { format!("{}Gi", bytes / gi) } else { format!("{}Mi", bytes / (1 << 20)) }
 }
@@ -139,7 +140,7 @@ fn next_steps(release: &Release, observed: &ClusterState, purge: bool, service: 
             "purged. Profile and secrets file are kept: mqctl install {name} creates an empty cluster with the same credentials."
         )];
     }
-    let volumes: Vec<&str> = observed.claims.iter().map(|c| c.name.as_str()).collect();
+    let volumes: Vec<&str> = observed.claims.iter().map(|c| c.metadata.name.as_str()).collect();
     let volumes = if volumes.is_empty() { String::new() } else { format!("volumes {}, ", volumes.join(", ")) };
     vec![
         format!("kept: {volumes}Secret {}{service}, profile", release.names.secret),

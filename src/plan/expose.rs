@@ -13,6 +13,7 @@ use crate::plan::step::AddressCheck;
 use crate::profile::Release;
 use crate::profile::exposure::Exposure;
 use crate::tools::kubectl;
+use crate::tools::kubectl::objects::Service;
 use crate::tools::process::StdinPart;
 use crate::tools::units::format_duration;
 
@@ -37,7 +38,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     if input.release.profile.expose.as_ref().is_some_and(|own| own != input.exposure) {
         warnings.push("the next install reverts this, because `expose` in the profile differs".to_owned());
     }
-    let address = input.observed.external.as_ref().and_then(|service| service.way(&input.observed.nodes));
+    let address = input.observed.external_address();
     let urls = address.map(|address| address.urls(&input.release.profile.credentials.username).join("   "));
     let no_change_message = format!("nothing to change   {}", urls.unwrap_or_default());
     Ok(Plan { warnings, no_change_message, ..plan(input, about, steps) })
@@ -87,7 +88,7 @@ pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
     let mut step = Step::changes(&title, detail)
         .run(kubectl::apply(&input.release.target, vec![StdinPart::Text(manifest.to_string())]))
         .done(format!("{title} written"));
-    if live.is_some_and(|live| live.ports.iter().any(|port| !is_exposed(&port.name, input.exposure))) {
+    if live.is_some_and(|live| live.spec.ports.iter().any(|port| !is_exposed(&port.name, input.exposure))) {
         // A server-side apply does not remove ports that another field manager has added.
         step = step.run(kubectl::set_ports(
             &input.release.target,
@@ -103,7 +104,7 @@ pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
 pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
     let live = input.observed.external.as_ref();
     let stays = live.is_some_and(|live| differences(live, input, &manifest(input)).is_empty());
-    if stays && live.and_then(|live| live.way(&input.observed.nodes)).is_some() {
+    if stays && input.observed.external_address().is_some() {
         return None;
     }
     let detail = format!("up to {}, then tests a connection", format_duration(input.limit));
@@ -118,7 +119,7 @@ pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
 
 /// Returns the step that deletes mqctl's external Service, if it exists.
 pub(super) fn delete_service(release: &Release, observed: &ClusterState) -> Option<Step> {
-    observed.external.as_ref().filter(|service| service.ours)?;
+    observed.external.as_ref().filter(|service| service.is_managed_by_mqctl())?;
     let title = format!("Service {}", release.names.external_service);
     let call = kubectl::delete(&release.target, &[format!("service/{}", release.names.external_service)]);
     let step = Step::changes(&title, "deleted with its address; external clients lose their access");
@@ -126,7 +127,7 @@ pub(super) fn delete_service(release: &Release, observed: &ClusterState) -> Opti
 }
 
 fn refuse_foreign(input: &ExposeInput<'_>) -> Result<()> {
-    if input.observed.external.as_ref().is_none_or(|service| service.ours) {
+    if input.observed.external.as_ref().is_none_or(Service::is_managed_by_mqctl) {
         return Ok(());
     }
     let name = &input.release.names.external_service;
@@ -147,9 +148,9 @@ fn describe(exposure: &Exposure) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::ExternalService;
     use crate::plan::drift::exposure::LIMIT;
     use crate::profile;
+    use crate::tools::kubectl::objects;
     use crate::tools::target::Target;
     use serde_json::Value;
     use serde_json::json;
@@ -162,7 +163,7 @@ mod tests {
         let target = Target { namespace: "mq".to_owned(), release: "q".to_owned(), ..Target::default() };
         let observed = ClusterState {
             stateful_set: Some(crate::cluster::StatefulSet::read(&json!({"spec": {"replicas": 3}}))),
-            external: live.map(ExternalService::read),
+            external: live.map(|service| objects::read(service).unwrap()),
             nodes: vec!["10.0.0.1".to_owned()],
             ..ClusterState::default()
         };

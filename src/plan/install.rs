@@ -79,7 +79,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
     // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other commands wait for it.
     if let Some(lease) = change.observed.lease.as_ref().filter(|lease| !lease.is_expired) {
-        warnings.push(format!("another mqctl process is changing this release: {}", lease.in_words()));
+        warnings.push(format!("another mqctl process is changing this release: {lease}"));
     }
     // Another program may keep the cluster stopped on purpose.
     if change.observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
@@ -190,7 +190,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
 /// Returns notes on existing volumes without a StatefulSet: they are used again, with the data of an earlier
 /// installation.
 fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
-    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.name.as_str()).collect();
+    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     if change.observed.stateful_set.is_some() || claims.is_empty() {
         return Vec::new();
     }

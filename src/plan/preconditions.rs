@@ -168,7 +168,7 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
         return needs_profile_change(ErrorCode::Volumes, Some(difference));
     }
     // The volumes can grow if their StorageClass allows it.
-    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.name.as_str()).collect();
+    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let resize =
         kubectl::resize_claims(&change.release.target, &claims, change.release.profile.storage.size.as_str(), false);
     let size = difference.found.unwrap_or_default();

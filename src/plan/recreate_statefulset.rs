@@ -135,13 +135,13 @@ fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure
 /// Returns the claims that are smaller than the profile wants.
 fn small<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
     let size = change.release.profile.storage.size.bytes();
-    let is_smaller = |claim: &&VolumeClaim| claim.size.parse::<Quantity>().is_ok_and(|live| live.bytes() < size);
+    let is_smaller = |claim: &&VolumeClaim| claim.size().parse::<Quantity>().is_ok_and(|live| live.bytes() < size);
     change.observed.claims.iter().filter(is_smaller).collect()
 }
 
 fn resize(change: &ReleaseChange<'_>, changes: &ManifestDiff, dry_run: bool) -> Option<CommandSpec> {
     fields(changes).find(|(_, kind)| *kind == ImmutableField::Size)?;
-    let claims: Vec<&str> = small(change).iter().map(|claim| claim.name.as_str()).collect();
+    let claims: Vec<&str> = small(change).iter().map(|claim| claim.metadata.name.as_str()).collect();
     let size = change.release.profile.storage.size.as_str();
     (!claims.is_empty()).then(|| kubectl::resize_claims(&change.release.target, &claims, size, dry_run))
 }
@@ -155,7 +155,8 @@ pub(crate) fn dry_run_resize(change: &ReleaseChange<'_>, changes: &ManifestDiff)
 fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
     let reason = change.next?.cannot_grow.as_ref()?;
     if reason.contains("must support resize") {
-        let VolumeClaim { name, class, .. } = small(change).first().copied()?;
+        let claim = small(change).first().copied()?;
+        let (name, class) = (&claim.metadata.name, &claim.spec.storage_class_name);
         let text =
             format!("`storage.size`: cannot enlarge `{name}`: its StorageClass `{class}` lacks allowVolumeExpansion");
         let size = change.release.profile.storage.size.as_str();
@@ -191,10 +192,10 @@ pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
 fn enlarge(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
     let call = resize(change, changes, false)?;
     let claims = small(change);
-    let names = claims.iter().map(|claim| claim.name.as_str()).collect::<Vec<_>>().join(", ");
+    let names = claims.iter().map(|claim| claim.metadata.name.as_str()).collect::<Vec<_>>().join(", ");
     let size = change.release.profile.storage.size.as_str();
     let title = format!("enlarge {}", super::count(claims.len(), "volume"));
-    let detail = format!("{} -> {size}: {names}; clients are not affected", claims[0].size);
+    let detail = format!("{} -> {size}: {names}; clients are not affected", claims[0].size());
     Some(Step::changes(title, detail).run(call).done(format!("{names} enlarged to {size}")))
 }
 

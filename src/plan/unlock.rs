@@ -17,7 +17,7 @@ pub(crate) fn unlock(release: &Release, observed: &ClusterState) -> Plan {
     if let Some(lease) = lease {
         let title = format!("Lease {}", release.names.lease);
         let ended = if is_expired { "; that process has ended" } else { "" };
-        let step = Step::changes(&title, format!("held by {}{ended}", lease.in_words()));
+        let step = Step::changes(&title, format!("held by {lease}{ended}"));
         steps.push(step.done(format!("{title} removed")));
         if !is_expired {
             warnings.push("the process that holds the lock may still run; it stops after its current step".to_owned());

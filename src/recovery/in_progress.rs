@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::strategy::{Strategy, StrategyDetails};
+use crate::tools::kubectl::objects::ConfigMap;
 
 /// The note's key in the ConfigMap with the evidence.
 const KEY: &str = "recovery.json";
@@ -26,8 +27,8 @@ pub struct RecoveryInProgress {
 
 impl RecoveryInProgress {
     /// Reads the note from the ConfigMap. Names are used in scripts, so an invalid one gives `None`.
-    pub fn read(object: &Value) -> Option<Self> {
-        let noted: Self = serde_json::from_str(object["data"][KEY].as_str()?).ok()?;
+    pub fn read(config_map: &ConfigMap) -> Option<Self> {
+        let noted: Self = serde_json::from_str(config_map.data.get(KEY)?).ok()?;
         noted.way.has_sound_names().then_some(noted)
     }
 
@@ -41,8 +42,8 @@ impl RecoveryInProgress {
 const SET: &str = "stateful-set.json";
 
 /// Returns the StatefulSet that an upgrade has saved until Helm recreates it.
-pub fn saved_statefulset(object: &Value) -> Option<Value> {
-    serde_json::from_str(object["data"][SET].as_str()?).ok()
+pub fn saved_statefulset(config_map: &ConfigMap) -> Option<Value> {
+    serde_json::from_str(config_map.data.get(SET)?).ok()
 }
 
 /// Returns the part of the ConfigMap that saves this StatefulSet.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::evidence::ReadingSource;
 use super::in_progress::with_note;
 use super::node_reading::{MetadataStore, NodeReading};
+use crate::tools::kubectl::objects::ConfigMap;
 use crate::tools::timestamp::Timestamp;
 
 /// The key in the ConfigMap with the evidence.
@@ -37,12 +38,13 @@ pub enum SaveEffect {
 
 impl SavedReadings {
     /// Reads the saved readings from the ConfigMap. Returns no readings if they are damaged or contain an invalid name.
-    pub fn read(object: &Value) -> Self {
-        let text = object["data"][KEY].as_str().unwrap_or_default();
+    pub fn read(config_map: &ConfigMap) -> Self {
+        let text = config_map.data.get(KEY).map_or("", String::as_str);
         let kept: Self = serde_json::from_str(text).unwrap_or_default();
         let sound = kept.readings.iter().all(|(pod, reading)| *pod == reading.pod && reading.has_sound_names());
         let kept = if sound { kept } else { Self::default() };
-        Self { version: object["metadata"]["resourceVersion"].as_str().map(str::to_owned), ..kept }
+        let version = Some(config_map.metadata.resource_version.clone()).filter(|version| !version.is_empty());
+        Self { version, ..kept }
     }
 
     /// Returns whether the saved readings belong to the current outage: at least one broker has not booted since.
@@ -127,6 +129,7 @@ fn says_the_same(kept: &NodeReading, fresh: &NodeReading) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::kubectl::objects;
 
     fn kept(reading: NodeReading) -> SavedReadings {
         SavedReadings { readings: BTreeMap::from([(reading.pod.clone(), reading)]), version: None }
@@ -135,7 +138,10 @@ mod tests {
     #[test]
     fn rejects_names_that_contain_commands() {
         let good = NodeReading { pod: "q-0".into(), node: "rabbit@q-0.q-headless".into(), ..NodeReading::default() };
-        assert_eq!(SavedReadings::read(&kept(good.clone()).object("e", "q")), kept(good.clone()));
+        assert_eq!(
+            SavedReadings::read(&objects::read(&kept(good.clone()).object("e", "q")).unwrap()),
+            kept(good.clone())
+        );
         let evil = "rabbit@q-0\nEND\nid >PWNED\n: <<'END'";
         for bad in [
             NodeReading { node: evil.into(), ..good.clone() },
@@ -143,7 +149,11 @@ mod tests {
             NodeReading { members: vec!["q-0;id".into()], ..good.clone() },
             NodeReading { pod: "$(id)".into(), ..good.clone() },
         ] {
-            assert_eq!(SavedReadings::read(&kept(bad.clone()).object("e", "q")), SavedReadings::default(), "{bad:?}");
+            assert_eq!(
+                SavedReadings::read(&objects::read(&kept(bad.clone()).object("e", "q")).unwrap()),
+                SavedReadings::default(),
+                "{bad:?}"
+            );
         }
         let probe = "@@ id\npod=q-0 node=rabbit@q-0;id now=1\n@@ times\n1 schema.DAT\n";
         assert!(NodeReading::parse(probe).unwrap_err().contains("is not a broker name"));

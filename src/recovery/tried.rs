@@ -7,6 +7,7 @@ use super::evidence::{Evidence, NodeEvidence};
 use super::in_progress::with_note;
 use super::node_reading::NodeReading;
 use super::strategy::{Strategy, StrategyOption};
+use crate::tools::kubectl::objects::ConfigMap;
 use crate::tools::rabbitmq::BootPhase;
 use crate::tools::timestamp::Timestamp;
 
@@ -22,8 +23,8 @@ pub struct Tried {
 
 impl Tried {
     /// Reads the note from the ConfigMap.
-    pub fn read(object: &Value) -> Option<Self> {
-        serde_json::from_str(object["data"][KEY].as_str()?).ok()
+    pub fn read(config_map: &ConfigMap) -> Option<Self> {
+        serde_json::from_str(config_map.data.get(KEY)?).ok()
     }
 
     /// Returns the part of the ConfigMap that belongs to the note.

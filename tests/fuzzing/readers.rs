@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use mqctl::cluster::{ExternalService, Pod, StatefulSet};
+use mqctl::cluster::external_service::ExternalAddress;
+use mqctl::cluster::{Pod, StatefulSet};
 use mqctl::commands::logs::lines::{Cursor, Line, LogFilter, PodLog};
 use mqctl::tools::process::CommandOutput;
 use mqctl::tools::{helm, kubectl, rabbitmq};
@@ -235,7 +236,9 @@ fn read_answer(input: &[u8]) -> bool {
         let pod = Pod::read(&object, chart::CONTAINER);
         assert!(pod.state.tenths() <= 10 && !format!("{pod:?}").is_empty());
         StatefulSet::read(&object).all_ready();
-        ExternalService::read(&object).way(&["10.0.0.1".to_owned()]);
+        if let Ok(service) = kubectl::objects::read(&object) {
+            ExternalAddress::from_service(&service, &["10.0.0.1".to_owned()]);
+        }
     }
     let denied = kubectl::permissions::denied(&plain).len();
     let release = helm::read_list(&plain).is_ok_and(|release| release.is_none_or(|r| !(r.pending() && r.deployed())));

@@ -148,6 +148,10 @@ fn require_same_user(draft: &ProfileDraft, target: &Target, observed: &ClusterSt
 /// Returns a warning if a volume was resized. The StatefulSet keeps the size that it was created with.
 fn resized_volume(draft: &ProfileDraft, observed: &ClusterState) -> Option<String> {
     let size = &draft.profile.storage.size;
-    let claim = observed.claims.iter().find(|claim| claim.size != size.as_str())?;
-    Some(format!("`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}", claim.name, claim.size))
+    let claim = observed.claims.iter().find(|claim| claim.size() != size.as_str())?;
+    Some(format!(
+        "`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}",
+        claim.metadata.name,
+        claim.size()
+    ))
 }

@@ -16,6 +16,7 @@ use crate::plan::transfer::ClusterEndpoint;
 use crate::plan::{AdditionalLease, LeaseRequest, Step, migrate};
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::kubectl::Permission;
+use crate::tools::kubectl::objects::Service;
 use crate::tools::rabbitmq::inventory::{self, ClusterInventory};
 use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::units::show_messages;
@@ -50,7 +51,7 @@ impl<'a> OldRelease<'a> {
 
     /// Returns the name of mqctl's own Service for external clients, if it exists.
     pub(super) fn external_service(&self) -> Option<String> {
-        let has_service = self.observed.external.as_ref().is_some_and(|service| service.ours);
+        let has_service = self.observed.external.as_ref().is_some_and(Service::is_managed_by_mqctl);
         has_service.then(|| self.release.names.external_service.clone())
     }
 

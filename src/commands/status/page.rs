@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
-use crate::cluster::{ClusterState, ExternalService, Pod, PodState, ScaledToZero};
+use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
 use crate::plan::drift::{self, Difference, DriftKind};
 use crate::profile::Release;
 use crate::terminal::output::{format_age, format_bytes, table};
 use crate::tools::helm::HelmRelease;
+use crate::tools::kubectl::objects::{Service, VolumeClaim};
 use crate::tools::rabbitmq::{self, BrokerStatus, alarm};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::tools::verdict::{self, FailedRead, Verdict};
@@ -156,7 +158,7 @@ impl Page<'_> {
     fn leftovers(&self) -> Vec<String> {
         let (names, name) = (&self.release.names, &self.release.profile.name);
         let mut lines = Vec::new();
-        let claims: Vec<&str> = self.observed.claims.iter().map(|c| c.name.as_str()).collect();
+        let claims: Vec<&str> = self.observed.claims.iter().map(|c| c.metadata.name.as_str()).collect();
         if !claims.is_empty() {
             lines.push(format!("kept volumes: {}", claims.join(", ")));
         }
@@ -180,14 +182,14 @@ impl Page<'_> {
     }
 
     /// Returns mqctl's own Service for external clients.
-    fn external(&self) -> Option<&ExternalService> {
-        self.observed.external.as_ref().filter(|service| service.ours)
+    fn external(&self) -> Option<&Service> {
+        self.observed.external.as_ref().filter(|service| service.is_managed_by_mqctl())
     }
 
     /// Describes how external clients connect, or says that the requested Service does not exist yet.
     fn exposed(&self) -> Option<String> {
         match self.external() {
-            Some(service) => Some(service.in_words(&self.observed.nodes)),
+            Some(service) => Some(external_service::describe(service, &self.observed.nodes)),
             None if self.release.profile.expose.is_some() => {
                 Some(format!("not yet: mqctl expose {}", self.release.profile.name))
             }
@@ -199,7 +201,7 @@ impl Page<'_> {
     fn locked(&self) -> Option<String> {
         let lease = self.observed.lease.as_ref()?;
         let dead = if lease.is_expired { "; this process has ended, so the next command continues" } else { "" };
-        Some(format!("by {}{dead}", lease.in_words()))
+        Some(format!("by {lease}{dead}"))
     }
 
     /// Describes an interrupted recovery, whose changes are still in place.
@@ -301,6 +303,10 @@ impl Page<'_> {
     }
 
     pub(crate) fn to_json(&self) -> Value {
+        let volume = |claim: &VolumeClaim| {
+            let (name, phase) = (&claim.metadata.name, &claim.status.phase);
+            json!({"name": name, "size": claim.size(), "phase": phase})
+        };
         let names = &self.release.names.pods;
         let nodes = names.iter().zip(&self.answers).map(|(name, answer)| self.node_json(name, answer));
         let release = self.observed.release.as_ref();
@@ -320,16 +326,16 @@ impl Page<'_> {
             "queues": self.running().filter_map(|a| a.queues).max(),
             "messages": {"ready": count(|a| a.ready), "unacked": count(|a| a.unacked)},
             "credentialsAgree": self.credentials_agree(),
-            "volumes": self.observed.claims.iter().map(|c| json!({"name": c.name, "size": c.size, "phase": c.phase})).collect::<Vec<_>>(),
+            "volumes": self.observed.claims.iter().map(volume).collect::<Vec<_>>(),
         })
     }
 
-    fn exposed_json(&self, service: &ExternalService) -> Value {
-        let mut json = match service.way(&self.observed.nodes) {
+    fn exposed_json(&self, service: &Service) -> Value {
+        let mut json = match ExternalAddress::from_service(service, &self.observed.nodes) {
             Some(way) => way.to_json(&self.release.profile.credentials.username),
-            None => json!({"type": service.kind, "addresses": [], "ports": [], "connections": []}),
+            None => json!({"type": service.service_type(), "addresses": [], "ports": [], "connections": []}),
         };
-        json["sourceRanges"] = json!(service.source_ranges);
+        json["sourceRanges"] = json!(service.spec.load_balancer_source_ranges);
         json
     }
 

@@ -77,7 +77,7 @@ const TOKENS: [(&str, Token); 16] = [
     ("{after}", |_| "     in the profile{then}".to_owned()),
     ("{then}", |_| ", then: mqctl upgrade {name}".to_owned()),
     ("{conf}", |case| settings::name(case.snapshot.profile.chart_family(), Place::Configuration)),
-    ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.volume.clone()).unwrap_or_default()),
+    ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.spec.volume_name.clone()).unwrap_or_default()),
     ("{account}", |case| {
         let account = case.broker.object["spec"]["serviceAccountName"].as_str().unwrap_or("default");
         format!("{}:{account}", case.snapshot.profile.namespace)

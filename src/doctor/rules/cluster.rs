@@ -108,7 +108,10 @@ fn split_finding(snapshot: &Snapshot, title: String, pods: Vec<&str>) -> Finding
 
 fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
     let pod = broker.name();
-    let created = broker.claim.as_ref().map(|claim| format!("its volume claim was created at {}", claim.created));
+    let created = broker
+        .claim
+        .as_ref()
+        .map(|claim| format!("its volume claim was created at {}", claim.metadata.creation_timestamp));
     Finding::error(ErrorCode::EmptyBroker, format!("{pod} serves clients as an empty broker outside the cluster"))
         .subjects([pod])
         .evidence_lines(created)

@@ -45,17 +45,17 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
 /// Source: Kubernetes documentation, Persistent Volumes, "Storage Object in Use Protection".
 pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let claim = broker.claim.as_ref()?;
-    let deleted = claim.deleted.as_ref()?;
+    let deleted = claim.metadata.deletion_timestamp.as_ref()?;
     if broker.object.is_null() || snapshot.cluster.namespace_ends.is_some() {
         return None;
     }
-    let (name, pod) = (&claim.name, broker.name());
+    let (name, pod) = (&claim.metadata.name, broker.name());
     let keep = r#"'{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#;
     Some(
         Finding::error(ErrorCode::Terminating, format!("Kubernetes deletes {name} and its volume when {pod} stops"))
             .subjects([name])
             .evidence(format!("the claim was deleted at {deleted}, and still waits for its pod"))
-            .fix(snapshot.kubectl(&format!("patch persistentvolume {} --patch {keep}", claim.volume)))
+            .fix(snapshot.kubectl(&format!("patch persistentvolume {} --patch {keep}", claim.spec.volume_name)))
             .risk(format!("until then, a restart of {pod} loses all data on this volume")),
     )
 }

@@ -30,7 +30,8 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
 
 /// Returns the command that doubles the size of the broker's volume claim.
 pub(super) fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> String {
-    let claim = broker.claim.as_ref().and_then(|claim| Some((&claim.name, claim.size.parse::<Quantity>().ok()?)));
+    let claim =
+        broker.claim.as_ref().and_then(|claim| Some((&claim.metadata.name, claim.size().parse::<Quantity>().ok()?)));
     let Some((name, size)) = claim else { return "enlarge the volume, if its storage allows that".to_owned() };
     let size = output::format_bytes(size.bytes() * 2);
     let patch = format!(r#"'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'"#);

@@ -25,7 +25,7 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
     let name = &snapshot.profile.name;
     let evidence = format!("helm: revision {}, {} since {}", release.revision, release.status, release.updated);
     if let Some(lease) = snapshot.active_lease() {
-        let title = format!("mqctl is changing the release: {}", lease.in_words());
+        let title = format!("mqctl is changing the release: {lease}");
         return Some(Finding::information(ErrorCode::HelmPending, title).evidence(evidence));
     }
     let limit = snapshot.profile.timeouts.install.as_secs().max(LONGEST_OPERATION);
@@ -122,7 +122,7 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     if snapshot.cluster.recovery().is_some() || snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending) {
         return None;
     }
-    let (holder, name) = (lease.in_words(), &snapshot.profile.name);
+    let (holder, name) = (lease.to_string(), &snapshot.profile.name);
     Some(if lease.is_expired {
         Finding::information(
             ErrorCode::Locked,

@@ -13,7 +13,7 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = format!("mqctl recover {}", snapshot.profile.name);
     if let Some(lease) = snapshot.active_lease() {
-        let title = format!("a recovery ({strategy}) is in progress: {}", lease.in_words());
+        let title = format!("a recovery ({strategy}) is in progress: {lease}");
         let fix = format!("{recover}     if that process has ended");
         return Some(Finding::information(ErrorCode::Recovery, title).fix(fix));
     }
@@ -46,7 +46,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     }
     let title =
         if cluster.pods.is_empty() { "the release is not installed" } else { "the pods run without a StatefulSet" };
-    let volumes: Vec<&str> = cluster.claims.iter().map(|claim| claim.name.as_str()).collect();
+    let volumes: Vec<&str> = cluster.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let evidence = if volumes.is_empty() {
         "no StatefulSet and no volumes".to_owned()
     } else {

@@ -18,7 +18,7 @@ const REPORTED_FOR: i64 = 7 * 86400;
 const CLOCKS: i64 = 30;
 
 fn created(broker: &BrokerSnapshot) -> Option<Timestamp> {
-    Timestamp::read(&broker.claim.as_ref()?.created)
+    Timestamp::read(&broker.claim.as_ref()?.metadata.creation_timestamp)
 }
 
 /// Symptom: all brokers run, but classic queues are empty.

@@ -64,7 +64,10 @@ fn has_no_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         scheduler_message(broker).is_some_and(|message| message.to_lowercase().contains("persistentvolumeclaim"))
             && should_be_scheduled(snapshot, broker)
     };
-    broker.claim.as_ref().is_some_and(|claim| claim.phase == "Lost" || (claim.phase == "Pending" && needs_claim()))
+    broker
+        .claim
+        .as_ref()
+        .is_some_and(|claim| claim.status.phase == "Lost" || (claim.status.phase == "Pending" && needs_claim()))
 }
 
 /// Symptom: pods stay `Pending` with `unbound immediate PersistentVolumeClaims`.
@@ -73,17 +76,17 @@ fn has_no_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 /// Source: Kubernetes documentation, Persistent Volumes, "Binding".
 pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let claim = broker.claim.as_ref().filter(|_| has_no_volume(snapshot, broker))?;
-    let class = if claim.class.is_empty() { "the default" } else { &claim.class };
+    let class = if claim.spec.storage_class_name.is_empty() { "the default" } else { &claim.spec.storage_class_name };
     let fix = remedy::fix(&remedy::CLAIM, broker.claim_warning.as_slice(), snapshot, broker);
     let set_class = || snapshot.kubectl("get storageclasses     then `storage: {class: …}` in the profile");
     Some(
         Finding::error(ErrorCode::PvcPending, format!("{} gets no volume", broker.name()))
-            .subjects([&claim.name])
-            .evidence(format!("{}: {}, StorageClass {class}", claim.name, claim.phase))
+            .subjects([&claim.metadata.name])
+            .evidence(format!("{}: {}, StorageClass {class}", claim.metadata.name, claim.status.phase))
             .evidence_lines(&broker.claim_warning)
             .evidence_lines(scheduler_message(broker))
             .fix(fix.unwrap_or_else(set_class))
-            .risk(if claim.volume.is_empty() {
+            .risk(if claim.spec.volume_name.is_empty() {
                 "none: the claim never had a volume"
             } else {
                 "the claim had a volume: do not delete the claim"

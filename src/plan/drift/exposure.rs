@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::external_service::{EXPOSURE_DIGEST, ServicePort};
-use crate::cluster::{ClusterState, ExternalService};
+use crate::cluster::ClusterState;
+use crate::cluster::external_service::{EXPOSURE_DIGEST, describe_port};
 use crate::profile::Release;
 use crate::profile::exposure::{ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::tools::digest;
+use crate::tools::kubectl::objects::{self, Service};
 
 /// The default time limit for an external address. A load balancer gets one within seconds, and on some clouds within a
 /// minute.
@@ -30,7 +31,7 @@ pub(crate) fn differences_to_profile(release: &Release, observed: &ClusterState)
     let input = ExposeInput { release, observed, exposure, limit: LIMIT };
     let Some(live) = &observed.external else { return Some(Vec::new()) };
     let found = differences(live, &input, &manifest(&input));
-    Some(found).filter(|found| live.ours && !found.is_empty())
+    Some(found).filter(|found| live.is_managed_by_mqctl() && !found.is_empty())
 }
 
 pub(crate) fn ranges(ranges: &[SourceRange]) -> Vec<String> {
@@ -67,34 +68,39 @@ pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
 }
 
 /// Returns how an existing Service differs from the requested one, in words. The list is empty if it matches.
-pub(crate) fn differences(live: &ExternalService, input: &ExposeInput<'_>, manifest: &Value) -> Vec<String> {
+pub(crate) fn differences(live: &Service, input: &ExposeInput<'_>, manifest: &Value) -> Vec<String> {
     let exposure = input.exposure;
     let list = |words: &[String]| if words.is_empty() { "none".to_owned() } else { words.join(" and ") };
     let ports: Vec<String> = exposure.ports.iter().map(|port| port.name().to_owned()).collect();
-    let live_ports: Vec<String> = live.ports.iter().map(ServicePort::in_words).collect();
+    let live_ports: Vec<String> = live.spec.ports.iter().map(describe_port).collect();
     let same_ports = ports.len() == live_ports.len() && ports.iter().all(|port| live_ports.contains(port));
     let ranges = ranges(&exposure.source_ranges);
     let mut found = Vec::new();
-    if live.kind != exposure.kind.name() {
-        found.push(format!("type {} instead of {}", exposure.kind.name(), live.kind));
+    if live.service_type() != exposure.kind.name() {
+        found.push(format!("type {} instead of {}", exposure.kind.name(), live.service_type()));
     }
     if !same_ports {
         found.push(format!("ports {} instead of {}", list(&ports), list(&live_ports)));
     }
-    if live.source_ranges != ranges {
-        found.push(format!("source ranges {} instead of {}", list(&ranges), list(&live.source_ranges)));
+    if live.spec.load_balancer_source_ranges != ranges {
+        found.push(format!(
+            "source ranges {} instead of {}",
+            list(&ranges),
+            list(&live.spec.load_balancer_source_ranges)
+        ));
     }
-    if let Some(ip) = exposure.ip.map(|ip| ip.to_string()).filter(|ip| live.load_balancer_ip.as_ref() != Some(ip)) {
-        found.push(format!("IP {ip} instead of {}", live.load_balancer_ip.as_deref().unwrap_or("any")));
+    if let Some(ip) = exposure.ip.map(|ip| ip.to_string()).filter(|ip| live.spec.load_balancer_ip.as_ref() != Some(ip))
+    {
+        found.push(format!("IP {ip} instead of {}", live.spec.load_balancer_ip.as_deref().unwrap_or("any")));
     }
-    if live.selector != manifest["spec"]["selector"] {
+    if json!(live.spec.selector) != manifest["spec"]["selector"] {
         found.push("selector for the brokers instead of another".to_owned());
     }
-    if live.publishes_unready {
+    if live.spec.publish_not_ready_addresses {
         found.push("endpoints of ready brokers instead of all brokers".to_owned());
     }
-    let digest = manifest["metadata"]["annotations"][EXPOSURE_DIGEST].as_str();
-    if found.is_empty() && live.digest.as_deref() != digest {
+    let digest = objects::annotation(manifest, EXPOSURE_DIGEST);
+    if found.is_empty() && live.metadata.annotation(EXPOSURE_DIGEST) != digest {
         found.push("other IP or annotations".to_owned());
     }
     found

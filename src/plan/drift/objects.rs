@@ -153,21 +153,21 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
     let desired = &input.release.profile.storage.size;
     let bytes = |size: &str| size.parse().ok().map(|size: Quantity| size.bytes());
     let differs = |size: &str| bytes(size).is_some_and(|bytes| bytes != desired.bytes());
-    let mut claims: Vec<&VolumeClaim> = input.observed.claims.iter().filter(|claim| differs(&claim.size)).collect();
+    let mut claims: Vec<&VolumeClaim> = input.observed.claims.iter().filter(|claim| differs(claim.size())).collect();
     // Volumes cannot shrink. A larger one therefore decides what the profile can say.
-    let is_larger = |claim: &&VolumeClaim| bytes(&claim.size).is_some_and(|bytes| bytes > desired.bytes());
+    let is_larger = |claim: &&VolumeClaim| bytes(claim.size()).is_some_and(|bytes| bytes > desired.bytes());
     if claims.iter().any(is_larger) {
         claims.retain(is_larger);
     }
-    let names: Vec<&str> = claims.iter().map(|claim| claim.name.as_str()).collect();
+    let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let (live, volumes) = match claims.as_slice() {
         [] if input.observed.claims.is_empty() => {
             let template = claim_field(set?, "resources/requests/storage").filter(|size| differs(size))?;
             (template, "volumes of the StatefulSet have".to_owned())
         }
         [] => return None,
-        [one] => (one.size.as_str(), format!("volume {} has", one.name)),
-        [first, ..] => (first.size.as_str(), format!("volumes {} have", names.join(", "))),
+        [one] => (one.size(), format!("volume {} has", one.metadata.name)),
+        [first, ..] => (first.size(), format!("volumes {} have", names.join(", "))),
     };
     let mut message = format!("{volumes} {live}, the profile wants {}", desired.as_str());
     let mut end = recreate_set(&input.release.profile);
@@ -186,9 +186,11 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
 pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Option<Difference> {
     let (subject, live) = match &input.release.profile.storage.class {
         Some(desired) => {
-            let differs = |claim: &&VolumeClaim| !claim.class.is_empty() && claim.class != *desired;
+            let differs = |claim: &&VolumeClaim| {
+                !claim.spec.storage_class_name.is_empty() && claim.spec.storage_class_name != *desired
+            };
             let claim = input.observed.claims.iter().find(differs)?;
-            (format!("PersistentVolumeClaim/{}", claim.name), claim.class.as_str())
+            (format!("PersistentVolumeClaim/{}", claim.metadata.name), claim.spec.storage_class_name.as_str())
         }
         None if input.release.profile.chart == ChartRef::Builtin => {
             (format!("StatefulSet/{}", input.release.target.stateful_set), claim_field(set?, "storageClassName")?)

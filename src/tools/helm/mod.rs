@@ -95,8 +95,8 @@ const ANY_STATE: [&str; 6] = ["--deployed", "--failed", "--pending", "--uninstal
 
 /// Reads the release, whatever its state is.
 pub fn list(target: &Target) -> CommandSpec {
-    // The filter is a regular expression. It is anchored, and release names in profiles have no special character.
-    let filter = format!("^{}$", target.release);
+    // The filter is a regular expression. Names in profiles have no special character, but other releases may have dots.
+    let filter = format!("^{}$", target.release.replace('.', r"\."));
     call(target, &[&["list", "--filter", &filter, "--output", "json"], &ANY_STATE[..]].concat())
 }
 
@@ -313,6 +313,12 @@ mod tests {
         assert_eq!(read_values(&reply(0, "null\n", "")).unwrap(), Map::new());
         let error = read_values(&reply(0, r#""canary""#, "")).unwrap_err();
         assert!(!format!("{error:#}").contains("canary"), "{error:#}");
+    }
+
+    #[test]
+    fn escapes_dots_in_the_filter() {
+        let target = Target { release: "my-mq.v2".to_owned(), ..Target::default() };
+        assert_eq!(list(&target).args[2], r"^my-mq\.v2$");
     }
 
     #[test]

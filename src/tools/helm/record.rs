@@ -19,6 +19,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::HelmRelease;
 use crate::tools::digest;
+use crate::tools::kubectl::objects;
 use crate::tools::process::StdinSource;
 use crate::tools::target::Target;
 
@@ -34,7 +35,7 @@ pub struct ReleaseRecord {
 /// Prints only the name, because the record contains secrets.
 impl fmt::Debug for ReleaseRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ReleaseRecord({})", self.object["metadata"]["name"])
+        write!(f, "ReleaseRecord({})", objects::name(&self.object))
     }
 }
 
@@ -133,8 +134,7 @@ pub struct SecretManifest {
 
 impl SecretManifest {
     fn new(object: &Value) -> Self {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-        Self { name, text: Zeroizing::new(object.to_string()) }
+        Self { name: objects::name(object).to_owned(), text: Zeroizing::new(object.to_string()) }
     }
 }
 

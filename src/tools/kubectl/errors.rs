@@ -16,14 +16,14 @@ enum ErrorKind {
     Busy,
     /// The namespace is being deleted and accepts no new objects. The API server reports this as `forbidden`, like a
     /// missing permission.
-    NamespaceEnds,
+    NamespaceTerminating,
     /// A quota or a policy of the cluster rejects the object. This may be reported as `forbidden`, too.
     Admission,
     /// The API server cannot reach a node's kubelet, or the kubelet rejects it. Then `exec` and `logs` fail.
     Kubelet,
     /// 401: the credentials of the kube context are invalid or expired.
     Login,
-    Rights,
+    Forbidden,
     Context,
     /// There is no kube context, so kubectl connects to `localhost:8080`.
     NoContext,
@@ -69,7 +69,7 @@ const WORDS: [(ErrorKind, &[&str]); 11] = [
             "failed calling webhook",
         ],
     ),
-    (ErrorKind::NamespaceEnds, &["because it is being terminated"]),
+    (ErrorKind::NamespaceTerminating, &["because it is being terminated"]),
     (
         ErrorKind::Admission,
         &[
@@ -83,7 +83,7 @@ const WORDS: [(ErrorKind, &[&str]); 11] = [
         ],
     ),
     (ErrorKind::Login, &["unauthorized", "must be logged in", "asked for the client to provide credentials"]),
-    (ErrorKind::Rights, &["is forbidden", "forbidden:"]),
+    (ErrorKind::Forbidden, &["is forbidden", "forbidden:"]),
     (ErrorKind::NoContext, &["localhost:8080"]),
     (ErrorKind::Context, &["no context exists", "context was not found"]),
     (
@@ -112,41 +112,41 @@ const WORDS: [(ErrorKind, &[&str]); 11] = [
 ];
 
 impl ErrorKind {
-    fn of(stderr: &str) -> Self {
-        let said = stderr.to_lowercase();
+    fn from_stderr(stderr: &str) -> Self {
+        let message = stderr.to_lowercase();
         // In `context "prod" does not exist`, the name separates the two texts.
-        if said.contains("context \"") && said.contains("\" does not exist") {
+        if message.contains("context \"") && message.contains("\" does not exist") {
             return Self::Context;
         }
-        let has = |(_, words): &&(Self, &[&str])| words.iter().any(|word| said.contains(word));
-        WORDS.iter().find(has).map_or(Self::Other, |(complaint, _)| *complaint)
+        let has = |(_, words): &&(Self, &[&str])| words.iter().any(|word| message.contains(word));
+        WORDS.iter().find(has).map_or(Self::Other, |(kind, _)| *kind)
     }
 
-    fn outcome(self) -> ExitCode {
+    fn exit_code(self) -> ExitCode {
         match self {
-            Self::HelmBusy | Self::Busy | Self::NamespaceEnds => ExitCode::TimedOut,
+            Self::HelmBusy | Self::Busy | Self::NamespaceTerminating => ExitCode::TimedOut,
             Self::Admission | Self::Context => ExitCode::Mismatch,
-            Self::Rights | Self::Login => ExitCode::PermissionDenied,
+            Self::Forbidden | Self::Login => ExitCode::PermissionDenied,
             Self::Kubelet | Self::NoContext | Self::Unreachable | Self::TooOld => ExitCode::Unreachable,
             Self::Other => ExitCode::Failed,
         }
     }
 
-    fn advise(self, failure: Failure, stderr: &str) -> Failure {
+    fn add_hints(self, failure: Failure, stderr: &str) -> Failure {
         match self {
             Self::HelmBusy => failure.hint("run the same command again in a minute").code(ErrorCode::HelmPending),
             Self::Busy => failure.hint("run the same command again in a moment: it continues where it stopped"),
-            Self::NamespaceEnds => {
+            Self::NamespaceTerminating => {
                 failure.hint("run the same command again when the namespace is gone").code(ErrorCode::Namespace)
             }
             Self::Admission => failure
                 .hint("change the profile, or ask an administrator for a larger quota or an exception; then run the same command again")
                 .code(ErrorCode::Admission),
-            Self::Kubelet => failure.hint(cure_of_kubelet(stderr)).code(ErrorCode::Unreachable),
+            Self::Kubelet => failure.hint(kubelet_hint(stderr)).code(ErrorCode::Unreachable),
             Self::Login => failure
                 .hint("the login of the kube context is invalid or expired: log in again, or use another --context")
                 .hint("kubectl auth whoami   # shows whether the API server accepts the login"),
-            Self::Rights => {
+            Self::Forbidden => {
                 let permission = missing_permission(stderr).map_or_else(String::new, |words| format!(" `{words}`"));
                 let hint = format!("ask an administrator for the permission{permission}, or use another --context");
                 failure.hint(hint).code(ErrorCode::Rights)
@@ -173,9 +173,9 @@ fn missing_permission(stderr: &str) -> Option<String> {
 
 /// Returns the hint that helps the API server to reach the kubelets again. Certificates, permissions and the network
 /// fail with different texts.
-fn cure_of_kubelet(stderr: &str) -> &'static str {
-    let said = stderr.to_lowercase();
-    let has = |words: &[&str]| words.iter().any(|word| said.contains(word));
+fn kubelet_hint(stderr: &str) -> &'static str {
+    let message = stderr.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| message.contains(word));
     if has(&["tls:", "x509", "certificate"]) {
         "kubectl get csr   # approve the kubelets' pending requests: kubectl certificate approve NAME"
     } else if has(&["unauthorized", "forbidden"]) {
@@ -196,19 +196,19 @@ pub fn from_output(what: &str, reply: &CommandOutput) -> Failure {
     if reply.timed_out {
         return Failure::new(ExitCode::TimedOut, format!("`{what}` did not answer in time"));
     }
-    let complaint = ErrorKind::of(&reply.stderr);
-    let said = match complaint {
-        ErrorKind::Admission => whole(&reply.stderr),
+    let kind = ErrorKind::from_stderr(&reply.stderr);
+    let message = match kind {
+        ErrorKind::Admission => admission_message(&reply.stderr),
         ErrorKind::Kubelet => format!("the API server cannot reach the kubelet: {}", last_error_line(reply)),
         ErrorKind::HelmBusy => format!("{}: another helm process is changing this release", last_error_line(reply)),
         _ => last_error_line(reply),
     };
-    complaint.advise(Failure::new(complaint.outcome(), format!("`{what}`: {said}")), &reply.stderr)
+    kind.add_hints(Failure::new(kind.exit_code(), format!("`{what}`: {message}")), &reply.stderr)
 }
 
 /// Returns the exit code that fits the error output of helm or kubectl.
 pub fn outcome_of(stderr: &str) -> ExitCode {
-    ErrorKind::of(stderr).outcome()
+    ErrorKind::from_stderr(stderr).exit_code()
 }
 
 /// Returns the line that says why a program failed, without its `Error:`. It is never more than one line, so that no
@@ -218,29 +218,29 @@ pub fn last_error_line(reply: &CommandOutput) -> String {
         return "it did not answer in time".to_owned();
     }
     let last = || reply.stderr.lines().rev().find(|line| !line.trim().is_empty());
-    let inside = container_error(&reply.stderr).and_then(|said| said.lines().next());
-    bare(inside.or_else(last).unwrap_or("it failed without an error message")).to_owned()
+    let inside = container_error(&reply.stderr).and_then(|message| message.lines().next());
+    strip_error_prefix(inside.or_else(last).unwrap_or("it failed without an error message")).to_owned()
 }
 
 /// Returns why a program in a container failed, or `None` if kubectl itself failed. `kubectl exec` adds a line with the
 /// exit code, and RabbitMQ's CLI writes the reason after `Error:`.
 pub fn container_error(stderr: &str) -> Option<&str> {
-    let (said, _) = stderr.rsplit_once("command terminated with exit code ")?;
-    Some(said.split_once("Error:").map_or(said, |(_, reason)| reason).trim())
+    let (message, _) = stderr.rsplit_once("command terminated with exit code ")?;
+    Some(message.split_once("Error:").map_or(message, |(_, reason)| reason).trim())
 }
 
 /// Returns the error output from the refusal on, because a policy may list its requirements on many lines.
 /// `CommandRunner` has already masked the secrets that it knows.
-fn whole(stderr: &str) -> String {
-    let refusal = |line: &&str| ErrorKind::of(line) == ErrorKind::Admission;
+fn admission_message(stderr: &str) -> String {
+    let refusal = |line: &&str| ErrorKind::from_stderr(line) == ErrorKind::Admission;
     let before = stderr.lines().take_while(|line| !refusal(line)).count();
     let lines: Vec<&str> = stderr.lines().skip(before).filter(|line| !line.trim().is_empty()).collect();
     let rest = lines.iter().skip(1).map(|line| format!("\n  {}", line.trim_end()));
-    rest.fold(lines.first().map_or("", |line| bare(line)).to_owned(), |text, line| text + &line)
+    rest.fold(lines.first().map_or("", |line| strip_error_prefix(line)).to_owned(), |text, line| text + &line)
 }
 
 /// Removes the prefixes that helm and kubectl write before every error.
-fn bare(line: &str) -> &str {
+fn strip_error_prefix(line: &str) -> &str {
     let prefixes = [
         "Error: ",
         "error: ",
@@ -366,8 +366,8 @@ mod tests {
 
     #[test]
     fn quotes_complete_policy_messages() {
-        let said = "Warning: old\nError from server: admission webhook \"p\" denied the request: \n\nlabels:\n  team: wanted\n";
-        let text = from_output("kubectl apply", &reply(1, "", said)).message;
+        let message = "Warning: old\nError from server: admission webhook \"p\" denied the request: \n\nlabels:\n  team: wanted\n";
+        let text = from_output("kubectl apply", &reply(1, "", message)).message;
         assert_eq!(text, "`kubectl apply`: admission webhook \"p\" denied the request:\n  labels:\n    team: wanted");
     }
 }

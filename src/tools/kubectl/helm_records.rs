@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::call;
 use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
 use crate::tools::helm::record::SecretManifest;
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::tools::target::Target;
@@ -28,15 +29,26 @@ pub fn resources(target: &Target, api: &str) -> CommandSpec {
     call(target, &["get", "--raw", &path])
 }
 
+#[derive(Deserialize)]
+struct ApiResourceList {
+    resources: Option<Vec<ApiResource>>,
+}
+
+#[derive(Deserialize)]
+struct ApiResource {
+    kind: String,
+}
+
 /// Returns the kinds in the output of `resources`. The list is empty if the server does not serve the group version.
 ///
 /// # Errors
-/// The command failed for any other reason.
+/// The command failed for any other reason, or its output is damaged.
 pub fn read_resources(reply: &CommandOutput) -> Result<Vec<String>, Failure> {
     if reply.success() {
-        let list: Value = serde_json::from_str(&reply.stdout).unwrap_or_default();
-        let kind = |resource: &Value| resource["kind"].as_str().map(str::to_owned);
-        return Ok(list["resources"].as_array().into_iter().flatten().filter_map(kind).collect());
+        let list: ApiResourceList = serde_json::from_str(&reply.stdout).map_err(|_| {
+            Failure::new(ExitCode::Unreachable, "`kubectl get --raw`: the answer is incomplete or damaged")
+        })?;
+        return Ok(list.resources.into_iter().flatten().map(|resource| resource.kind).collect());
     }
     if reply.stderr.contains("(NotFound)") {
         return Ok(Vec::new());
@@ -53,6 +65,7 @@ mod tests {
     fn an_unserved_api_version_has_no_kinds() {
         let listed = r#"{"kind":"APIResourceList","resources":[{"name":"cronjobs","kind":"CronJob"}]}"#;
         assert_eq!(read_resources(&reply(0, listed, "")).unwrap(), ["CronJob"]);
+        assert!(read_resources(&reply(0, &listed[..40], "")).is_err(), "a truncated answer proves nothing");
         let gone = "Error from server (NotFound): the server could not find the requested resource";
         assert!(read_resources(&reply(1, "", gone)).unwrap().is_empty());
         assert!(read_resources(&reply(1, "", "Unable to connect to the server: EOF")).is_err());

@@ -1,10 +1,13 @@
 //! The Lease that lets only one mqctl process at a time change a release. Pure: `execute::lease` acquires and releases
 //! it.
 
+use std::fmt;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::objects::Metadata;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -29,7 +32,8 @@ pub struct ProcessIdentity {
 }
 
 /// Which process changes a release, and since when.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "LeaseObject")]
 pub struct Lease {
     /// A description for people, such as `ci@runner-1 pid 77 upgrade`.
     pub holder: String,
@@ -45,6 +49,52 @@ pub struct Lease {
     pub is_expired: bool,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct LeaseObject {
+    metadata: Metadata,
+    spec: LeaseSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct LeaseSpec {
+    holder_identity: String,
+    acquire_time: String,
+    renew_time: String,
+    lease_duration_seconds: Option<u64>,
+}
+
+impl From<LeaseObject> for Lease {
+    fn from(LeaseObject { metadata, spec }: LeaseObject) -> Self {
+        let annotation = |key: &str| metadata.annotation(key).unwrap_or_default().to_owned();
+        let process =
+            ProcessIdentity { machine: annotation(MACHINE), pid: annotation(PID), started: annotation(STARTED) };
+        Self {
+            renewed: spec.renew_time,
+            duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, Duration::from_secs),
+            uid: metadata.uid,
+            resource_version: metadata.resource_version,
+            ..Self::new(spec.holder_identity, process, spec.acquire_time)
+        }
+    }
+}
+
+/// Prints the holder, such as `ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC`.
+impl fmt::Display for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.holder.split_once(" pid ").and_then(|(user, rest)| Some((user, rest.split_once(' ')?))) {
+            Some((user, (pid, command))) => write!(f, "{user} (pid {pid}, {command})")?,
+            None if self.holder.is_empty() => f.write_str("an unknown process")?,
+            None => f.write_str(&self.holder)?,
+        }
+        if let (Some(day), Some(time)) = (self.acquired.get(..10), self.acquired.get(11..16)) {
+            write!(f, ", since {day} {time} UTC")?;
+        }
+        Ok(())
+    }
+}
+
 impl Lease {
     /// Returns a Lease that is to be created now.
     pub fn new(holder: String, process: ProcessIdentity, now: String) -> Self {
@@ -57,26 +107,6 @@ impl Lease {
             duration: LEASE_DURATION,
             uid,
             resource_version,
-            is_expired: false,
-        }
-    }
-
-    pub fn read(object: &Value) -> Self {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let (metadata, spec) = (&object["metadata"], &object["spec"]);
-        let annotation = |key: &str| text(&metadata["annotations"][key]);
-        Self {
-            holder: text(&spec["holderIdentity"]),
-            process: ProcessIdentity {
-                machine: annotation(MACHINE),
-                pid: annotation(PID),
-                started: annotation(STARTED),
-            },
-            acquired: text(&spec["acquireTime"]),
-            renewed: text(&spec["renewTime"]),
-            duration: spec["leaseDurationSeconds"].as_u64().map_or(LEASE_DURATION, Duration::from_secs),
-            uid: text(&metadata["uid"]),
-            resource_version: text(&metadata["resourceVersion"]),
             is_expired: false,
         }
     }
@@ -101,22 +131,9 @@ impl Lease {
         object
     }
 
-    /// Describes the holder for people, such as `ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC`.
-    pub fn in_words(&self) -> String {
-        let who = match self.holder.split_once(" pid ").and_then(|(who, rest)| Some((who, rest.split_once(' ')?))) {
-            Some((who, (pid, verb))) => format!("{who} (pid {pid}, {verb})"),
-            None if self.holder.is_empty() => "an unknown process".to_owned(),
-            None => self.holder.clone(),
-        };
-        match (self.acquired.get(..10), self.acquired.get(11..16)) {
-            (Some(day), Some(time)) => format!("{who}, since {day} {time} UTC"),
-            _ => who,
-        }
-    }
-
     /// Returns the error for another mqctl process that wants to change the release now.
     pub fn held_error(&self, release: &str, profile: &str) -> Failure {
-        let text = format!("another mqctl process is changing `{release}`: {}", self.in_words());
+        let text = format!("another mqctl process is changing `{release}`: {self}");
         Failure::new(ExitCode::TimedOut, text)
             .hint("run the same command again when it has ended")
             .hint(format!("mqctl unlock {profile}   # if that process has died or must be stopped"))
@@ -144,14 +161,14 @@ mod tests {
             broker_selector: String::new(),
             container: crate::chart::CONTAINER.to_owned(),
         };
-        assert_eq!(Lease::read(&lease.manifest(&target, "q-mqctl")), lease);
-        assert_eq!(lease.in_words(), "ci@runner-1 (pid 77, credentials rotate), since 2026-11-22 12:03 UTC");
+        assert_eq!(Lease::deserialize(&lease.manifest(&target, "q-mqctl")).unwrap(), lease);
+        assert_eq!(lease.to_string(), "ci@runner-1 (pid 77, credentials rotate), since 2026-11-22 12:03 UTC");
     }
 
     #[test]
     fn reads_the_holder_of_a_lease_of_another_program() {
-        let of = |spec: Value| Lease::read(&json!({"spec": spec})).in_words();
-        assert_eq!(of(json!({"holderIdentity": "controller-7"})), "controller-7");
-        assert_eq!(of(json!({})), "an unknown process");
+        let holder = |spec: Value| Lease::deserialize(&json!({"spec": spec})).unwrap().to_string();
+        assert_eq!(holder(json!({"holderIdentity": "controller-7"})), "controller-7");
+        assert_eq!(holder(json!({})), "an unknown process");
     }
 }

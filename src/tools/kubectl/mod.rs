@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::process::{CommandOutput, CommandSpec, Program, StdinPart};
@@ -227,20 +228,20 @@ pub struct LogQuery<'a> {
     pub tail: Option<u32>,
 }
 
-/// Reads the log of one broker with the kubelet's timestamps. After an interruption, it continues at `left_at`
+/// Reads the log of one broker with the kubelet's timestamps. After an interruption, it continues at `resume_at`
 /// (RFC 3339) and ignores `since` and `tail`.
-pub fn log(wish: &LogQuery<'_>, left_at: Option<&str>) -> CommandSpec {
+pub fn log(query: &LogQuery<'_>, resume_at: Option<&str>) -> CommandSpec {
     let mut args: Vec<String> =
-        ["logs", wish.pod, "--container", &wish.target.container, "--timestamps"].map(str::to_owned).to_vec();
-    args.extend(wish.follow.then(|| "--follow".to_owned()));
-    args.extend(wish.previous.then(|| "--previous".to_owned()));
-    if let Some(time) = left_at {
+        ["logs", query.pod, "--container", &query.target.container, "--timestamps"].map(str::to_owned).to_vec();
+    args.extend(query.follow.then(|| "--follow".to_owned()));
+    args.extend(query.previous.then(|| "--previous".to_owned()));
+    if let Some(time) = resume_at {
         args.push(format!("--since-time={time}"));
     } else {
-        args.extend(wish.since.map(|since| format!("--since={}s", since.as_secs())));
-        args.extend(wish.tail.map(|lines| format!("--tail={lines}")));
+        args.extend(query.since.map(|since| format!("--since={}s", since.as_secs())));
+        args.extend(query.tail.map(|lines| format!("--tail={lines}")));
     }
-    call(wish.target, &args.iter().map(String::as_str).collect::<Vec<_>>())
+    call(query.target, &args.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// Returns the lines of one container from the output of `logs`, without their prefixes.
@@ -250,10 +251,10 @@ pub fn container_lines(logs: &str, pod: &str, container: &str) -> String {
     lines.join("\n")
 }
 
-/// Requests larger volumes. If `tried` is set, the API server only checks whether they may grow.
-pub fn resize_claims(target: &Target, claims: &[&str], size: &str, tried: bool) -> CommandSpec {
+/// Requests larger volumes. If `dry_run` is set, the API server only checks whether they may grow.
+pub fn resize_claims(target: &Target, claims: &[&str], size: &str, dry_run: bool) -> CommandSpec {
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}}).to_string();
-    let rest: &[&str] = if tried { &["--patch", &patch, "--dry-run=server"] } else { &["--patch", &patch] };
+    let rest: &[&str] = if dry_run { &["--patch", &patch, "--dry-run=server"] } else { &["--patch", &patch] };
     call(target, &[&["patch", "persistentvolumeclaim"][..], claims, rest].concat())
 }
 
@@ -317,6 +318,20 @@ pub fn version() -> CommandSpec {
 /// Reads the versions of kubectl and, if the API server answers, of the cluster.
 pub fn versions(target: &Target) -> CommandSpec {
     call(target, &["version", "--output", "json"])
+}
+
+/// The output of `version` and `versions`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Versions {
+    pub client_version: Option<VersionInfo>,
+    pub server_version: Option<VersionInfo>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VersionInfo {
+    pub git_version: String,
 }
 
 #[cfg(test)]

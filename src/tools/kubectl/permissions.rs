@@ -1,8 +1,9 @@
 //! The permissions that kubectl commands need, and the question to the API server whether the user has them. Pure.
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{create, items};
+use super::{create, items, members, objects};
 use crate::tools::process::{CommandOutput, CommandSpec, Program, StdinPart};
 use crate::tools::target::Target;
 
@@ -10,8 +11,8 @@ use crate::tools::target::Target;
 pub type Permission = (&'static str, &'static str, &'static str);
 
 /// Asks the API server in a single command which of these permissions the user has.
-pub fn access_reviews(target: &Target, rights: &[Permission]) -> CommandSpec {
-    let reviews: Vec<Value> = rights.iter().map(|right| access_review(target, right)).collect();
+pub fn access_reviews(target: &Target, permissions: &[Permission]) -> CommandSpec {
+    let reviews: Vec<Value> = permissions.iter().map(|permission| access_review(target, permission)).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": reviews});
     create(target, vec![StdinPart::Text(list.to_string())])
 }
@@ -27,18 +28,43 @@ fn access_review(target: &Target, (verb, group, resource): &Permission) -> Value
     })
 }
 
-/// Returns the permissions that the user lacks, such as `create statefulsets`.
-pub fn denied(reply: &CommandOutput) -> Vec<String> {
-    let answers = items(reply);
-    let denied = answers.iter().filter(|review| review["status"]["allowed"] == json!(false));
-    denied.map(|review| attributes_in_words(&review["spec"]["resourceAttributes"])).collect()
+#[derive(Deserialize)]
+struct AccessReview {
+    spec: ReviewSpec,
+    status: ReviewStatus,
 }
 
-fn attributes_in_words(attributes: &Value) -> String {
-    let text = |key: &str| attributes[key].as_str().unwrap_or_default().to_owned();
-    let subresource = text("subresource");
-    let slash = if subresource.is_empty() { "" } else { "/" };
-    format!("{} {}{slash}{subresource}", text("verb"), text("resource"))
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReviewSpec {
+    resource_attributes: ResourceAttributes,
+}
+
+#[derive(Deserialize)]
+struct ResourceAttributes {
+    verb: String,
+    resource: String,
+    #[serde(default)]
+    subresource: String,
+}
+
+#[derive(Deserialize)]
+struct ReviewStatus {
+    allowed: bool,
+}
+
+/// Returns the permissions that the user lacks, such as `create statefulsets`. A review without a usable answer denies
+/// nothing: the call that lacks the permission then fails with its own error.
+pub fn denied(reply: &CommandOutput) -> Vec<String> {
+    let mut denied = Vec::new();
+    for review in items(reply).iter().flat_map(objects::read::<AccessReview>) {
+        if !review.status.allowed {
+            let ResourceAttributes { verb, resource, subresource } = review.spec.resource_attributes;
+            let slash = if subresource.is_empty() { "" } else { "/" };
+            denied.push(format!("{verb} {resource}{slash}{subresource}"));
+        }
+    }
+    denied
 }
 
 /// Returns a permission for people, such as `create pods/exec`.
@@ -67,42 +93,38 @@ pub fn required_by(call: &CommandSpec) -> Vec<Permission> {
     if call.program != Program::Kubectl {
         return Vec::new();
     }
-    match behind_the_target(&words) {
+    match skip_target_flags(&words) {
         ["exec", ..] => vec![("get", "", "pods"), ("create", "", "pods/exec")],
         ["logs", ..] => vec![("list", "", "pods"), ("get", "", "pods/log")],
         ["scale", ..] => vec![("patch", "apps", "statefulsets/scale")],
-        ["get", kinds, "--selector", ..] => on(&["list"], kinds.split(',')),
-        ["wait", rest @ ..] => on(&["list", "watch"], named(rest)),
-        ["delete", rest @ ..] => on(&["delete"], named(rest)),
-        ["patch" | "annotate", rest @ ..] => on(&["patch"], named(rest)),
-        ["apply", ..] => on(&["create", "patch"], fed(call).iter().map(String::as_str)),
+        ["get", kinds, "--selector", ..] => permissions_for(&["list"], kinds.split(',')),
+        ["wait", rest @ ..] => permissions_for(&["list", "watch"], kinds_in(rest)),
+        ["delete", rest @ ..] => permissions_for(&["delete"], kinds_in(rest)),
+        ["patch" | "annotate", rest @ ..] => permissions_for(&["patch"], kinds_in(rest)),
+        ["apply", ..] => {
+            let manifest = serde_json::from_str(&call.stdin.to_string()).unwrap_or_default();
+            permissions_for(&["create", "patch"], members(manifest).iter().map(objects::kind))
+        }
         _ => Vec::new(),
     }
 }
 
-fn behind_the_target<'a>(words: &'a [&'a str]) -> &'a [&'a str] {
+fn skip_target_flags<'a>(words: &'a [&'a str]) -> &'a [&'a str] {
     match words {
-        ["--kubeconfig" | "--context" | "--namespace", _, rest @ ..] => behind_the_target(rest),
+        ["--kubeconfig" | "--context" | "--namespace", _, rest @ ..] => skip_target_flags(rest),
         own => own,
     }
 }
 
-fn on<'a>(verbs: &[&'static str], kinds: impl Iterator<Item = &'a str>) -> Vec<Permission> {
+fn permissions_for<'a>(verbs: &[&'static str], kinds: impl Iterator<Item = &'a str>) -> Vec<Permission> {
     let each = |(group, resource)| verbs.iter().map(move |&verb| (verb, group, resource));
     kinds.filter_map(resource).flat_map(each).collect()
 }
 
 /// Returns the kinds in arguments such as `statefulset q` or `pod/q-0 pod/q-1`.
-fn named<'a>(words: &'a [&'a str]) -> impl Iterator<Item = &'a str> {
+fn kinds_in<'a>(words: &'a [&'a str]) -> impl Iterator<Item = &'a str> {
     let first = words.first().filter(|word| !word.contains('/')).copied();
     first.into_iter().chain(words.iter().filter_map(|word| Some(word.split_once('/')?.0)))
-}
-
-/// Returns the kinds in the manifest that the command reads from standard input.
-fn fed(call: &CommandSpec) -> Vec<String> {
-    let manifest: Value = serde_json::from_str(&call.stdin.to_string()).unwrap_or_default();
-    let objects = manifest["items"].as_array().cloned().unwrap_or_else(|| vec![manifest]);
-    objects.iter().filter_map(|object| object["kind"].as_str().map(str::to_owned)).collect()
 }
 
 #[cfg(test)]
@@ -133,10 +155,10 @@ mod tests {
             ("get --ignore-not-found pod/q-0", ""),
             ("delete --raw /apis/coordination.k8s.io/v1/namespaces/n/leases/q", ""),
         ];
-        for (line, rights) in cases {
+        for (line, permissions) in cases {
             let call = CommandSpec::new(Program::Kubectl, line.split(' '));
             let said: Vec<String> = required_by(&call).iter().map(in_words).collect();
-            assert_eq!(said.join(", "), rights, "{line}");
+            assert_eq!(said.join(", "), permissions, "{line}");
         }
         let list = json!({"kind": "List", "items": [{"kind": "Pod"}]}).to_string();
         let call =

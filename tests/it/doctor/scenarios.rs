@@ -106,7 +106,7 @@ impl Scenario {
             probes: self.probes.iter().take(self.replicas).map(|text| Some(said(text))).collect(),
         };
         let release = serde_json::from_value(self.release.clone()).ok();
-        let observed = ClusterState { release, ..ClusterState::of(&objects, &names) };
+        let observed = ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
         Snapshot::of(
             SnapshotInput { observed, objects, heard, now: self.now },
             &profile,

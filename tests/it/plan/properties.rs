@@ -4,14 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use proptest::prelude::*;
+use serde_json::json;
 
-use mqctl::cluster::{Access, ClusterState, Existence, StatefulSet, VolumeClaim};
+use mqctl::cluster::{ClusterState, Existence, StatefulSet};
 use mqctl::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::plan::install::install;
 use mqctl::plan::release_change::{Operation, OptIns, ReleaseChange};
 use mqctl::plan::{Impact, Plan, delete};
 use mqctl::profile::{self, Profile, Release};
 use mqctl::tools::helm::HelmRelease;
+use mqctl::tools::kubectl::objects;
 use mqctl::tools::process::{CommandSpec, Program};
 use mqctl::tools::secret::{SecretKind, SecretStore};
 use mqctl::tools::secrets_file;
@@ -56,15 +58,10 @@ impl Made {
     }
 
     fn observed(&self) -> ClusterState {
-        let claim = |n: u32| VolumeClaim {
-            name: format!("data-prodmq-{n}"),
-            created: String::new(),
-            size: "8Gi".into(),
-            class: "standard".into(),
-            phase: "Bound".into(),
-            volume: String::new(),
-            deleted: None,
-            access: Access::ReadWriteOnce,
+        let claim = |n: u32| {
+            let metadata = json!({"name": format!("data-prodmq-{n}")});
+            let spec = json!({"storageClassName": "standard", "resources": {"requests": {"storage": "8Gi"}}});
+            objects::read(&json!({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}})).unwrap()
         };
         ClusterState {
             release: self.release.map(release),

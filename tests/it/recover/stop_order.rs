@@ -7,6 +7,7 @@ use insta::assert_snapshot;
 use mqctl::recovery::evidence::{Evidence, NodeEvidence, Quorum, ReadingSource, Verdict};
 use mqctl::recovery::node_reading::{MetadataStore, NodeReading, RaftPosition, VmReport};
 use mqctl::recovery::shutdown_order::{Confidence, ShutdownOrder};
+use mqctl::tools::kubectl::objects;
 use mqctl::tools::timestamp::Timestamp;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/evidence");
@@ -297,7 +298,7 @@ mod kept {
     fn through_the_cluster(kept: &SavedReadings) -> SavedReadings {
         let mut object = kept.object("q-mqctl-evidence", "q");
         object["metadata"]["resourceVersion"] = json!("7");
-        let read = SavedReadings::read(&object);
+        let read = SavedReadings::read(&objects::read(&object).unwrap());
         assert_eq!(read.object("q-mqctl-evidence", "q"), object, "who writes in between is noticed by the version");
         read
     }
@@ -357,6 +358,9 @@ mod kept {
         let running = NodeReading { vm: Some(running), ..readings("decay-4").remove(0) };
         let blank = NodeReading::blank("rmq-1", Timestamp::default());
         assert_eq!(SavedReadings::default().merge(&[running, blank]), (SavedReadings::default(), SaveEffect::Nothing));
-        assert_eq!(SavedReadings::read(&json!({"data": {"evidence.json": "not ours"}})), SavedReadings::default());
+        assert_eq!(
+            SavedReadings::read(&objects::read(&json!({"data": {"evidence.json": "not ours"}})).unwrap()),
+            SavedReadings::default()
+        );
     }
 }

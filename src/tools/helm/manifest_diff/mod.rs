@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::tools::kubectl::objects::{self, kind};
 use crate::tools::secret::in_values::{MASK, masked};
 use crate::tools::yaml;
 
@@ -69,7 +70,7 @@ const CHECKSUM: &str = ".annotations.checksum/";
 impl ManifestDiff {
     /// Compares two manifests, which are YAML documents as helm stores them.
     pub fn between(old: &str, new: &str) -> Self {
-        Self::of(yaml::parse_documents(old), yaml::parse_documents(new))
+        Self::between_objects(yaml::parse_documents(old), yaml::parse_documents(new))
     }
 
     /// Compares two manifests, but ignores what also differs between two renderings of the new one. These are
@@ -84,11 +85,11 @@ impl ManifestDiff {
                 keep_generated(&before, object, &again);
             }
         }
-        Self::of(old, new)
+        Self::between_objects(old, new)
     }
 
-    fn of(old: Vec<Value>, new: Vec<Value>) -> Self {
-        let (old, new) = (plain(old), plain(new));
+    fn between_objects(old: Vec<Value>, new: Vec<Value>) -> Self {
+        let (old, new) = (normalize(old), normalize(new));
         let mut changes = Self::default();
         for object in &new {
             match old.iter().find(|o| object_name(o) == object_name(object)) {
@@ -96,7 +97,7 @@ impl ManifestDiff {
                 None => changes.push(object, ChangeKind::Created, Vec::new()),
             }
         }
-        for object in old.iter().filter(|o| !new.iter().any(|n| object_name(n) == object_name(o)) && !stays(o)) {
+        for object in old.iter().filter(|o| !new.iter().any(|n| object_name(n) == object_name(o)) && !is_kept(o)) {
             changes.push(object, ChangeKind::Removed, Vec::new());
         }
         changes
@@ -114,15 +115,16 @@ impl ManifestDiff {
         self.immutable.push(POLICY.to_owned());
         let field = FieldChange { path: POLICY.to_owned(), from: Some(from), to: Some(to) };
         match self.objects.iter_mut().find(|change| change.object == object_name(rendered)) {
-            Some(change) => change.put(field),
+            Some(change) => change.set_field(field),
             None => self.push(rendered, ChangeKind::Changed, vec![field]),
         }
     }
 
     /// Masks all values of an object if one of them contains a secret, because the previous value may be a secret, too.
     pub(crate) fn redact(&mut self, is_secret: &dyn Fn(&str) -> bool) {
-        let tells = |field: &FieldChange| [&field.from, &field.to].into_iter().flatten().any(|text| is_secret(text));
-        for change in self.objects.iter_mut().filter(|change| change.fields.iter().any(tells)) {
+        let has_secret =
+            |field: &FieldChange| [&field.from, &field.to].into_iter().flatten().any(|text| is_secret(text));
+        for change in self.objects.iter_mut().filter(|change| change.fields.iter().any(has_secret)) {
             change.fields.iter_mut().for_each(FieldChange::mask);
         }
     }
@@ -136,15 +138,15 @@ impl ManifestDiff {
         if before != after {
             let shown = (masked(before), masked(after));
             let old = Side { value: before, shown: &shown.0 };
-            differ(&mut fields, "", old, Side { value: after, shown: &shown.1 });
+            diff_values(&mut fields, "", old, Side { value: after, shown: &shown.1 });
         }
-        if after["kind"] == "Secret" {
+        if kind(after) == "Secret" {
             fields.iter_mut().for_each(FieldChange::mask);
         }
         if !fields.is_empty() {
             self.push(after, ChangeKind::Changed, fields);
         }
-        if after["kind"] == "StatefulSet" {
+        if kind(after) == "StatefulSet" {
             self.restarts_pods |= before["spec"]["template"] != after["spec"]["template"];
             self.immutable.extend(immutable(&before["spec"], &after["spec"]));
         }
@@ -172,13 +174,13 @@ fn keep_generated(deployed: &Value, new: &mut Value, again: &Value) {
 }
 
 /// Returns whether helm keeps the object although it no longer belongs to the release.
-fn stays(object: &Value) -> bool {
-    object["metadata"]["annotations"][RESOURCE_POLICY] == "keep"
+fn is_kept(object: &Value) -> bool {
+    objects::annotation(object, RESOURCE_POLICY) == Some("keep")
 }
 
 /// Removes the fields that the API server adds to volume claim templates itself, because they are no real difference.
-fn plain(mut objects: Vec<Value>) -> Vec<Value> {
-    for object in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
+fn normalize(mut objects: Vec<Value>) -> Vec<Value> {
+    for object in objects.iter_mut().filter(|object| kind(object) == "StatefulSet") {
         let templates = object.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
         for template in templates.into_iter().flatten().filter_map(Value::as_object_mut) {
             template.remove("apiVersion");
@@ -198,12 +200,11 @@ fn immutable(before: &Value, after: &Value) -> Vec<String> {
 
 /// Returns kind and name, such as `Service/prodmq`.
 pub(crate) fn object_name(object: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    format!("{}/{}", text(&object["kind"]), text(&object["metadata"]["name"]))
+    format!("{}/{}", kind(object), objects::name(object))
 }
 
 impl ObjectChange {
-    fn put(&mut self, field: FieldChange) {
+    fn set_field(&mut self, field: FieldChange) {
         match self.fields.iter_mut().find(|one| one.path == field.path) {
             Some(one) => *one = field,
             None => self.fields.push(field),
@@ -250,7 +251,7 @@ impl Side<'_> {
     }
 }
 
-fn differ(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+fn diff_values(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
     let derived = DERIVED.iter().any(|derived| path.ends_with(derived)) || path.contains(CHECKSUM);
     if before.value == after.value || derived {
         return;
@@ -262,14 +263,14 @@ fn differ(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Si
             keys.dedup();
             for key in keys {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-                differ(fields, &path, before.get(key), after.get(key));
+                diff_values(fields, &path, before.get(key), after.get(key));
             }
         }
-        (Value::Array(old), Value::Array(new)) if named(old) && named(new) => {
-            differ_by_name(fields, path, before, after);
+        (Value::Array(old), Value::Array(new)) if has_named_items(old) && has_named_items(new) => {
+            diff_by_name(fields, path, before, after);
         }
         (Value::String(old), Value::String(new)) if old.contains('\n') || new.contains('\n') => {
-            differ_by_line(fields, path, before, after);
+            diff_by_line(fields, path, before, after);
         }
         _ => fields.push(field(path, before.text(after), after.text(before))),
     }
@@ -280,12 +281,12 @@ pub(crate) fn item_name(item: &Value) -> Option<&str> {
     item["name"].as_str().or_else(|| item["metadata"]["name"].as_str())
 }
 
-fn named(list: &[Value]) -> bool {
+fn has_named_items(list: &[Value]) -> bool {
     list.iter().all(|item| item_name(item).is_some())
 }
 
 /// Compares lists of containers, variables or volumes. Items are matched by name, because their order may change.
-fn differ_by_name(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+fn diff_by_name(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
     let mut names: Vec<&str> = Vec::new();
     for name in [before, after].iter().filter_map(|side| side.value.as_array()).flatten().filter_map(item_name) {
         if !names.contains(&name) {
@@ -293,13 +294,13 @@ fn differ_by_name(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, a
         }
     }
     for name in names {
-        differ(fields, &format!("{path}[{name}]"), before.item(name), after.item(name));
+        diff_values(fields, &format!("{path}[{name}]"), before.item(name), after.item(name));
     }
 }
 
 /// Compares texts of several lines, such as a file in a ConfigMap, and reports each removed and each added line. If the
 /// secrets in a text cannot be separated from the rest, the whole text is masked.
-fn differ_by_line(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+fn diff_by_line(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
     let text = |value: &'_ Value| value.as_str().unwrap_or_default().to_owned();
     let (old, new) = (text(before.shown), text(after.shown));
     if old == MASK || new == MASK {

@@ -6,6 +6,22 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
+use crate::tools::process::CommandOutput;
+
+pub use config::{ConfigMap, SecretObject};
+pub use event::Event;
+pub use namespace::Namespace;
+pub use service::{Service, ServicePort};
+pub use volume_claim::VolumeClaim;
+
+mod config;
+mod event;
+mod namespace;
+mod service;
+mod volume_claim;
+
 /// The `metadata` of an object. Times are RFC 3339 in UTC.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
@@ -40,6 +56,40 @@ pub fn parse<T: DeserializeOwned>(object: &Value) -> serde_json::Result<T> {
     let mut object = object.clone();
     remove_nulls(&mut object);
     T::deserialize(&object)
+}
+
+/// Parses a whole object.
+///
+/// # Errors
+/// A field has another type than Kubernetes defines. The error leaves out serde's message, which may quote a secret.
+pub fn read<T: DeserializeOwned>(object: &Value) -> Result<T, Failure> {
+    parse(object).map_err(|_| {
+        let text = format!("cannot read `{}/{}`: a field has an unexpected type", kind(object), name(object));
+        Failure::new(ExitCode::Unreachable, text)
+    })
+}
+
+/// Parses all objects in the output of kubectl.
+///
+/// # Errors
+/// As `read`.
+pub fn read_all<T: DeserializeOwned>(reply: &CommandOutput) -> Result<Vec<T>, Failure> {
+    super::items(reply).iter().map(read).collect()
+}
+
+/// Returns the kind of an unparsed object.
+pub fn kind(object: &Value) -> &str {
+    object["kind"].as_str().unwrap_or_default()
+}
+
+/// Returns the name of an unparsed object.
+pub fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+/// Returns an annotation of an unparsed object.
+pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][key].as_str()
 }
 
 fn remove_nulls(value: &mut Value) {

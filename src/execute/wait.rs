@@ -4,14 +4,15 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use serde_json::Value;
 
+use crate::cluster::events;
 use crate::cluster::{Pod, PodState, StatefulSet};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
 use crate::execute::execution::{CONTINUE, Execution, timed_out};
 use crate::plan::Condition;
+use crate::tools::kubectl::objects;
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::process::CommandSpec;
 use crate::tools::units::format_duration;
@@ -19,11 +20,11 @@ use crate::tools::{kubectl, rabbitmq};
 
 /// The shortest pause between two checks. A check starts one or two kubectl processes, and each takes 0.1 s of CPU
 /// time.
-const PAUSE: Duration = Duration::from_secs(1);
+const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// The pause is at least this many times as long as the last check took. A slow check shows that this computer is busy.
 /// If the cluster runs on it, the brokers need the CPU time to boot.
-const REST: u32 = 3;
-const LONGEST: Duration = Duration::from_secs(5);
+const PAUSE_FACTOR: u32 = 3;
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// The number of log lines that the error shows for a pod that is not ready.
 const LAST_LINES: usize = 5;
 
@@ -71,8 +72,8 @@ fn until(run: &Execution<'_>, is_shown: impl Fn(&Pod) -> bool, is_done: impl Fn(
 
 /// Waits until `accepts` accepts the state of each of these pods.
 fn until_each(run: &Execution<'_>, pods: &[String], accepts: impl Fn(&PodState) -> bool) -> Result<()> {
-    let is_one = |pod: &Pod| pods.contains(&pod.name);
-    until(run, is_one, |state| state.pods.iter().filter(|pod| is_one(pod)).all(|pod| accepts(&pod.state)))
+    let is_awaited = |pod: &Pod| pods.contains(&pod.name);
+    until(run, is_awaited, |state| state.pods.iter().filter(|pod| is_awaited(pod)).all(|pod| accepts(&pod.state)))
 }
 
 fn show(run: &Execution<'_>, pod: &str, state: &PodState) {
@@ -168,19 +169,19 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     if reached { Ok(()) } else { Err(timed_out(text).into()) }
 }
 
-/// Calls `ask` until it returns `Some(true)`, or the limit expires. `None` means that the API server did not answer. It
+/// Calls `check` until it returns `Some(true)`, or the limit expires. `None` means that the API server did not answer. It
 /// may be restarting, so the wait continues. The user is told when the API server stops answering and when it answers
 /// again.
 #[expect(clippy::disallowed_methods, reason = "door: the wait has a limit")]
 pub(super) fn poll(
     run: &Execution<'_>,
     limit: Duration,
-    mut ask: impl FnMut() -> Result<Option<bool>>,
+    mut check: impl FnMut() -> Result<Option<bool>>,
 ) -> Result<bool> {
     let end = Instant::now() + limit;
     loop {
         let begun = Instant::now();
-        let answer = tolerate_outage(ask(), run.progress.is_server_unreachable())?;
+        let answer = tolerate_outage(check(), run.progress.is_server_unreachable())?;
         let took = begun.elapsed();
         run.progress.set_server_reachable(answer.is_some());
         if answer == Some(true) {
@@ -189,16 +190,16 @@ pub(super) fn poll(
         if Instant::now() >= end {
             return if answer.is_none() { Err(unreachable(limit)) } else { Ok(false) };
         }
-        interruptible_sleep(PAUSE.max(took * REST).min(LONGEST), &|| run.context.interrupted());
+        interruptible_sleep(MIN_PAUSE.max(took * PAUSE_FACTOR).min(MAX_PAUSE), &|| run.context.interrupted());
         run.context.stop_if_interrupted()?;
     }
 }
 
 /// Ignores denied permissions after an outage. An API server that has just restarted denies every request until it has
 /// loaded its authorization rules.
-fn tolerate_outage(answer: Result<Option<bool>>, away: bool) -> Result<Option<bool>> {
+fn tolerate_outage(answer: Result<Option<bool>>, was_unreachable: bool) -> Result<Option<bool>> {
     answer.or_else(|error| match error::outcome_of(&error) {
-        ExitCode::PermissionDenied if away => Ok(None),
+        ExitCode::PermissionDenied if was_unreachable => Ok(None),
         _ => Err(error),
     })
 }
@@ -232,7 +233,7 @@ fn read_state(run: &Execution<'_>, last: Option<&ReleaseState>) -> Result<Option
     }
     pods.sort_by(|a, b| a.name.cmp(&b.name));
     let logs = read_logs(run, &mut pods)?;
-    if last.is_some_and(|last| last.pods.iter().any(is_to_come)) {
+    if last.is_some_and(|last| last.pods.iter().any(lacks_container)) {
         explain_creating(run, &mut pods)?;
     }
     Ok(Some(ReleaseState { set, pods, logs }))
@@ -259,7 +260,7 @@ fn read_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<Vec<(String, Strin
 
 /// Returns whether the broker's container is not created yet. Most pods leave this state between two checks, so only
 /// pods that stay in it need an explanation.
-fn is_to_come(pod: &Pod) -> bool {
+fn lacks_container(pod: &Pod) -> bool {
     matches!(pod.state, PodState::Creating(_) | PodState::Rejected(_) | PodState::Missing)
 }
 
@@ -267,15 +268,15 @@ fn is_to_come(pod: &Pod) -> bool {
 /// such as an image pull or a missing volume. For a pod that the API server rejects, it is the reason, such as a quota
 /// or a policy.
 fn explain_creating(run: &Execution<'_>, pods: &mut [Pod]) -> Result<()> {
-    if !pods.iter().any(is_to_come) {
+    if !pods.iter().any(lacks_container) {
         return Ok(());
     }
     let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
-    let events = kubectl::items(&reply);
+    let events = objects::read_all(&reply)?;
     for pod in pods {
         let state = match pod.state {
-            PodState::Creating(_) => newest_event(&events, &pod.uid).map(PodState::Creating),
-            PodState::Missing => refusal(&events, &pod.name).map(PodState::Rejected),
+            PodState::Creating(_) => events::newest_message(&events, &pod.uid).map(PodState::Creating),
+            PodState::Missing => events::pod_rejection(&events, &pod.name).map(PodState::Rejected),
             _ => None,
         };
         if let Some(state) = state {
@@ -283,39 +284,6 @@ fn explain_creating(run: &Execution<'_>, pods: &mut [Pod]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-pub(super) fn newest_event(events: &[Value], uid: &str) -> Option<String> {
-    let of_pod = events.iter().filter(|e| e.pointer("/involvedObject/uid").is_some_and(|u| u == uid));
-    let newest = of_pod.max_by_key(|e| time_of(e).to_owned())?;
-    let message = newest["message"].as_str()?.lines().next()?;
-    let quiet =
-        matches!(newest["reason"].as_str()?, "Scheduled" | "Created" | "Started" | "Killing" | "Pulled" | "Unhealthy");
-    (!quiet).then(|| lower_first(message))
-}
-
-/// Returns why the API server rejects a pod or its volume claim. The event belongs to the StatefulSet, because the pod
-/// does not exist. Only its message names the pod: `create Pod q-0 in StatefulSet q failed error: …` or
-/// `create Claim data-q-0 for Pod q-0 in …`.
-pub(crate) fn refusal(events: &[Value], pod: &str) -> Option<String> {
-    let about = format!("Pod {pod} in");
-    let fits =
-        |m: &&str| m.strip_prefix("create ").and_then(|m| m.split(" StatefulSet ").next()?.find(&about)).is_some();
-    let message = |e: &Value| e["message"].as_str().filter(fits).map(str::to_owned);
-    let refusals = events.iter().filter(|e| e["reason"] == "FailedCreate" && message(e).is_some());
-    let newest = refusals.max_by_key(|e| time_of(e).to_owned())?;
-    // Keep the whole message: the webhook of a policy may explain the required change in the last lines.
-    message(newest).map(|m| m.split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
-/// Returns when the event last occurred.
-pub(crate) fn time_of(event: &Value) -> &str {
-    event["lastTimestamp"].as_str().or_else(|| event["eventTime"].as_str()).unwrap_or_default()
-}
-
-fn lower_first(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or_else(String::new, |c| c.to_lowercase().chain(chars).collect())
 }
 
 /// Returns the error for pods that are not ready in time, with the state and the last log lines of each.
@@ -373,6 +341,3 @@ fn cause(pods: &[Pod]) -> ErrorCode {
         ErrorCode::NotReady
     }
 }
-
-#[cfg(test)]
-mod tests;
