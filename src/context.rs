@@ -129,7 +129,7 @@ impl Context {
                 return Err(Failure { exit_code, unchanged: true, ..failure }.into());
             }
         }
-        if profile.read_names(&yaml::parse_documents(&reply.stdout)) {
+        if profile.read_names(&yaml::parse_documents(&reply.stdout))? {
             return Ok(());
         }
         let text = format!(

@@ -1,8 +1,13 @@
 //! Reads from the objects that a chart renders which names, labels and paths it uses. Pure.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{CONTAINER, PARALLEL};
+use super::CONTAINER;
+use crate::error::Failure;
+use crate::tools::kubectl::objects::container::{Container, VolumeMount};
+use crate::tools::kubectl::objects::pod::PodSpec;
+use crate::tools::kubectl::objects::stateful_set::{ClaimTemplate, StatefulSet};
+use crate::tools::kubectl::objects::{self, labels_with_value};
 use crate::tools::secret::{self, SecretKind};
 use crate::tools::target::INSTANCE;
 
@@ -58,64 +63,57 @@ impl SecretField {
 impl RenderedNames {
     /// Reads the StatefulSet whose pods run this image, and the Services of its pods. `secret` is mqctl's Secret.
     /// Returns `None` if no StatefulSet runs the image.
-    pub(crate) fn read(objects: &[Value], release: &str, image: &str, secret: &str) -> Option<Self> {
-        let runs_image = |set: &&Value| containers(set).iter().any(|container| runs(container, image));
-        let set = objects.iter().filter(|object| object["kind"] == "StatefulSet").find(runs_image)?;
-        let broker = broker(set, image)?;
-        let claim = data_claim(set, broker).map_or("data", |claim| text(&claim["metadata"]["name"]));
-        let mount = items(&broker["volumeMounts"]).iter().find(|mount| mount["name"] == claim);
-        let volume = mount.map_or("/var/lib/rabbitmq", |mount| text(&mount["mountPath"]).trim_end_matches('/'));
-        let headless = text(&set["spec"]["serviceName"]);
-        Some(Self {
-            stateful_set: text(&set["metadata"]["name"]).to_owned(),
-            client_service: client_service(objects, set).unwrap_or(headless).to_owned(),
-            headless_service: headless.to_owned(),
-            claim_template: claim.to_owned(),
-            container: text(&broker["name"]).to_owned(),
-            volume: volume.to_owned(),
-            data_dir: data_dir(broker, volume),
-            pod_labels: set["spec"]["selector"]["matchLabels"].clone(),
-            release_label: release_label(set, release).to_owned(),
-            parallel: set["spec"]["podManagementPolicy"] == PARALLEL,
-            secret_keys: secret_keys(&set["spec"]["template"]["spec"], secret),
-        })
+    pub(crate) fn read(objects: &[Value], release: &str, image: &str, secret: &str) -> Result<Option<Self>, Failure> {
+        for object in objects.iter().filter(|object| object["kind"] == "StatefulSet") {
+            let set: StatefulSet = objects::read(object)?;
+            let pod = &set.spec.template.spec;
+            let runs_image = pod.containers.iter().any(|container| runs(container, image));
+            let Some(broker) = broker(&set, image).filter(|_| runs_image) else { continue };
+            let claim = data_claim(&set, broker).map_or("data", |claim| &claim.metadata.name);
+            let mount = broker.volume_mounts.iter().find(|mount| mount.name == claim);
+            let volume = mount.map_or("/var/lib/rabbitmq", VolumeMount::path);
+            let headless = set.spec.service_name.as_deref().unwrap_or_default();
+            return Ok(Some(Self {
+                stateful_set: set.metadata.name.clone(),
+                client_service: client_service(objects, &set).unwrap_or(headless).to_owned(),
+                headless_service: headless.to_owned(),
+                claim_template: claim.to_owned(),
+                container: broker.name.clone(),
+                volume: volume.to_owned(),
+                data_dir: data_dir(broker, volume),
+                pod_labels: json!(set.spec.selector.match_labels),
+                release_label: release_label(&set, release).to_owned(),
+                parallel: set.spec.is_parallel(),
+                secret_keys: secret_keys(pod, secret),
+            }));
+        }
+        Ok(None)
     }
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn containers(set: &Value) -> &[Value] {
-    items(&set["spec"]["template"]["spec"]["containers"])
-}
-
-fn runs(container: &Value, image: &str) -> bool {
-    [':', '@'].iter().any(|end| text(&container["image"]).contains(&format!("{image}{end}")))
+fn runs(container: &Container, image: &str) -> bool {
+    let actual = container.image.as_deref().unwrap_or_default();
+    [':', '@'].iter().any(|end| actual.contains(&format!("{image}{end}")))
 }
 
 /// Finds the broker's container by its name, or else by its image, because the pod may also have sidecars.
-pub(crate) fn broker<'a>(set: &'a Value, image: &str) -> Option<&'a Value> {
-    let containers = containers(set);
-    let by_name = containers.iter().find(|container| container["name"] == CONTAINER);
-    by_name.or_else(|| containers.iter().find(|container| runs(container, image))).or(containers.first())
+pub(crate) fn broker<'a>(set: &'a StatefulSet, image: &str) -> Option<&'a Container> {
+    let pod = &set.spec.template.spec;
+    let by_image = pod.containers.iter().find(|container| runs(container, image));
+    pod.container(CONTAINER).or(by_image).or(pod.containers.first())
 }
 
 /// Returns the claim template of the volume with the broker's data, or `None` if it is not clear which one that is.
-pub(crate) fn data_claim<'a>(set: &'a Value, broker: &Value) -> Option<&'a Value> {
-    let claims = items(&set["spec"]["volumeClaimTemplates"]);
-    let data = variable(broker, "RABBITMQ_MNESIA_BASE").or_else(|| variable(broker, "RABBITMQ_MNESIA_DIR"));
+pub(crate) fn data_claim<'a>(set: &'a StatefulSet, broker: &Container) -> Option<&'a ClaimTemplate> {
+    let claims = set.spec.volume_claim_templates.as_slice();
+    let data = broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
     let contains_data = |path: &str| match data {
         Some(data) => data.starts_with(path),
         None => path.contains("lib/rabbitmq") || path.contains("mnesia"),
     };
-    let mounts = items(&broker["volumeMounts"]).iter().filter(|mount| contains_data(text(&mount["mountPath"])));
-    let names: Vec<&Value> = mounts.map(|mount| &mount["name"]).collect();
-    let mounted: Vec<&Value> = claims.iter().filter(|claim| names.contains(&&claim["metadata"]["name"])).collect();
+    let mounts = broker.volume_mounts.iter().filter(|mount| contains_data(mount.path()));
+    let names: Vec<&String> = mounts.map(|mount| &mount.name).collect();
+    let mounted: Vec<_> = claims.iter().filter(|claim| names.contains(&&claim.metadata.name)).collect();
     match (&mounted[..], claims) {
         ([claim], _) => Some(claim),
         (_, [claim]) => Some(claim),
@@ -123,13 +121,9 @@ pub(crate) fn data_claim<'a>(set: &'a Value, broker: &Value) -> Option<&'a Value
     }
 }
 
-fn variable<'a>(container: &'a Value, name: &str) -> Option<&'a str> {
-    items(&container["env"]).iter().find(|variable| variable["name"] == name)?["value"].as_str()
-}
-
 /// Returns the folder of the data folders. By default, RabbitMQ's official image has it in /var/lib/rabbitmq.
-fn data_dir(broker: &Value, volume: &str) -> String {
-    match variable(broker, "RABBITMQ_MNESIA_BASE") {
+fn data_dir(broker: &Container, volume: &str) -> String {
+    match broker.variable("RABBITMQ_MNESIA_BASE") {
         Some(folder) => folder.trim_end_matches('/').to_owned(),
         None if volume.ends_with("/mnesia") => volume.to_owned(),
         None => format!("{volume}/mnesia"),
@@ -137,46 +131,38 @@ fn data_dir(broker: &Value, volume: &str) -> String {
 }
 
 /// Returns the Service that leads clients to the pods: it has an address of its own and a port for AMQP.
-fn client_service<'a>(objects: &'a [Value], set: &Value) -> Option<&'a str> {
-    let labels = &set["spec"]["template"]["metadata"]["labels"];
+fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str> {
+    let pod = &set.spec.template.metadata;
     let service = objects.iter().find(|object| {
         let mut selector = object["spec"]["selector"].as_object().into_iter().flatten();
         object["kind"] == "Service"
             && object["spec"]["clusterIP"] != "None"
-            && selector.all(|(label, value)| labels[label] == *value)
-            && items(&object["spec"]["ports"]).iter().any(|port| port["port"] == 5672 || port["port"] == 5671)
+            && selector.all(|(label, value)| pod.label(label) == value.as_str())
+            && object["spec"]["ports"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|port| port["port"] == 5672 || port["port"] == 5671)
     })?;
     service["metadata"]["name"].as_str()
 }
 
 /// Returns a label of the StatefulSet whose value is the release's name, if possible one that its pods have, too.
-fn release_label<'a>(set: &'a Value, release: &str) -> &'a str {
-    let labels = set["metadata"]["labels"].as_object().into_iter().flatten();
-    let labels: Vec<&str> = labels.filter(|(_, value)| *value == release).map(|(label, _)| label.as_str()).collect();
-    let of_pods = &set["spec"]["selector"]["matchLabels"];
-    let shared = labels.iter().find(|label| of_pods[**label] == release);
+fn release_label<'a>(set: &'a StatefulSet, release: &str) -> &'a str {
+    let labels = labels_with_value(&set.metadata.labels, release);
+    let of_pods = labels_with_value(&set.spec.selector.match_labels, release);
+    let shared = labels.iter().find(|label| of_pods.contains(label));
     shared.or(labels.first()).copied().unwrap_or(INSTANCE)
 }
 
 /// Returns the keys that variables and files of the pods read in this Secret. Keys whose content is unclear are left
 /// out.
-fn secret_keys(pod: &Value, secret: &str) -> Vec<(String, SecretField)> {
-    let mut read: Vec<(&Value, &Value)> = Vec::new();
-    for container in items(&pod["initContainers"]).iter().chain(items(&pod["containers"])) {
-        let variables = items(&container["env"]).iter().map(|one| (&one["name"], &one["valueFrom"]["secretKeyRef"]));
-        read.extend(variables.filter(|(_, key)| key["name"] == secret).map(|(name, key)| (name, &key["key"])));
-    }
-    for volume in items(&pod["volumes"]).iter().filter(|volume| volume["secret"]["secretName"] == secret) {
-        read.extend(items(&volume["secret"]["items"]).iter().map(|item| (&item["path"], &item["key"])));
-    }
-    let projected = items(&pod["volumes"]).iter().flat_map(|volume| items(&volume["projected"]["sources"]));
-    for source in projected.map(|source| &source["secret"]).filter(|source| source["name"] == secret) {
-        read.extend(items(&source["items"]).iter().map(|item| (&item["path"], &item["key"])));
-    }
+fn secret_keys(pod: &PodSpec, secret: &str) -> Vec<(String, SecretField)> {
     let mut keys: Vec<(String, SecretField)> = Vec::new();
-    for (name, key) in read.into_iter().map(|(name, key)| (text(name), text(key))) {
+    for used in pod.secret_uses().iter().filter(|used| used.secret == secret) {
+        let Some(key) = used.key else { continue };
         let known = key == "username" || secret::KEYS.iter().any(|(known, _)| *known == key);
-        if let Some(field) = SecretField::from_names(&format!("{key} {name}"))
+        if let Some(field) = SecretField::from_names(&format!("{key} {}", used.name))
             && !known
             && !keys.iter().any(|(other, _)| other == key)
         {

@@ -9,6 +9,8 @@ use crate::error::Failure;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
 use crate::tools::kubectl::annotations::{BOOTED_TAG, MIGRATION, Migration, RECOVERY_ANNOTATION};
+use crate::tools::kubectl::objects::pod::PodSpec;
+use crate::tools::kubectl::objects::stateful_set::{self, StatefulSetSpec};
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
 use crate::tools::secret::{SecretKind, SecretStore};
 
@@ -61,8 +63,7 @@ pub struct StatefulSet {
     pub values_digest: Option<String>,
     /// The revision of the newest pod template. Each pod has its revision as a label.
     pub revision: Option<String>,
-    /// The `spec` of the pod template.
-    pub pod_spec: Value,
+    pub spec: StatefulSetSpec,
     /// Whether all pods are created at once, and not one by one when the previous pod is ready.
     pub parallel: bool,
     /// The strategy of the recovery that is in progress.
@@ -78,25 +79,28 @@ pub struct StatefulSet {
 }
 
 impl StatefulSet {
-    pub fn read(object: &Value) -> Self {
-        let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
-        let replicas = number("/spec/replicas");
-        let seen = number("/status/observedGeneration") >= number("/metadata/generation");
-        Self {
-            replicas: u32::try_from(replicas).unwrap_or(u32::MAX),
-            ready: u32::try_from(number("/status/readyReplicas")).unwrap_or(0),
-            created: created(object),
-            settled: seen && number("/status/updatedReplicas") >= replicas,
-            values_digest: object["metadata"]["annotations"][VALUES_DIGEST].as_str().map(str::to_owned),
-            revision: object.pointer("/status/updateRevision").and_then(Value::as_str).map(str::to_owned),
-            pod_spec: object.pointer("/spec/template/spec").cloned().unwrap_or_default(),
-            parallel: object["spec"]["podManagementPolicy"] == "Parallel",
-            recovery: object["metadata"]["annotations"][RECOVERY_ANNOTATION].as_str().map(str::to_owned),
-            migration: object["metadata"]["annotations"][MIGRATION].as_str().map(Migration::read),
+    pub fn read(object: &Value) -> Result<Self, Failure> {
+        let stateful_set::StatefulSet { metadata, spec, status } = objects::read(object)?;
+        let replicas = spec.replicas.unwrap_or(0);
+        Ok(Self {
+            replicas,
+            ready: status.ready_replicas,
+            settled: status.observed_generation >= metadata.generation && status.updated_replicas >= replicas,
+            values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
+            revision: status.update_revision,
+            parallel: spec.is_parallel(),
+            recovery: metadata.annotations.get(RECOVERY_ANNOTATION).cloned(),
+            migration: metadata.annotation(MIGRATION).map(Migration::read),
             stopped: StopNote::read(object),
-            generation: number("/metadata/generation"),
+            generation: metadata.generation,
+            created: metadata.creation_timestamp,
             manifest: manifest(object),
-        }
+            spec,
+        })
+    }
+
+    pub fn pod_spec(&self) -> &PodSpec {
+        &self.spec.template.spec
     }
 
     /// Returns whether every replica runs the newest template and is ready.
@@ -120,11 +124,15 @@ fn manifest(object: &Value) -> Value {
     manifest
 }
 
-fn created(object: &Value) -> String {
-    object.pointer("/metadata/creationTimestamp").and_then(Value::as_str).unwrap_or_default().to_owned()
-}
-
 impl ClusterState {
+    pub fn stateful_set_spec(&self) -> Option<&StatefulSetSpec> {
+        Some(&self.stateful_set.as_ref()?.spec)
+    }
+
+    pub fn pod_spec(&self) -> Option<&PodSpec> {
+        self.stateful_set.as_ref().map(StatefulSet::pod_spec)
+    }
+
     /// Returns the cluster to which the messages are being moved.
     pub fn migration(&self) -> Option<&Migration> {
         self.stateful_set.as_ref()?.migration.as_ref()
@@ -261,15 +269,16 @@ impl ClusterState {
         let is = |other: &str| name == other;
         self.assigns_users |= OPENSHIFT_ANNOTATIONS.iter().any(|key| objects::annotation(object, key).is_some());
         match objects::kind(object) {
-            "StatefulSet" if is(&names.stateful_set) => self.stateful_set = Some(StatefulSet::read(object)),
+            "StatefulSet" if is(&names.stateful_set) => self.stateful_set = Some(StatefulSet::read(object)?),
             "Pod" if names.volume_readers.iter().any(|reader| is(reader)) => {
                 self.leftover_readers.push(name.to_owned());
             }
             "ConfigMap" if is(&names.start_gate) => self.pods_held_back = true,
             "ConfigMap" if is(&names.evidence) => self.evidence = Some(objects::read(object)?),
             "Pod" if names.is_broker_pod(name) => {
-                self.pods.push(Pod::read(object, &names.container));
-                self.nodes.extend(node_address(object).filter(|node| !self.nodes.contains(node)));
+                let pod = Pod::read(object, &names.container)?;
+                self.nodes.extend(pod.object.status.host_ip.clone().filter(|node| !self.nodes.contains(node)));
+                self.pods.push(pod);
             }
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "Service" if is(&names.external_service) => self.external = Some(objects::read(object)?),
@@ -334,11 +343,6 @@ impl ClusterState {
     pub fn has_existing_data(&self) -> bool {
         self.stateful_set.is_some() || !self.claims.is_empty()
     }
-}
-
-/// Returns the address of the Kubernetes node that a pod runs on.
-pub fn node_address(pod: &Value) -> Option<String> {
-    pod["status"]["hostIP"].as_str().map(str::to_owned)
 }
 
 fn read_secret(object: &SecretObject) -> SecretStore {

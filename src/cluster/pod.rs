@@ -2,20 +2,24 @@
 
 use std::fmt;
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::error::Failure;
+use crate::tools::kubectl::objects;
+use crate::tools::kubectl::objects::pod::{self, ContainerState, ContainerStatus, PodStatus, StateDetails};
 use crate::tools::rabbitmq::BootPhase;
 
 /// A pod of the release.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {
     pub name: String,
     /// The id that distinguishes this pod from an earlier one with the same name.
     pub uid: String,
     /// The revision of the pod template that it was created from.
     pub revision: Option<String>,
-    /// The pod's metadata and `spec`, including what Kubernetes added.
+    /// The pod as Kubernetes returns it; empty if it does not exist.
+    pub object: pod::Pod,
+    /// All fields of the pod, for the comparison with a template.
     pub manifest: Value,
     pub state: PodState,
     pub restarts: u64,
@@ -34,66 +38,11 @@ pub struct Pod {
     pub ipv6_only: Option<String>,
 }
 
-/// The fields of a pod's `status` that mqctl reads.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PodStatus {
-    conditions: Vec<PodCondition>,
-    init_container_statuses: Vec<ContainerStatus>,
-    container_statuses: Vec<ContainerStatus>,
-    #[serde(rename = "podIP")]
-    ip: Option<String>,
-    #[serde(rename = "podIPs")]
-    ips: Vec<PodAddress>,
-}
-
-#[derive(Deserialize)]
-struct PodAddress {
-    ip: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PodCondition {
-    #[serde(rename = "type")]
-    kind: String,
-    status: String,
-    message: String,
-    last_transition_time: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ContainerStatus {
-    name: String,
-    ready: bool,
-    restart_count: u64,
-    state: ContainerState,
-    last_state: ContainerState,
-}
-
-/// Kubernetes sets one of these fields, or none.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ContainerState {
-    waiting: Option<StateDetails>,
-    running: Option<StateDetails>,
-    terminated: Option<StateDetails>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct StateDetails {
-    reason: String,
-    message: String,
-    started_at: Option<String>,
-    exit_code: i64,
-}
-
 /// How far the start of a pod has come, as Kubernetes reports it. `Booting` contains the phase that the broker reports.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PodState {
     /// Not created (yet).
+    #[default]
     Missing,
     /// Not created, because a quota or a policy of the cluster refuses it. Contains the API server's message.
     Rejected(String),
@@ -120,13 +69,13 @@ impl fmt::Display for PodState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Missing => f.write_str("not created yet"),
-            Self::Unschedulable(words) => write!(f, "cannot be scheduled: {words}"),
+            Self::Unschedulable(message) => write!(f, "cannot be scheduled: {message}"),
             Self::HeldBack => f.write_str("at the start gate"),
-            Self::ImagePullFailed(words) => write!(f, "image: {words}"),
-            Self::Unstartable(words) => write!(f, "cannot start: {words}"),
-            Self::Creating(words) | Self::Rejected(words) => f.write_str(words),
+            Self::ImagePullFailed(message) => write!(f, "image: {message}"),
+            Self::Unstartable(message) => write!(f, "cannot start: {message}"),
+            Self::Creating(message) | Self::Rejected(message) => f.write_str(message),
             Self::Booting(phase) => write!(f, "{phase}"),
-            Self::Crashed(words) => write!(f, "crashed: {words}"),
+            Self::Crashed(message) => write!(f, "crashed: {message}"),
             Self::Terminating => f.write_str("stopping"),
             Self::Ready => f.write_str("ready"),
         }
@@ -153,28 +102,31 @@ impl PodState {
 }
 
 impl Pod {
-    /// Reads a pod. `name` is the name of the broker's container.
-    pub fn read(object: &Value, name: &str) -> Self {
-        let (metadata, spec) = (&object["metadata"], &object["spec"]);
-        let text = |value: &Value| value.as_str().map(str::to_owned);
-        let status = PodStatus::deserialize(&object["status"]).unwrap_or_default();
-        let broker = status.container_statuses.iter().find(|container| container.name == name);
+    /// Reads a pod. `container` is the name of the broker's container.
+    pub fn read(manifest: &Value, container: &str) -> Result<Self, Failure> {
+        let object: pod::Pod = objects::read(manifest)?;
+        let pod::Pod { metadata, spec, status } = &object;
+        let broker = status.container(container);
         let started = broker.and_then(ContainerStatus::started);
-        let containers = spec["containers"].as_array().into_iter().flatten();
-        Self {
-            name: text(&metadata["name"]).unwrap_or_default(),
-            uid: text(&metadata["uid"]).unwrap_or_default(),
-            revision: text(&metadata["labels"]["controller-revision-hash"]),
-            manifest: json!({"metadata": metadata, "spec": spec}),
-            state: if metadata["deletionTimestamp"].is_null() { status.state(broker) } else { PodState::Terminating },
+        Ok(Self {
+            name: metadata.name.clone(),
+            uid: metadata.uid.clone(),
+            revision: metadata.label("controller-revision-hash").map(str::to_owned),
+            manifest: manifest.clone(),
+            state: if metadata.deletion_timestamp.is_none() { status.state(broker) } else { PodState::Terminating },
             restarts: broker.map_or(0, |broker| broker.restart_count),
             boot: started.and_then(|started| status.boot_seconds(started)),
             started: started.map(str::to_owned),
-            full_stop_announced: metadata["annotations"]["mqctl/stopping"] == "true",
-            image: containers.filter(|container| container["name"] == name).find_map(|broker| text(&broker["image"])),
-            node: text(&spec["nodeName"]),
+            full_stop_announced: metadata.annotation("mqctl/stopping") == Some("true"),
+            image: spec.container(container).and_then(|broker| broker.image.clone()),
+            node: spec.node_name.clone(),
             ipv6_only: status.ipv6_only(),
-        }
+            object,
+        })
+    }
+
+    pub fn exists(&self) -> bool {
+        !matches!(self.state, PodState::Missing | PodState::Rejected(_))
     }
 
     pub fn ordinal(&self) -> Option<usize> {
@@ -183,7 +135,7 @@ impl Pod {
 
     /// Returns a pod that should exist but does not.
     pub fn missing(name: &str) -> Self {
-        Self { state: PodState::Missing, manifest: Value::Null, ..Self::read(&json!({"metadata": {"name": name}}), "") }
+        Self { name: name.to_owned(), ..Self::default() }
     }
 
     /// Returns the tag of the broker's image, with its digest if it has one.
@@ -207,8 +159,7 @@ pub(crate) fn image_parts(image: &str) -> Option<(&str, &str)> {
 
 impl PodStatus {
     fn state(&self, broker: Option<&ContainerStatus>) -> PodState {
-        let unscheduled = self.conditions.iter().find(|one| one.kind == "PodScheduled" && one.status == "False");
-        if let Some(condition) = unscheduled {
+        if let Some(condition) = self.condition("PodScheduled", "False") {
             let message = if condition.message.is_empty() { "no reason given" } else { &condition.message };
             return PodState::Unschedulable(message.to_owned());
         }
@@ -234,7 +185,7 @@ impl PodStatus {
     /// ready again later, so that more than an hour does not count as a boot.
     fn boot_seconds(&self, started: &str) -> Option<u32> {
         const LONGEST: i64 = 3600;
-        let ready = self.conditions.iter().find(|one| one.kind == "Ready" && one.status == "True")?;
+        let ready = self.condition("Ready", "True")?;
         let moment = |text: &str| text.parse::<jiff::Timestamp>().ok().map(jiff::Timestamp::as_second);
         let seconds = moment(ready.last_transition_time.as_deref()?)? - moment(started)?;
         u32::try_from(seconds).ok().filter(|_| seconds <= LONGEST)
@@ -267,7 +218,7 @@ impl ContainerStatus {
     }
 
     fn crash(&self) -> Option<String> {
-        let ended = self.last_state.terminated.as_ref().or(self.state.terminated.as_ref())?;
+        let ended = self.last_termination()?;
         let reason = if ended.reason.is_empty() { "ended" } else { &ended.reason };
         Some(format!("{reason}, exit code {}, restarts {}", ended.exit_code, self.restart_count))
     }
@@ -284,9 +235,10 @@ fn image_error(waiting: &StateDetails) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn status(status: &Value) -> PodState {
-        Pod::read(&json!({"metadata": {"name": "q-0"}, "status": status}), "rabbitmq").state
+        Pod::read(&json!({"metadata": {"name": "q-0"}, "status": status}), "rabbitmq").unwrap().state
     }
 
     #[test]
@@ -317,8 +269,8 @@ mod tests {
             (json!({"containerStatuses": [{"name": "rabbitmq", "ready": true, "state": {"running": {}}}]}), "ready"),
             (json!({}), "scheduled"),
         ];
-        for (given, words) in cases {
-            assert_eq!(status(&given).to_string(), words);
+        for (given, message) in cases {
+            assert_eq!(status(&given).to_string(), message);
         }
     }
 
@@ -345,9 +297,11 @@ mod tests {
 
     #[test]
     fn recognizes_an_announced_stop() {
-        let told = |value: &str| {
-            Pod::read(&json!({"metadata": {"annotations": {"mqctl/stopping": value}}}), "rabbitmq").full_stop_announced
+        let is_announced = |value: &str| {
+            Pod::read(&json!({"metadata": {"annotations": {"mqctl/stopping": value}}}), "rabbitmq")
+                .unwrap()
+                .full_stop_announced
         };
-        assert!(told("true") && !told("false"));
+        assert!(is_announced("true") && !is_announced("false"));
     }
 }

@@ -11,22 +11,22 @@ const EXTENDED: [&str; 3] = ["tolerations", "volumeMounts", "volumes"];
 
 impl Pod {
     pub(crate) fn is_made_from(&self, template: &Value) -> bool {
-        has(&self.manifest, template)
+        contains(&self.manifest, template)
     }
 }
 
 /// Returns whether `actual` contains everything in `wanted`. Kubernetes adds fields with their defaults.
-fn has(actual: &Value, wanted: &Value) -> bool {
+fn contains(actual: &Value, wanted: &Value) -> bool {
     let length = |value: &Value| value.as_array().map_or(0, Vec::len);
     match wanted {
         Value::Null => true,
         Value::Object(fields) => fields.iter().all(|(key, value)| {
-            let there = &actual[key.as_str()];
-            (EXTENDED.contains(&key.as_str()) || length(there) == length(value)) && has(there, value)
+            let field = &actual[key.as_str()];
+            (EXTENDED.contains(&key.as_str()) || length(field) == length(value)) && contains(field, value)
         }),
         Value::Array(items) => items.iter().enumerate().all(|(n, item)| match item_name(item) {
-            None => has(&actual[n], item),
-            name => actual.as_array().into_iter().flatten().any(|one| item_name(one) == name && has(one, item)),
+            None => contains(&actual[n], item),
+            name => actual.as_array().into_iter().flatten().any(|one| item_name(one) == name && contains(one, item)),
         }),
         _ => actual == wanted,
     }
@@ -46,7 +46,7 @@ mod tests {
         object["spec"]["nodeName"] = "node-1".into();
         object["spec"]["volumes"] =
             json!([{"name": "data"}, {"name": "conf", "configMap": {"name": "mq", "defaultMode": 420}}]);
-        let pod = Pod::read(&object, "rabbitmq");
+        let pod = Pod::read(&object, "rabbitmq").unwrap();
         assert!(pod.is_made_from(&template("mq:1", &json!([{"name": "A", "value": "b"}]))));
         assert!(!pod.is_made_from(&template("mq:2", &json!([{"name": "A", "value": "b"}]))));
         assert!(!pod.is_made_from(&template("mq:1", &json!([]))), "a variable was removed");

@@ -49,7 +49,7 @@ pub(crate) fn preview(
     brokers: Vec<CommandSpec>,
     vault: &SecretStore,
 ) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
-    let hidden = render.0.stdin.0.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
+    let has_secrets = render.0.stdin.0.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
     let (mut changes, next_manifest, broker_replies) = compare(tools, target, render, brokers, vault)?;
     let rendered = yaml::parse_documents(&next_manifest);
     let is_live =
@@ -61,13 +61,13 @@ pub(crate) fn preview(
         (None, _) => changes.immutable.clear(),
     }
     // A manifest with secrets is returned only in a redacted form, and the API server does not check it.
-    if hidden {
+    if has_secrets {
         changes.redact(&|text| vault.redact(text) != text);
         let rendered = yaml::parse_documents(&vault.redact(&next_manifest));
         return Ok((UpgradePreview { changes, rendered, ..UpgradePreview::default() }, broker_replies));
     }
-    let (objects, tried) = as_they_may_be(target, rendered.clone(), live, &changes.immutable);
-    let foreign = field_conflicts(tools, target, &objects, &tried)?;
+    let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
+    let foreign = field_conflicts(tools, target, &objects, &checked)?;
     Ok((UpgradePreview { changes, foreign, rendered, objects }, broker_replies))
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn compare(
 /// Returns two lists: the objects whose fields an upgrade may set again, and the objects that the API server checks. If
 /// the StatefulSet has to be recreated, the first list does not contain it, and the second one contains it with its
 /// present immutable fields.
-fn as_they_may_be(
+fn lists_for_dry_run(
     target: &Target,
     mut objects: Vec<Value>,
     live: Option<&StatefulSet>,
@@ -141,12 +141,12 @@ pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> St
 }
 
 /// Returns the fields that were changed outside Helm. Fails if the API server refuses one of the objects.
-fn field_conflicts(tools: &CommandRunner, target: &Target, objects: &str, tried: &str) -> Result<Vec<FieldConflict>> {
-    let calls = [dry_run(target, objects, false), dry_run(target, tried, true)];
+fn field_conflicts(tools: &CommandRunner, target: &Target, objects: &str, checked: &str) -> Result<Vec<FieldConflict>> {
+    let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
     let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     match replies.iter().find_map(refused) {
         Some(reason) => Err(rejected(&reason).into()),
-        None => Ok(foreign(&replies[0].stderr)),
+        None => Ok(parse_conflicts(&replies[0].stderr)),
     }
 }
 
@@ -165,18 +165,19 @@ pub(crate) fn require_accepted(
         return Ok(());
     }
     // A dry run needs a namespace that exists. An object that is invalid in one namespace is invalid in all of them.
-    let elsewhere = namespace == Existence::Missing;
-    let place = if elsewhere { Target { namespace: "default".to_owned(), ..target.clone() } } else { target.clone() };
-    let mut tried: Vec<Value> =
+    let lacks_namespace = namespace == Existence::Missing;
+    let place =
+        if lacks_namespace { Target { namespace: "default".to_owned(), ..target.clone() } } else { target.clone() };
+    let mut checked: Vec<Value> =
         objects.iter().filter(|object| object["metadata"]["annotations"][HOOK].is_null()).cloned().collect();
-    tried.extend(objects.iter().filter(|object| object["kind"] == "StatefulSet").map(first_pod));
-    if elsewhere {
-        for metadata in tried.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
+    checked.extend(objects.iter().filter(|object| object["kind"] == "StatefulSet").map(first_pod));
+    if lacks_namespace {
+        for metadata in checked.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
             metadata.remove("namespace");
         }
     }
-    let reply = tools.run(&dry_run(&place, &with_helm_metadata(&place, tried), true), &SecretStore::default())?;
-    let reason = if elsewhere {
+    let reply = tools.run(&dry_run(&place, &with_helm_metadata(&place, checked), true), &SecretStore::default())?;
+    let reason = if lacks_namespace {
         refused(&reply).filter(|reason| is_about_the_object(reason))
     } else {
         refused(&reply).or_else(|| forbidden(&reply))
@@ -260,7 +261,7 @@ pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
 
 /// Reads the fields that other field managers own, from `conflict with "kubectl-patch" using v1: .data.x` or from a
 /// list of fields below such a line.
-fn foreign(stderr: &str) -> Vec<FieldConflict> {
+fn parse_conflicts(stderr: &str) -> Vec<FieldConflict> {
     let mut found = Vec::new();
     let mut manager = None;
     for line in stderr.lines() {
@@ -285,7 +286,7 @@ mod tests {
     use crate::tools::kubectl::tests::reply;
 
     /// As kubectl 1.34 printed it.
-    const SAID: &str = r#"error: Apply failed with 1 conflict: conflict with "kubectl-patch" using v1: .data.enabled_plugins
+    const CONFLICTS: &str = r#"error: Apply failed with 1 conflict: conflict with "kubectl-patch" using v1: .data.enabled_plugins
 Please review the fields above--they currently have other managers. Here
 are the ways you can resolve this warning:
 * If you intend to manage all of these fields, please re-run the apply
@@ -302,18 +303,19 @@ Please review the fields above--they currently have other managers. Here
     fn quotes_the_first_reason_of_a_rejection() {
         let several =
             "The StatefulSet \"mq\" is invalid: \n* spec.a: Invalid value: \"900Mi\"\n* spec.b: Invalid value\n";
-        let words = |said| refused(&reply(1, "", said));
+        let words = |stderr| refused(&reply(1, "", stderr));
         assert_eq!(words(several).unwrap(), "The StatefulSet \"mq\" is invalid: spec.a: Invalid value: \"900Mi\"");
         assert_eq!(
             words("The Service \"mq\" is invalid: spec.c: Required\n").unwrap(),
             "The Service \"mq\" is invalid: spec.c: Required"
         );
-        assert_eq!(words(SAID), None);
+        assert_eq!(words(CONFLICTS), None);
     }
 
     #[test]
     fn names_fields_and_their_managers() {
-        let found: Vec<String> = foreign(SAID).into_iter().map(|f| format!("{} {}", f.manager, f.field)).collect();
+        let found: Vec<String> =
+            parse_conflicts(CONFLICTS).into_iter().map(|f| format!("{} {}", f.manager, f.field)).collect();
         assert_eq!(
             found,
             [
@@ -322,6 +324,6 @@ Please review the fields above--they currently have other managers. Here
                 "kubectl-patch .spec.template.spec.containers[name=\"rabbitmq\"].resources.limits.memory",
             ]
         );
-        assert_eq!(foreign(""), []);
+        assert_eq!(parse_conflicts(""), []);
     }
 }

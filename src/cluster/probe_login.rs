@@ -3,16 +3,15 @@
 //! What the probes do depends on the chart's version and values: `stable` and `bitnami` ask the management API unless
 //! that plugin is off or definitions are loaded. A user may also have written probes.
 
-use serde_json::Value;
-
-use super::pod_secrets::{name_of, referenced_secrets, secrets_of};
+use crate::tools::kubectl::objects::container::{Container, Probe, VolumeMount};
+use crate::tools::kubectl::objects::pod::PodSpec;
 
 /// The password that a probe logs in with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProbeLogin {
     /// The Secret that contains the password.
     pub(crate) secret: String,
-    pub(crate) shown: PasswordDelivery,
+    pub(crate) delivery: PasswordDelivery,
 }
 
 /// How the container gets the password.
@@ -27,181 +26,120 @@ pub(crate) enum PasswordDelivery {
 /// Returns the password that the probes log in with, found by the variables, files and scripts that their commands use.
 /// `keys` are the keys under which a Secret can contain the password, and `own` is mqctl's Secret. A password that the
 /// kubelet does not update takes precedence.
-pub(crate) fn find_probe_login(pod: &Value, container: &str, keys: &[&str], own: &str) -> Option<ProbeLogin> {
-    let broker = list(&pod["containers"]).iter().find(|one| one["name"] == container)?;
+pub(crate) fn find_probe_login(pod: &PodSpec, container: &str, keys: &[&str], own: &str) -> Option<ProbeLogin> {
+    let broker = pod.container(container)?;
     let probes = Probes::new(broker);
-    let mounts = mounts(pod, broker);
-    let mut variables = variables(broker, keys);
-    let mut files: Vec<File> = mounts.iter().flat_map(|(mount, volume)| files(mount, volume, keys)).collect();
+    let mut variables = broker.secret_variables();
+    let mut files = password_files(pod, broker, keys);
     files.retain(|file| probes.read(&file.path));
-    let mounted = mounts.iter().flat_map(|(_, volume)| secrets_of(volume)).any(|secret| name_of(secret) == own);
-    let uses_own = mounted || has_secret(broker, own);
+    let mounted = broker.volume_mounts.iter().flat_map(|mount| pod.secret_files(mount));
+    let uses_own = mounted.chain(variables.clone()).any(|used| used.secret == own);
     if uses_own {
         // Passwords from other Secrets are not the broker's.
         variables.retain(|variable| variable.secret == own);
         files.retain(|file| file.secret == own);
     }
+    let mut variable = variables.iter().find(|used| used.names_of(keys).iter().any(|name| probes.mention(name)));
     // mqctl cannot see what a script does, and assumes that it logs in if a variable contains a password. A whole Secret
     // counts only if it is mqctl's own, because the keys of other Secrets are not known here.
-    let runs_script = mounts.iter().any(|(mount, volume)| has_config(volume) && probes.run(mount));
-    let for_script = |variable: &&Variable| runs_script && (uses_own || !variable.whole_secret);
-    let variable = variables.iter().find(|variable| probes.mention(&variable.name));
-    let constant = variable.or_else(|| variables.iter().find(for_script)).map(|variable| variable.secret);
-    if let Some(secret) = constant.or_else(|| Some(files.iter().find(|file| file.fixed)?.secret)) {
-        return Some(ProbeLogin { secret: secret.to_owned(), shown: PasswordDelivery::Variable });
+    if variable.is_none() && broker.volume_mounts.iter().any(|mount| is_config_map(pod, mount) && probes.run(mount)) {
+        variable = variables.iter().find(|used| used.key.map_or(uses_own, |key| keys.contains(&key)));
+    }
+    let fixed_file = files.iter().find(|file| file.is_fixed).map(|file| file.secret);
+    if let Some(secret) = variable.map(|used| used.secret).or(fixed_file) {
+        return Some(ProbeLogin { secret: secret.to_owned(), delivery: PasswordDelivery::Variable });
     }
     let file = files.into_iter().next()?;
-    Some(ProbeLogin { secret: file.secret.to_owned(), shown: PasswordDelivery::File(file.path) })
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
+    Some(ProbeLogin { secret: file.secret.to_owned(), delivery: PasswordDelivery::File(file.path) })
 }
 
 /// The commands of a container's probes.
 struct Probes<'a> {
-    words: Vec<&'a str>,
-    env: &'a [Value],
+    commands: String,
+    container: &'a Container,
 }
 
 impl<'a> Probes<'a> {
-    fn new(container: &'a Value) -> Self {
-        let commands =
-            ["startupProbe", "livenessProbe", "readinessProbe"].map(|kind| &container[kind]["exec"]["command"]);
-        let words = commands.into_iter().flat_map(list).filter_map(Value::as_str).collect();
-        Self { words, env: list(&container["env"]) }
+    fn new(container: &'a Container) -> Self {
+        let probes = [&container.startup_probe, &container.liveness_probe, &container.readiness_probe];
+        Self { commands: probes.into_iter().flatten().map(Probe::command).collect(), container }
     }
 
     /// Returns whether a command uses this variable, as in `$NAME`, `${NAME}` or `printenv NAME`. A longer name that
     /// contains it does not count.
     fn mention(&self, name: &str) -> bool {
-        let outside = |c: char| !c.is_ascii_alphanumeric() && c != '_';
-        self.words.iter().flat_map(|word| word.split(outside)).any(|part| part == name)
+        self.commands.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| word == name)
     }
 
     /// Returns whether a command names the mounted file, or a file in the mounted folder.
-    fn run(&self, mount: &Value) -> bool {
-        let Some(at) = mount["mountPath"].as_str().map(|at| at.trim_end_matches('/')) else { return false };
-        let inside = |path: &str| path.strip_prefix(at).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let outside = |c: char| !c.is_ascii_alphanumeric() && !"/._-".contains(c);
-        self.words.iter().flat_map(|word| word.split(outside)).any(inside)
+    fn run(&self, mount: &VolumeMount) -> bool {
+        self.commands
+            .split(|c: char| !c.is_ascii_alphanumeric() && !"/._-".contains(c))
+            .any(|path| mount.contains(path))
     }
 
     /// Returns whether a command contains the path of this file, or uses a variable that contains it.
     fn read(&self, path: &str) -> bool {
-        let mut variables = self.env.iter().filter(|variable| variable["value"] == path);
-        self.words.iter().any(|word| word.contains(path))
-            || variables.any(|variable| variable["name"].as_str().is_some_and(|name| self.mention(name)))
+        self.commands.contains(path)
+            || self.container.env.iter().any(|variable| variable.value() == Some(path) && self.mention(&variable.name))
     }
 }
 
-/// Returns the volume mounts of the container, each with its volume.
-fn mounts<'a>(pod: &'a Value, container: &'a Value) -> Vec<(&'a Value, &'a Value)> {
-    let volume = |mount: &Value| list(&pod["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);
-    list(&container["volumeMounts"]).iter().filter_map(|mount| Some((mount, volume(mount)?))).collect()
+fn is_config_map(pod: &PodSpec, mount: &VolumeMount) -> bool {
+    pod.volume(mount).is_some_and(|volume| volume.sources().any(|source| source.config_map.is_some()))
 }
 
-/// A variable that contains a password.
-struct Variable<'a> {
-    name: String,
-    secret: &'a str,
-    /// Whether `envFrom` creates it together with variables for all other keys of the Secret.
-    whole_secret: bool,
-}
-
-fn variables<'a>(container: &'a Value, keys: &[&str]) -> Vec<Variable<'a>> {
-    let mut found = Vec::new();
-    for variable in list(&container["env"]) {
-        let reference = &variable["valueFrom"]["secretKeyRef"];
-        if let Some(secret) = reference["name"].as_str().filter(|_| is_one(&reference["key"], keys)) {
-            let name = variable["name"].as_str().unwrap_or_default().to_owned();
-            found.push(Variable { name, secret, whole_secret: false });
-        }
-    }
-    for source in list(&container["envFrom"]) {
-        if let Some(secret) = source["secretRef"]["name"].as_str() {
-            let prefix = source["prefix"].as_str().unwrap_or_default();
-            let names = keys.iter().map(|key| format!("{prefix}{key}"));
-            found.extend(names.map(|name| Variable { name, secret, whole_secret: true }));
-        }
-    }
-    found
-}
-
-fn is_one(key: &Value, keys: &[&str]) -> bool {
-    key.as_str().is_some_and(|key| keys.contains(&key))
-}
-
-/// Returns whether the volume contains files of a ConfigMap.
-fn has_config(volume: &Value) -> bool {
-    std::iter::once(volume).chain(list(&volume["projected"]["sources"])).any(|part| part["configMap"].is_object())
-}
-
-/// A file with a password in a mounted volume.
-struct File<'a> {
+struct PasswordFile<'a> {
     path: String,
     secret: &'a str,
     /// Whether the kubelet never updates the file, because it is mounted with `subPath`.
-    fixed: bool,
+    is_fixed: bool,
 }
 
-fn files<'a>(mount: &Value, volume: &'a Value, keys: &[&str]) -> Vec<File<'a>> {
-    let at = mount["mountPath"].as_str().unwrap_or_default().trim_end_matches('/');
-    let mut found = Vec::new();
-    for reference in secrets_of(volume) {
-        let Some(secret) = name_of(reference).as_str() else { continue };
-        for name in names_within(reference, keys) {
-            match mount["subPath"].as_str() {
-                Some(part) if part == name => found.push(File { path: at.to_owned(), secret, fixed: true }),
-                Some(_) => {}
-                None => found.push(File { path: format!("{at}/{name}"), secret, fixed: false }),
+fn password_files<'a>(pod: &'a PodSpec, container: &Container, keys: &[&str]) -> Vec<PasswordFile<'a>> {
+    let mut files = Vec::new();
+    for mount in &container.volume_mounts {
+        for used in pod.secret_files(mount) {
+            for name in used.names_of(keys) {
+                let path = match &mount.sub_path {
+                    None => format!("{}/{name}", mount.path()),
+                    Some(sub_path) if *sub_path == name => mount.path().to_owned(),
+                    Some(_) => continue,
+                };
+                files.push(PasswordFile { path, secret: used.secret, is_fixed: mount.sub_path.is_some() });
             }
         }
     }
-    found
-}
-
-/// Returns the names of the files that contain a password: the keys of the Secret, or the paths in `items`.
-fn names_within<'a>(secret: &'a Value, keys: &[&'a str]) -> Vec<&'a str> {
-    match list(&secret["items"]) {
-        [] => keys.to_vec(),
-        items => {
-            items.iter().filter(|item| is_one(&item["key"], keys)).filter_map(|item| item["path"].as_str()).collect()
-        }
-    }
+    files
 }
 
 /// Returns whether a container of the pod sets the broker's password when it starts, as far as its manifest shows it.
-pub(crate) fn sets_password(pod: &Value) -> bool {
-    let lists = [&pod["containers"], &pod["initContainers"]];
-    let mut containers = lists.into_iter().filter_map(Value::as_array).flatten();
-    containers.any(|one| {
-        let text = [&one["command"], &one["args"], &one["lifecycle"]["postStart"]].map(Value::to_string).concat();
-        ["change_password", "add_user"].iter().any(|word| text.contains(word))
+pub(crate) fn sets_password(pod: &PodSpec) -> bool {
+    pod.all_containers().any(|container| {
+        let hook = container.lifecycle.post_start.as_ref().map(Probe::command).unwrap_or_default();
+        let commands = container.command() + &hook;
+        commands.contains("change_password") || commands.contains("add_user")
     })
-}
-
-/// Returns whether the pod or the container uses this Secret.
-pub(crate) fn has_secret(pod: &Value, secret: &str) -> bool {
-    referenced_secrets(pod).iter().any(|name| *name == secret)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::tools::kubectl::objects::parse;
 
     const KEYS: [&str; 2] = ["rabbitmq-password", "password"];
 
-    fn pod(probe: &str, env: &Value, mount: &Value, volume: &Value) -> Value {
-        json!({
+    fn pod(probe: &str, env: &Value, mount: &Value, volume: &Value) -> PodSpec {
+        parse(&json!({
             "containers": [{"name": "metrics"}, {
                 "name": "rabbitmq", "env": env, "volumeMounts": [mount],
                 "readinessProbe": {"exec": {"command": ["/bin/bash", "-ec", probe]}},
             }],
             "volumes": [volume],
-        })
+        }))
+        .unwrap()
     }
 
     fn by_variable(probe: &str, key: &str) -> Option<ProbeLogin> {
@@ -211,7 +149,7 @@ mod tests {
 
     #[test]
     fn finds_variables_in_shell_scripts() {
-        let found = Some(ProbeLogin { secret: "mq".into(), shown: PasswordDelivery::Variable });
+        let found = Some(ProbeLogin { secret: "mq".into(), delivery: PasswordDelivery::Variable });
         for probe in
             ["curl -f --user u:$MQ_PASSWORD 127.0.0.1:15672/api", "a \"${MQ_PASSWORD}\"", "p=$(printenv MQ_PASSWORD)"]
         {
@@ -231,7 +169,7 @@ mod tests {
         let mount =
             [mount, &json!({"name": "v"})].into_iter().flat_map(|one| one.as_object().unwrap().clone()).collect();
         let volume = json!({"name": "v", "projected": {"sources": [{"secret": source}]}});
-        find_probe_login(&pod(probe, &env, &mount, &volume), "rabbitmq", &KEYS, "mq").map(|found| found.shown)
+        find_probe_login(&pod(probe, &env, &mount, &volume), "rabbitmq", &KEYS, "mq").map(|found| found.delivery)
     }
 
     #[test]
@@ -256,9 +194,9 @@ mod tests {
     fn scripted(probe: &str, env: &Value, sources: &Value) -> Option<String> {
         let at = json!({"name": "v", "mountPath": "/scripts/"});
         let mut pod = pod(probe, env, &at, &json!({"name": "v", "configMap": {"name": "mq-scripts"}}));
-        pod["containers"][1]["envFrom"] = sources.clone();
+        pod.containers[1].env_from = parse(sources).unwrap();
         let found = find_probe_login(&pod, "rabbitmq", &KEYS, "mq")?;
-        assert_eq!(found.shown, PasswordDelivery::Variable);
+        assert_eq!(found.delivery, PasswordDelivery::Variable);
         Some(found.secret)
     }
 

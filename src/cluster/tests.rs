@@ -9,10 +9,26 @@ fn rollout_is_complete_if_all_pods_have_the_newest_template() {
             "metadata": {"generation": 3}, "spec": {"replicas": 3},
             "status": {"observedGeneration": observed, "readyReplicas": 3, "updatedReplicas": updated},
         }))
+        .unwrap()
     };
     assert!(object(3, 3).all_ready());
     assert!(!object(2, 3).all_ready(), "the controller has not looked yet");
     assert!(!object(3, 1).all_ready(), "two pods run the old template");
+}
+
+#[test]
+fn rejects_malformed_workloads_without_quoting_them() {
+    let pod = json!({"kind": "Pod", "metadata": {"name": "q-0"}, "spec": {"containers": [{"env": "PASS=hunter2"}]}});
+    let error = Pod::read(&pod, "rabbitmq").unwrap_err().to_string();
+    assert!(error.contains("Pod/q-0") && !error.contains("hunter2"), "{error}");
+    assert!(StatefulSet::read(&json!({"spec": {"template": pod}})).is_err());
+}
+
+#[test]
+fn accepts_nulls_and_unquoted_numbers() {
+    let container = json!({"name": "q", "env": [null], "args": null, "resources": {"limits": {"cpu": 0.5}}});
+    let set = StatefulSet::read(&json!({"spec": {"template": {"spec": {"containers": [container]}}}})).unwrap();
+    assert_eq!(set.pod_spec().container("q").unwrap().resources.limit("cpu"), Some("0.5"));
 }
 
 /// Returns the state after a first installation whose image does not exist. The tag is noted, the volumes are as new as
@@ -25,7 +41,7 @@ fn without_image() -> ClusterState {
     let release = json!({"revision": "1", "status": "deployed", "chart": "c", "updated": ""});
     ClusterState {
         release: serde_json::from_value(release).unwrap(),
-        stateful_set: Some(StatefulSet::read(&set)),
+        stateful_set: Some(StatefulSet::read(&set).unwrap()),
         claims: vec![objects::read(&claim).unwrap()],
         pods: vec![pod],
         secret_annotations: SecretAnnotations { tag: Some("4.0.55".into()), ..SecretAnnotations::default() },

@@ -1,7 +1,5 @@
 //! The volume claims of a release, and the Kubernetes nodes on which helper pods can mount the volumes.
 
-use serde_json::Value;
-
 use super::ClusterState;
 use crate::chart::ResourceNames;
 
@@ -9,9 +7,7 @@ impl ClusterState {
     /// Keeps only the claims of broker pods. They were created from the chart's usual volume claim template, or from
     /// another one of the StatefulSet.
     pub(super) fn retain_release_volumes(&mut self, names: &ResourceNames) {
-        let set = self.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest);
-        let others = set.pointer("/spec/volumeClaimTemplates").and_then(Value::as_array).into_iter().flatten();
-        let templates: Vec<&str> = others.filter_map(|one| one["metadata"]["name"].as_str()).collect();
+        let templates = self.stateful_set.as_ref().map(|set| set.spec.claim_names()).unwrap_or_default();
         let all = templates.iter().copied().chain([names.claim_template()]);
         self.claims.retain(|claim| all.clone().any(|template| names.is_broker_volume(&claim.metadata.name, template)));
     }
@@ -62,7 +58,7 @@ mod tests {
         let helper_node = |modes: &[&str], machine: Option<&str>| {
             let object = json!({"metadata": {"name": "q-0"}, "spec": {"nodeName": machine}});
             let claim = json!({"metadata": {"name": "data-q-0"}, "spec": {"accessModes": modes}});
-            let (pods, claims) = (vec![Pod::read(&object, "rabbitmq")], vec![objects::read(&claim).unwrap()]);
+            let (pods, claims) = (vec![Pod::read(&object, "rabbitmq").unwrap()], vec![objects::read(&claim).unwrap()]);
             let observed = ClusterState { pods, claims, ..ClusterState::default() };
             observed.node_for_helper_pod("q-0", "data-q-0").map(|machine| machine.map(str::to_owned))
         };

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::cli::{Doctor, FailOn};
 use crate::cluster::chart_match;
@@ -36,7 +35,7 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
     let snapshot = examine_until(context, &input, limit, &is_healthy)
         .map_err(|error| unknown(context, "Findings", target, error))?;
     if snapshot.foreign_chart().is_none() {
-        chart_match::require_match(&release, &snapshot.set, &Value::Null)?;
+        chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
     }
     let page = Page::of(target, &snapshot, &filter);
     show(context, &page);

@@ -292,8 +292,7 @@ fn fetch_release(context: &Context, stop: &mut Outage, vault: &SecretStore) -> R
     let Some(values) = profile.force_boot_values(observed.pods.len(), false) else { return Ok(Vec::new()) };
     let render = helm::dry_run(target, &profile.chart_source(&context.cache()?), profile.values_for_stdin(&values));
     let (changes, ..) = preview::compare(&context.tools, target, (render, false), Vec::new(), vault)?;
-    let template = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.pod_spec);
-    Ok(replaced_secrets::going_with(&changes.objects, template))
+    Ok(replaced_secrets::deleted_while_in_use(&changes.objects, observed))
 }
 
 /// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.

@@ -1,7 +1,8 @@
 //! Reads the profile, the cluster and every broker once, for `mqctl recover` and `mqctl force-boot`.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
-use serde_json::Value;
 
 use super::read_nodes::{NodeReadings, ReadRequest, read_nodes};
 use super::unknown::unknown;
@@ -9,7 +10,7 @@ use super::volume_reader::read_unread_volumes;
 use crate::chart::ChartRef;
 use crate::cluster::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
 use crate::cluster::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
-use crate::cluster::{ClusterState, chart_match, pod_secrets};
+use crate::cluster::{ClusterState, chart_match};
 use crate::context::Context;
 use crate::execute::lease;
 use crate::execute::read_volumes::delete_helper_pods;
@@ -20,6 +21,8 @@ use crate::recovery::in_progress::RecoveryInProgress;
 use crate::recovery::page::Page;
 use crate::recovery::saved_readings::SavedReadings;
 use crate::recovery::tried::Tried;
+use crate::tools::kubectl::objects::stateful_set::StatefulSet;
+use crate::tools::kubectl::objects::{self, pod::PodSpec};
 use crate::tools::kubectl::{self, Permission};
 use crate::tools::process::Program;
 use crate::tools::secret::SecretStore;
@@ -55,8 +58,7 @@ impl Outage {
             _ => lease::fetch_when_free(cx, &question, fetch_for_recovery)?,
         };
         require_permissions_in(rights, &observed, target)?;
-        let set = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest);
-        chart_match::require_match(&release, set, &Value::Null)?;
+        chart_match::require_match(&release, observed.stateful_set_spec(), None)?;
         let kept = observed.evidence.as_ref().map(SavedReadings::read).unwrap_or_default();
         if helper_pods && !cx.globals.dry_run {
             delete_helper_pods(cx, target, &observed.leftover_readers)?;
@@ -118,12 +120,12 @@ impl Outage {
 /// ended. If the user may not read a Secret, it counts as existing.
 fn missing_secrets(cx: &Context, release: &Release, observed: &ClusterState) -> Result<Vec<String>> {
     let noted = observed.evidence.as_ref().and_then(RecoveryInProgress::read).map(|noted| noted.stateful_set);
-    let templates =
-        [observed.stateful_set.as_ref().map(|set| set.pod_spec.clone()), noted].into_iter().flatten().collect();
-    let templates = Value::Array(templates);
-    let needed = pod_secrets::referenced_secrets(&templates).into_iter();
-    let needed = needed.filter(|secret| pod_secrets::required_keys(&templates, secret).is_some());
-    let (own, others): (Vec<String>, Vec<String>) = needed.partition(|secret| *secret == release.names.secret);
+    let saved: Option<StatefulSet> = noted.as_ref().map(objects::read).transpose()?;
+    let pods = observed.pod_spec().into_iter().chain(saved.as_ref().map(|set| &set.spec.template.spec));
+    let uses = pods.flat_map(PodSpec::secret_uses).filter(|used| !used.is_optional);
+    let needed: BTreeSet<String> = uses.map(|used| used.secret.to_owned()).collect();
+    let (own, others): (Vec<String>, Vec<String>) =
+        needed.into_iter().partition(|secret| *secret == release.names.secret);
     let mut missing: Vec<String> = own.into_iter().filter(|_| !observed.secret_annotations.there).collect();
     if others.is_empty() {
         return Ok(missing);

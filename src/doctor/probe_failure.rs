@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde_json::Value;
 
+use crate::tools::kubectl::objects::pod::StateDetails;
 use crate::tools::kubectl::objects::{Event, Metadata};
 use crate::tools::pattern::pattern;
 use crate::tools::timestamp::Timestamp;
@@ -28,8 +28,8 @@ impl ProbeFailure {
     }
 
     /// Returns whether the event belongs to the container that ended this way, and not to an earlier one.
-    pub fn ended(&self, end: &Value) -> bool {
-        let began = end["startedAt"].as_str().and_then(Timestamp::read);
+    pub fn ended(&self, end: &StateDetails) -> bool {
+        let began = end.started_at.as_deref().and_then(Timestamp::read);
         self.at.zip(began).is_none_or(|(at, began)| at >= began)
     }
 }

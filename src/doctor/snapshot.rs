@@ -17,7 +17,9 @@ use crate::recovery::in_progress::RecoveryInProgress;
 use crate::recovery::saved_readings::SavedReadings;
 use crate::terminal::output;
 use crate::tools::kubectl::lease_object::Lease;
-use crate::tools::kubectl::objects::{Event, Metadata};
+use crate::tools::kubectl::objects::Event;
+use crate::tools::kubectl::objects::container::Container;
+use crate::tools::kubectl::objects::pod::StateDetails;
 use crate::tools::rabbitmq::{self, BootPhase, pod_of};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::tools::target::Target;
@@ -44,12 +46,10 @@ pub struct SnapshotInput {
 /// A broker and its pod.
 pub struct BrokerSnapshot {
     pub pod: Pod,
-    /// The pod as Kubernetes returns it; null if it does not exist.
-    pub object: Value,
-    /// The specification of the broker's container.
-    pub container: Value,
-    /// The status of the broker's container.
-    pub container_status: Value,
+    /// The broker's container; empty if the pod does not exist.
+    pub container: Container,
+    /// How the previous container ended, or else how the current one did; empty if neither has ended.
+    pub last_end: StateDetails,
     pub claim: Option<VolumeClaim>,
     /// What is known of the broker's metadata store and its last stop.
     pub evidence: NodeEvidence,
@@ -106,7 +106,7 @@ impl Snapshot {
             reading.attach_last_run();
             let probe = output.as_ref().map(|output| ProbeResult::read(&output.text)).unwrap_or_default();
             failed_reads.extend(output.as_ref().and_then(|output| output.failed_read(&reading.pod, true)));
-            brokers.push(BrokerSnapshot::new(reading, probe, names, &objects, &cluster, &saved));
+            brokers.push(BrokerSnapshot::new(reading, probe, names, &cluster, &saved));
         }
         Self {
             target: Target {
@@ -186,15 +186,13 @@ impl Snapshot {
 
     /// Returns the ordinals of the pods that the StatefulSet requests.
     pub fn ordinals(&self) -> Range<usize> {
-        let start = self.set.pointer("/spec/ordinals/start").and_then(Value::as_u64).unwrap_or(0);
-        let start = usize::try_from(start).unwrap_or(0);
+        let start = self.cluster.stateful_set_spec().and_then(|spec| Some(spec.ordinals.as_ref()?.start)).unwrap_or(0);
         start..start + self.cluster.stateful_set.as_ref().map_or(0, |set| set.replicas as usize)
     }
 
     /// Returns the specification of the broker's container in the pod template.
-    pub fn template_container(&self) -> &Value {
-        let pod_spec = self.cluster.stateful_set.as_ref().map_or(&Value::Null, |set| &set.pod_spec);
-        container(&pod_spec["containers"], &self.names.container)
+    pub fn template_container(&self) -> Option<&Container> {
+        self.cluster.pod_spec()?.container(&self.names.container)
     }
 
     /// Returns the recovery that an earlier run has not finished.
@@ -218,24 +216,25 @@ impl BrokerSnapshot {
         reading: PartialReading,
         probe: ProbeResult,
         names: &ResourceNames,
-        objects: &[Value],
         cluster: &ClusterState,
         saved: &SavedReadings,
     ) -> Self {
-        let pod = object(objects, "Pod", &reading.pod.name);
+        let pod = &reading.pod.object;
         let claim = cluster.claims.iter().find(|claim| claim.metadata.name == reading.claim);
-        let metadata = Metadata { name: reading.pod.name.clone(), uid: reading.pod.uid.clone(), ..Metadata::default() };
         let [log, previous_log] = reading.logs.clone();
         Self {
-            container: container(&pod["spec"]["containers"], &names.container).clone(),
-            container_status: container(&pod["status"]["containerStatuses"], &names.container).clone(),
-            warning: probe_failure::warning(&cluster.events, &metadata).filter(|_| !pod.is_null()),
+            container: pod.spec.container(&names.container).cloned().unwrap_or_default(),
+            last_end: pod
+                .status
+                .container(&names.container)
+                .and_then(|status| status.last_termination().cloned())
+                .unwrap_or_default(),
+            warning: probe_failure::warning(&cluster.events, &pod.metadata).filter(|_| reading.pod.exists()),
             claim_warning: claim.and_then(|claim| probe_failure::warning(&cluster.events, &claim.metadata)),
             probe_failure: ProbeFailure::of(&cluster.events, &reading.pod.name, &names.container),
             claim: claim.cloned(),
             pod: reading.pod.clone(),
             evidence: reading.into_evidence(saved),
-            object: pod,
             probe,
             log,
             previous_log,
@@ -265,7 +264,7 @@ impl BrokerSnapshot {
 
     /// Returns the seconds since the pod was created, or `None` if that is unknown.
     pub fn pod_age(&self, snapshot: &Snapshot) -> Option<i64> {
-        snapshot.age(self.object["metadata"]["creationTimestamp"].as_str()?)
+        snapshot.age(&self.pod.object.metadata.creation_timestamp)
     }
 
     /// Returns the seconds since the broker's container started or, if it has not started, since its pod was created.
@@ -279,7 +278,7 @@ impl BrokerSnapshot {
 
     /// Returns whether the pod is stopping, or in its first start and within the usual time.
     pub fn is_young(&self, snapshot: &Snapshot) -> bool {
-        let is_first_start = self.pod.restarts == 0 && !self.object.is_null();
+        let is_first_start = self.pod.restarts == 0 && self.pod.exists();
         self.pod.state == PodState::Terminating || (is_first_start && self.runs_for(snapshot) < USUAL_START)
     }
 
@@ -302,25 +301,19 @@ impl BrokerSnapshot {
 
     /// Returns the memory limit of the broker's container in bytes.
     pub fn memory_limit(&self) -> Option<u64> {
-        let limit = self.container["resources"]["limits"]["memory"].as_str()?;
+        let limit = self.container.resources.limit("memory")?;
         limit.parse::<Quantity>().ok().map(|limit| limit.bytes())
     }
 
     /// Describes the failed init container, if there is one. The broker starts only after all init containers
     /// succeeded.
     pub fn failed_init_container(&self) -> Option<String> {
-        self.object["status"]["initContainerStatuses"].as_array()?.iter().find_map(|status| {
-            let end = status.pointer("/state/terminated").or_else(|| status.pointer("/lastState/terminated"))?;
-            let code = end["exitCode"].as_i64().filter(|code| *code != 0 && status["ready"] != true)?;
-            let (name, reason) = (status["name"].as_str()?, end["reason"].as_str().unwrap_or("Error"));
-            Some(format!("init container {name} failed: {reason}, exit code {code}"))
+        self.pod.object.status.init_container_statuses.iter().find_map(|status| {
+            let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
+            let reason = if end.reason.is_empty() { "Error" } else { &end.reason };
+            let has_failed = end.exit_code != 0 && !status.ready;
+            has_failed.then(|| format!("init container {} failed: {reason}, exit code {}", status.name, end.exit_code))
         })
-    }
-
-    /// Returns how the previous container ended, or else how the current one did.
-    pub fn last_end(&self) -> &Value {
-        let end = |state| self.container_status.pointer(state);
-        end("/lastState/terminated").or_else(|| end("/state/terminated")).unwrap_or(&Value::Null)
     }
 
     /// Returns the fingerprint of the Erlang cookie that the broker runs with, or else of the one on its volume.
@@ -355,11 +348,6 @@ fn with_refusal(mut pod: Pod, events: &[Event]) -> Pod {
 
 fn object(objects: &[Value], kind: &str, name: &str) -> Value {
     objects.iter().find(|o| o["kind"] == kind && o["metadata"]["name"] == name).cloned().unwrap_or_default()
-}
-
-/// Finds a container by its name in a list of specifications or of statuses.
-fn container<'a>(list: &'a Value, name: &str) -> &'a Value {
-    list.as_array().into_iter().flatten().find(|container| container["name"] == name).unwrap_or(&Value::Null)
 }
 
 /// Returns the command to run if the brokers refuse the profile's password. If the Secret in the cluster contains

@@ -7,14 +7,15 @@ use anyhow::{Result, anyhow};
 use serde_json::Value;
 
 use super::wait;
+use crate::cluster::events;
 use crate::cluster::external_service::ExternalAddress;
-use crate::cluster::{events, node_address};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{Execution, ReachableAddress};
 use crate::plan::step::AddressCheck;
 use crate::profile::exposure::host_port;
 use crate::terminal::output;
+use crate::tools::kubectl::objects::pod::Pod;
 use crate::tools::kubectl::objects::{self, Service};
 use crate::tools::units::format_duration;
 use crate::tools::{kubectl, network};
@@ -45,7 +46,10 @@ fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(Service, O
     }
     let (services, pods): (Vec<Value>, Vec<Value>) =
         kubectl::items(&reply).into_iter().partition(|object| objects::kind(object) == "Service");
-    let mut nodes: Vec<String> = pods.iter().filter_map(node_address).collect();
+    let mut nodes = Vec::new();
+    for pod in &pods {
+        nodes.extend(objects::read::<Pod>(pod)?.status.host_ip);
+    }
     nodes.dedup();
     let live = services.first().map(objects::read).transpose()?.unwrap_or_default();
     let way = ExternalAddress::from_service(&live, &nodes);

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::context::Context;
 use crate::execute::execution::Execution;
 use crate::terminal::output;
 use crate::tools::kubectl;
+use crate::tools::kubectl::objects::{self, pod::Pod};
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::process::CommandSpec;
 use crate::tools::secret::SecretStore;
@@ -58,14 +58,14 @@ fn collect_output(context: &Context, target: &Target, helpers: &[String]) -> Res
     }
     let pods = fetch_pods(context, target, helpers)?;
     let result = |(helper, text): (&String, String)| {
-        let pod = pods.iter().find(|pod| pod["metadata"]["name"] == helper.as_str());
+        let pod = pods.iter().find(|pod| pod.metadata.name == helper.as_str());
         if text.is_empty() { Err(why_silent(helper, pod)) } else { Ok(text) }
     };
     Ok(helpers.iter().zip(texts).map(result).collect())
 }
 
-fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<Vec<Value>> {
-    Ok(kubectl::items(&context.tools.run(&kubectl::get(target, &objects(helpers)), &SecretStore::default())?))
+fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<Vec<Pod>> {
+    Ok(objects::read_all(&context.tools.run(&kubectl::get(target, &objects(helpers)), &SecretStore::default())?)?)
 }
 
 fn objects(helpers: &[String]) -> Vec<String> {
@@ -76,18 +76,16 @@ fn objects(helpers: &[String]) -> Vec<String> {
 /// not enough.
 fn have_all_ended(context: &Context, target: &Target, helpers: &[String]) -> Result<bool> {
     let pods = fetch_pods(context, target, helpers)?;
-    let ended = |pod: &Value| pod["status"]["phase"] == "Succeeded" || pod["status"]["phase"] == "Failed";
+    let ended = |pod: &Pod| pod.status.phase == "Succeeded" || pod.status.phase == "Failed";
     Ok(pods.len() == helpers.len() && pods.iter().all(ended))
 }
 
-fn why_silent(helper: &str, pod: Option<&Value>) -> String {
-    let conditions = pod.and_then(|pod| pod["status"]["conditions"].as_array()).into_iter().flatten();
-    let mut unscheduled = conditions.filter(|c| c["type"] == "PodScheduled" && c["status"] == "False");
-    if let Some(why) = unscheduled.find_map(|condition| condition["message"].as_str()) {
-        return format!("the helper pod {helper} cannot be scheduled: {why}");
+fn why_silent(helper: &str, pod: Option<&Pod>) -> String {
+    if let Some(condition) = pod.and_then(|pod| pod.status.condition("PodScheduled", "False")) {
+        return format!("the helper pod {helper} cannot be scheduled: {}", condition.message);
     }
     // If the node has no resources for the pod, the reason is here.
-    match pod.and_then(|pod| pod["status"]["message"].as_str()) {
+    match pod.and_then(|pod| pod.status.message.as_ref()) {
         Some(why) => format!("the helper pod {helper} did not run: {why}"),
         None => format!("the helper pod {helper} printed nothing"),
     }

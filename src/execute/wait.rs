@@ -160,7 +160,7 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
         run.progress.set_server_reachable(true);
         let left = kubectl::items(&reply);
         for object in &left {
-            show(run, &Pod::read(object, &target.container).name, &PodState::Terminating);
+            show(run, objects::name(object), &PodState::Terminating);
         }
         Ok(Some(left.is_empty()))
     })?;
@@ -221,8 +221,8 @@ fn read_state(run: &Execution<'_>, last: Option<&ReleaseState>) -> Result<Option
     for object in kubectl::items(&reply) {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         match object["kind"].as_str() {
-            Some("StatefulSet") if name == names.stateful_set => set = Some(StatefulSet::read(&object)),
-            Some("Pod") if names.is_broker_pod(name) => pods.push(Pod::read(&object, &target.container)),
+            Some("StatefulSet") if name == names.stateful_set => set = Some(StatefulSet::read(&object)?),
+            Some("Pod") if names.is_broker_pod(name) => pods.push(Pod::read(&object, &target.container)?),
             _ => {}
         }
     }

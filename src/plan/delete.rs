@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::{Action, Condition, Impact, Plan, Step, expose};
 use crate::cluster::ClusterState;
 use crate::profile::Release;
+use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::target::Target;
 use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
@@ -54,7 +53,7 @@ pub(super) fn stop(target: &Target, observed: &ClusterState) -> Vec<Step> {
     let announce = Step::changes("announce the shutdown", "so that no broker waits for a quorum")
         .action(Action::RunIgnoringErrors(kubectl::announce_full_stop(target)))
         .done("shutdown announced");
-    let waits = waits_for_quorum(target, &set.pod_spec);
+    let waits = waits_for_quorum(target, set.pod_spec());
     let each = (0..set.replicas).rev().map(|n| stop_one(target, n, waits));
     std::iter::once(announce).chain(each).collect()
 }
@@ -62,11 +61,9 @@ pub(super) fn stop(target: &Target, observed: &ClusterState) -> Vec<Step> {
 /// Returns whether the broker's preStop hook may wait for a quorum. The hooks of external charts wait until no quorum
 /// needs the broker. That never happens if all brokers stop, so each pod would use its whole grace period. The built-in
 /// chart's hook reads the announcement instead.
-fn waits_for_quorum(target: &Target, pod_spec: &Value) -> bool {
-    let mut containers = pod_spec["containers"].as_array().into_iter().flatten();
-    let broker = containers.find(|container| container["name"] == target.container.as_str());
-    let hook = broker.and_then(|container| container.pointer("/lifecycle/preStop"));
-    hook.is_some_and(|hook| !hook.to_string().contains("/mqctl/scripts/pre-stop.sh"))
+fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
+    let hook = pod_spec.container(&target.container).and_then(|broker| broker.lifecycle.pre_stop.as_ref());
+    hook.is_some_and(|hook| !hook.command().contains("/mqctl/scripts/pre-stop.sh"))
 }
 
 fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {

@@ -162,7 +162,7 @@ mod tests {
         let profile = profile::read(&text, Path::new("q.yaml")).unwrap();
         let target = Target { namespace: "mq".to_owned(), release: "q".to_owned(), ..Target::default() };
         let observed = ClusterState {
-            stateful_set: Some(crate::cluster::StatefulSet::read(&json!({"spec": {"replicas": 3}}))),
+            stateful_set: Some(crate::cluster::StatefulSet::read(&json!({"spec": {"replicas": 3}})).unwrap()),
             external: live.map(|service| objects::read(service).unwrap()),
             nodes: vec!["10.0.0.1".to_owned()],
             ..ClusterState::default()

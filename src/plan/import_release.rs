@@ -6,7 +6,7 @@ use anyhow::Result;
 use super::Plan;
 use super::init::{self, Files};
 use super::install::about;
-use crate::cluster::{ClusterState, pod_secrets};
+use crate::cluster::ClusterState;
 
 /// The input of the planner.
 pub struct ImportInput<'a> {
@@ -30,8 +30,7 @@ pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
     let path = profile.path.display();
     let mut next_steps = vec![format!("{path} is written.   mqctl plan {next}     mqctl upgrade {next}")];
     let secret = &adoption.names.secret;
-    let pod_spec = observed.stateful_set.as_ref().map(|set| &set.pod_spec);
-    if pod_spec.is_some_and(|spec| !pod_secrets::referenced_secrets(spec).contains(secret)) {
+    if observed.pod_spec().is_some_and(|pod| !pod.uses_secret(secret)) {
         next_steps.push(format!(
             "no pod was changed; the first upgrade restarts the pods, so that they read cookie and password from Secret {secret}"
         ));

@@ -99,8 +99,7 @@ pub(super) fn under_way(profile: &Profile, observed: &ClusterState) -> Option<Fa
 /// Refuses a command that keeps the volumes if Kubernetes would delete them: `events` are fields of the StatefulSet's
 /// `persistentVolumeClaimRetentionPolicy`, `whenScaled` and `whenDeleted`.
 pub(crate) fn deletes_volumes(target: &Target, set: &StatefulSet, events: &[&str]) -> Option<Failure> {
-    let policy = &set.manifest["spec"]["persistentVolumeClaimRetentionPolicy"];
-    let event = events.iter().find(|event| policy[**event] == "Delete")?;
+    let event = events.iter().find(|event| set.spec.deletes_claims(event))?;
     let text =
         format!("Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)", target.release);
     let kept: Vec<String> = events.iter().map(|event| format!(r#""{event}":"Retain""#)).collect();

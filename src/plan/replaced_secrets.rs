@@ -9,24 +9,23 @@
 use serde_json::Value;
 
 use super::Step;
-use crate::cluster::{REPLACED_SECRETS_ANNOTATION, pod_secrets};
+use crate::cluster::{ClusterState, REPLACED_SECRETS_ANNOTATION};
 use crate::plan::release_change::ReleaseChange;
 use crate::profile::Release;
 use crate::tools::helm::manifest_diff::{ChangeKind, ObjectChange, RESOURCE_POLICY};
 use crate::tools::kubectl;
+use crate::tools::kubectl::objects::{self, stateful_set::StatefulSet};
 use crate::tools::process::CommandSpec;
 
-/// Returns the Secrets that the next revision deletes although pods of this template cannot start without them.
-pub(crate) fn going_with(changes: &[ObjectChange], template: &Value) -> Vec<String> {
-    let referred = pod_secrets::referenced_secrets(template);
+/// Returns the Secrets that the next revision deletes although the present pods cannot start without them.
+pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], observed: &ClusterState) -> Vec<String> {
     let removed = changes.iter().filter(|change| change.what == ChangeKind::Removed);
     let secrets = removed.filter_map(|change| change.object.strip_prefix("Secret/").map(str::to_owned));
-    secrets.filter(|secret| referred.contains(secret)).collect()
+    secrets.filter(|secret| observed.pod_spec().is_some_and(|pod| pod.uses_secret(secret))).collect()
 }
 
 fn replaced(change: &ReleaseChange<'_>) -> Vec<String> {
-    let template = change.observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.pod_spec);
-    change.preview().map_or_else(Vec::new, |preview| going_with(&preview.changes.objects, template))
+    change.preview().map_or_else(Vec::new, |preview| deleted_while_in_use(&preview.changes.objects, change.observed))
 }
 
 /// Returns why the pods restart, if they switch to mqctl's Secret.
@@ -65,19 +64,20 @@ pub(super) fn note(secrets: &[String], release: &Release) -> CommandSpec {
 /// Returns the step that deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
 /// still refer to.
 pub(super) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
-    let needed = pod_secrets::referenced_secrets(next_template(change));
+    let next = next_stateful_set(change);
+    // If the StatefulSet is unreadable, its pods may need any Secret.
+    let next = if next.is_null() { StatefulSet::default() } else { objects::parse(next).ok()? };
     let mut secrets = [change.observed.secret_annotations.outgoing.clone(), replaced(change)].concat();
-    secrets.retain(|secret| !needed.contains(secret));
+    secrets.retain(|secret| !next.spec.template.spec.uses_secret(secret));
     delete_secrets(secrets, change.release)
 }
 
-/// Returns the `spec` of the next StatefulSet. Without a preview it stays as it is.
-pub(super) fn next_template<'a>(change: &'a ReleaseChange<'_>) -> &'a Value {
+/// Returns the next StatefulSet. Without a preview it stays as it is.
+pub(super) fn next_stateful_set<'a>(change: &'a ReleaseChange<'_>) -> &'a Value {
     let name = &change.release.target.stateful_set;
     let is_this = |object: &&Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == **name;
     let next = change.preview().and_then(|preview| preview.rendered.iter().find(is_this));
-    next.or_else(|| change.observed.stateful_set.as_ref().map(|set| &set.manifest))
-        .map_or(&Value::Null, |set| &set["spec"])
+    next.or_else(|| change.observed.stateful_set.as_ref().map(|set| &set.manifest)).unwrap_or(&Value::Null)
 }
 
 pub(super) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Option<Step> {

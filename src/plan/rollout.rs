@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::replaced_secrets::next_template;
+use super::replaced_secrets::next_stateful_set;
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod};
 use crate::plan::release_change::ReleaseChange;
@@ -75,7 +75,11 @@ fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
 fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
     let newest = change.observed.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
     let is_outdated = newest.is_some() && pod.revision.is_some() && pod.revision.as_ref() != newest;
-    if change.restarts() { !(is_outdated && pod.is_made_from(&next_template(change)["template"])) } else { is_outdated }
+    if change.restarts() {
+        !(is_outdated && pod.is_made_from(&next_stateful_set(change)["spec"]["template"]))
+    } else {
+        is_outdated
+    }
 }
 
 /// Estimates how long the restarts take, from the median boot time of this release's pods.

@@ -9,7 +9,7 @@ use super::lint::{self, LintWarning};
 use super::preconditions::{deletes_volumes, refusal, under_way};
 use super::{Condition, Plan, Step, delete, rollout};
 use crate::chart::ResourceNames;
-use crate::cluster::{ClusterState, StatefulSet, pod_secrets};
+use crate::cluster::{ClusterState, StatefulSet};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::{Profile, Release};
@@ -101,8 +101,8 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.
 fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames) -> Result<(), Failure> {
     let (profile, observed) = (&input.release.profile, input.observed);
-    let has_volumes = !set.manifest["spec"]["volumeClaimTemplates"].as_array().is_none_or(Vec::is_empty);
-    let needs_secret = pod_secrets::referenced_secrets(&set.pod_spec).contains(&names.secret);
+    let has_volumes = !set.spec.volume_claim_templates.is_empty();
+    let needs_secret = set.pod_spec().uses_secret(&names.secret);
     let text = if has_volumes && observed.claims.is_empty() {
         format!("all volumes of `{}` are missing: the brokers would start empty", profile.release)
     } else if needs_secret && !observed.secret_annotations.there {

@@ -233,9 +233,11 @@ fn read_answer(input: &[u8]) -> bool {
     };
     let plain = reply(text.to_string());
     for object in kubectl::items(&plain) {
-        let pod = Pod::read(&object, chart::CONTAINER);
+        let pod = Pod::read(&object, chart::CONTAINER).unwrap_or_default();
         assert!(pod.state.tenths() <= 10 && !format!("{pod:?}").is_empty());
-        StatefulSet::read(&object).all_ready();
+        if let Ok(set) = StatefulSet::read(&object) {
+            set.all_ready();
+        }
         if let Ok(service) = kubectl::objects::read(&object) {
             ExternalAddress::from_service(&service, &["10.0.0.1".to_owned()]);
         }

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::Wanted;
 use crate::chart::settings::{Place, Setting};
+use crate::tools::kubectl::objects::container::Resources;
 use crate::tools::pattern::pattern;
 
 /// The pods of the release, as a quota counts them.
@@ -15,7 +16,7 @@ pub(crate) struct Pods<'a> {
     pub(crate) desired: usize,
     pub(crate) existing: usize,
     /// The present requests and limits of the broker's container.
-    pub(crate) resources: &'a Value,
+    pub(crate) resources: &'a Resources,
 }
 
 /// What a quota has to allow so that all pods fit.
@@ -113,18 +114,20 @@ fn is_limit(limit: bool, name: &str) -> (&'static str, String) {
 }
 
 /// Returns the smallest request that the ratio allows for the present limit.
-fn by_ratio(name: &str, ratio: &str, resources: &Value) -> Option<((&'static str, String), String)> {
-    let (limit, ratio) = (amount(resources["limits"][name].as_str()?)?, amount(ratio)?);
+fn by_ratio(name: &str, ratio: &str, resources: &Resources) -> Option<((&'static str, String), String)> {
+    let (limit, ratio) = (amount(resources.limit(name)?)?, amount(ratio)?);
     Some((is_limit(false, name), shown(name, (limit * 1000).div_ceil(ratio))))
 }
 
 /// Keeps each request at or below its limit, because Kubernetes refuses the opposite. If the message requires a limit,
 /// the request is lowered; otherwise the limit is raised.
-fn consistent(mut asked: Asked, resources: &Value) -> Vec<Setting> {
+fn consistent(mut asked: Asked, resources: &Resources) -> Vec<Setting> {
     for name in USUAL.map(|(name, ..)| name) {
         let [request, limit] = [false, true].map(|limit| is_limit(limit, name));
         let of = |key: &(&str, String)| {
-            asked.get(key).cloned().or_else(|| resources[key.0][name].as_str().map(str::to_owned))
+            asked.get(key).cloned().or_else(|| {
+                (if key.0 == "limits" { resources.limit(name) } else { resources.request(name) }).map(str::to_owned)
+            })
         };
         let (Some(least), Some(most)) = (of(&request), of(&limit)) else { continue };
         if amount(&least) > amount(&most) {
@@ -161,9 +164,9 @@ fn exceeded(quota: &str, [requested, used, limited]: [&str; 3], pods: &Pods<'_>)
 }
 
 /// Returns the smallest request with which a broker starts, if it requests more now.
-pub(crate) fn less(resource: &str, resources: &Value) -> Option<Setting> {
+pub(crate) fn less(resource: &str, resources: &Resources) -> Option<Setting> {
     let (_, least) = LEAST.iter().find(|(of, _)| *of == resource)?;
-    let now = resources["requests"][resource].as_str().or_else(|| resources["limits"][resource].as_str())?;
+    let now = resources.request(resource).or_else(|| resources.limit(resource))?;
     (amount(now) > amount(least)).then(|| Setting::new(Place::Resources, &["requests", resource], *least))
 }
 
@@ -216,7 +219,8 @@ mod tests {
     fn fix(words: &str) -> String {
         let resources =
             json!({"requests": {"cpu": "100m", "memory": "512Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}});
-        let wanted = wanted(words, &Pods { desired: 3, existing: 2, resources: &resources });
+        let wanted =
+            wanted(words, &Pods { desired: 3, existing: 2, resources: &serde_json::from_value(resources).unwrap() });
         let room = wanted.room.into_iter().flat_map(|room| room.hard);
         let room: Vec<String> = room.map(|(of, amount)| format!("{of}: {}", amount.as_str().unwrap())).collect();
         lines("builtin", &wanted.settings) + &room.join(", ")

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::settings::{Place, Setting, lines};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::tools::kubectl::objects::container::Resources;
 use crate::tools::pattern::pattern;
 use crate::tools::target::Target;
 
@@ -37,7 +38,7 @@ pub(crate) fn wanted(words: &str, pods: &Pods<'_>) -> Wanted {
 
 /// Replaces the general hints of a failure with the value that the cluster accepts, if the error message shows one.
 pub(crate) fn advise(failure: &mut Failure, family: &str, replicas: usize, target: &Target) {
-    let pods = Pods { desired: replicas, existing: 0, resources: &Value::Null };
+    let pods = Pods { desired: replicas, existing: 0, resources: &Resources::default() };
     let refused = failure.code == Some(ErrorCode::Admission);
     let Wanted { mut settings, room } = if refused { wanted(&failure.message, &pods) } else { Wanted::default() };
     if let Some(room) = room {

@@ -1,7 +1,6 @@
 //! `mqctl credentials adopt NAME [--new-password]`
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::chart::ChartRef;
 use crate::cli::credentials::Adopt;
@@ -48,7 +47,7 @@ fn secret_of_chart(context: &Context, release: &Release, observed: &ClusterState
     if release.profile.chart == ChartRef::Builtin {
         return Ok(Vec::new());
     }
-    let pod_spec = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.pod_spec);
+    let pod_spec = &observed.pod_spec().cloned().unwrap_or_default();
     let candidate = release::secret_of_chart(&context.tools, &release.target, &release.names.secret, pod_spec)?;
     Ok(candidate.into_iter().collect())
 }

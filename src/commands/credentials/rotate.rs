@@ -70,7 +70,7 @@ fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
 fn require_password_from_secret(release: &Release, observed: &ClusterState) -> Result<()> {
     let secret = &release.names.secret;
     let Some(set) = &observed.stateful_set else { return Ok(()) };
-    if !probe_login::sets_password(&set.pod_spec) || probe_login::has_secret(&set.pod_spec, secret) {
+    if !probe_login::sets_password(set.pod_spec()) || set.pod_spec().uses_secret(secret) {
         return Ok(());
     }
     let text = format!(
@@ -140,7 +140,7 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
         );
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    if login.shown != PasswordDelivery::Variable || !matches!(next, Next::Generated | Next::Profile) {
+    if login.delivery != PasswordDelivery::Variable || !matches!(next, Next::Generated | Next::Profile) {
         return Ok(());
     }
     if sets_password_at_start(observed, &names.container) {
@@ -170,10 +170,5 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
 /// change it before the probes of the other pods have the new one.
 /// Source: bitnami/rabbitmq 15.1.0, `auth.updatePassword`.
 fn sets_password_at_start(observed: &ClusterState, container: &str) -> bool {
-    let Some(set) = &observed.stateful_set else { return false };
-    let containers = set.pod_spec["containers"].as_array().into_iter().flatten();
-    let mut variables = containers
-        .filter(|one| one["name"] == container)
-        .flat_map(|broker| broker["env"].as_array().into_iter().flatten());
-    variables.any(|variable| variable["name"] == "RABBITMQ_UPDATE_PASSWORD" && variable["value"] == "yes")
+    observed.pod_spec().and_then(|pod| pod.container(container)?.variable("RABBITMQ_UPDATE_PASSWORD")) == Some("yes")
 }

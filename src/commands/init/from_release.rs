@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::path::Path;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use super::release::{self, Chart, ImportedProfile, ReleaseSnapshot};
 use super::{Files, answers_from_flags, draft, questions};
@@ -126,9 +125,9 @@ fn from_here(chart: &str) -> String {
 
 /// Returns the credentials from the Secret that the chart created, or from the one that its pods refer to.
 fn secret_of_chart(context: &Context, target: &Target, reading: &ReleaseSnapshot) -> Result<Option<Candidate>> {
-    let set = reading.live["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    let set = reading.live.metadata.name.clone();
     let target = Target { stateful_set: set, ..target.clone() };
-    let template = reading.live.pointer("/spec/template/spec").unwrap_or(&Value::Null);
+    let template = &reading.live.spec.template.spec;
     let own = format!("{}-mqctl-credentials", reading.release);
     release::secret_of_chart(&context.tools, &target, &own, template)
 }

@@ -9,8 +9,8 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::open_users;
+use crate::chart::ChartRef;
 use crate::chart::lookup::LookupPolicy;
-use crate::chart::{ChartRef, ResourceNames};
 use crate::cli::Install;
 use crate::cluster::observe::{
     self, StateQuery, fetch_recovery_note, fetch_state, require_can_change, require_permissions_for,
@@ -30,6 +30,7 @@ use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::helm::HelmRelease;
+use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::tools::{git, kubectl, rabbitmq};
 use change_preview::ChangePreview;
@@ -140,8 +141,9 @@ pub(super) fn prepare_for(
         return Ok(PreparedPlan { plan, found, is_prerequisite: true });
     }
     let preview = preview?;
-    let live = observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest);
-    chart_match::require_match(release, live, rendered_set(names, &preview.objects))?;
+    // The API server's dry run and the forecast report a malformed StatefulSet.
+    let rendered = StatefulSet::find(&preview.objects, &names.stateful_set).ok().flatten().map(|set| set.spec);
+    chart_match::require_match(release, observed.stateful_set_spec(), rendered.as_ref())?;
     // Without values, the built-in chart has no risks to report.
     let by_default = profile.chart == ChartRef::Builtin && profile.values.is_empty() && observed.release.is_none();
     if observed.release.is_none() && observed.stateful_set.is_none() {
@@ -164,13 +166,6 @@ fn opens_network(profile: &Profile, observed: &ClusterState, objects: &[Value]) 
     let is_open = |object: &Value| matches!(object["spec"]["type"].as_str(), Some("NodePort" | "LoadBalancer"));
     let by_chart = objects.iter().any(|object| object["kind"] == "Service" && is_open(object));
     by_chart || (profile.expose.is_some() && observed.external.is_none())
-}
-
-/// Returns the StatefulSet that the chart renders. Null if Helm did not render it, or if none has this name.
-fn rendered_set<'a>(names: &ResourceNames, objects: &'a [Value]) -> &'a Value {
-    let name = names.stateful_set.as_str();
-    let mine = |object: &&Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == name;
-    objects.iter().find(mine).unwrap_or(&Value::Null)
 }
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it

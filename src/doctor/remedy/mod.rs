@@ -79,7 +79,7 @@ const TOKENS: [(&str, Token); 16] = [
     ("{conf}", |case| settings::name(case.snapshot.profile.chart_family(), Place::Configuration)),
     ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.spec.volume_name.clone()).unwrap_or_default()),
     ("{account}", |case| {
-        let account = case.broker.object["spec"]["serviceAccountName"].as_str().unwrap_or("default");
+        let account = case.broker.pod.object.spec.service_account_name.as_deref().unwrap_or("default");
         format!("{}:{account}", case.snapshot.profile.namespace)
     }),
     ("{name}", |case| case.snapshot.profile.name.clone()),
@@ -108,14 +108,14 @@ impl Case<'_> {
 
     /// Returns the user that the broker runs as. The default is 1001 in Bitnami's images and 999 in the official one.
     fn owner(&self) -> u64 {
-        let user = self.broker.object.pointer("/spec/securityContext/runAsUser").and_then(Value::as_u64);
+        let user = self.broker.pod.object.spec.security_context.run_as_user;
         let image = self.broker.pod.image.as_deref().unwrap_or_default();
         user.unwrap_or(if image.contains("bitnami") { 1001 } else { 999 })
     }
 
     fn group(&self) -> String {
         let owner = self.owner();
-        match self.broker.object.pointer("/spec/securityContext/fsGroup") {
+        match self.broker.pod.object.spec.security_context.fs_group {
             Some(group) => {
                 format!("the storage ignores fsGroup: run `chown -R {owner}:{group}` on the volume's folder")
             }
@@ -127,7 +127,7 @@ impl Case<'_> {
     /// resources, so a pod that requests no more than that needs another node.
     fn less(&self) -> String {
         let more = format!("add a node with more free {}", &self.found["resource"]);
-        match refusal::less(&self.found["resource"], &self.broker.container["resources"]) {
+        match refusal::less(&self.found["resource"], &self.broker.container.resources) {
             Some(setting) => format!("{}{{after}}; or {more}", lines(self.snapshot.profile.chart_family(), &[setting])),
             None => more,
         }

@@ -79,9 +79,9 @@ pub(super) fn memory(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 fn was_killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    let end = broker.last_end();
-    let finished = end["finishedAt"].as_str().and_then(Timestamp::read);
-    end["reason"] == "OOMKilled" && finished.is_none_or(|time| snapshot.now.0 - time.0 < RECENT)
+    let end = &broker.last_end;
+    let finished = end.finished_at.as_deref().and_then(Timestamp::read);
+    end.reason == "OOMKilled" && finished.is_none_or(|time| snapshot.now.0 - time.0 < RECENT)
 }
 
 fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
@@ -110,7 +110,7 @@ fn killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     if !was_killed(snapshot, broker) {
         return None;
     }
-    let time = broker.last_end()["finishedAt"].as_str().unwrap_or("an unknown time");
+    let time = broker.last_end.finished_at.as_deref().unwrap_or("an unknown time");
     let limit = broker.memory_limit().map_or_else(|| "none".to_owned(), format_bytes);
     Some(
         Finding::error(ErrorCode::Mem, format!("{} was killed because it used too much memory", broker.name()))

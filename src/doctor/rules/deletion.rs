@@ -1,7 +1,5 @@
 //! Rules for pods whose deletion does not end, and for volumes that Kubernetes will delete.
 
-use serde_json::Value;
-
 use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
@@ -14,18 +12,16 @@ const LATE: i64 = 60;
 /// Cause: its node is gone, or the controller of one of its finalizers is.
 /// Source: Kubernetes documentation, Pod Lifecycle, "Forced Pod termination"; Finalizers.
 pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let metadata = &broker.object["metadata"];
+    let metadata = &broker.pod.object.metadata;
     // The time includes the grace period.
-    let late = snapshot.age(metadata["deletionTimestamp"].as_str()?).filter(|age| *age > LATE)?;
+    let late = snapshot.age(metadata.deletion_timestamp.as_ref()?).filter(|age| *age > LATE)?;
     let pod = broker.name();
     let finding = Finding::error(ErrorCode::Terminating, format!("Kubernetes cannot delete {pod}"))
         .evidence(format!("its grace period ended {} ago", duration(late)));
-    let finalizers: Vec<&str> =
-        metadata["finalizers"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    if !finalizers.is_empty() {
+    if !metadata.finalizers.is_empty() {
         return Some(
             finding
-                .evidence(format!("finalizers: {}", finalizers.join(", ")))
+                .evidence(format!("finalizers: {}", metadata.finalizers.join(", ")))
                 .fix(snapshot.kubectl(&format!("get pod {pod} --output yaml")))
                 .risk("if you remove a finalizer, its controller cannot finish its cleanup"),
         );
@@ -46,7 +42,7 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
 pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let claim = broker.claim.as_ref()?;
     let deleted = claim.metadata.deletion_timestamp.as_ref()?;
-    if broker.object.is_null() || snapshot.cluster.namespace_ends.is_some() {
+    if !broker.pod.exists() || snapshot.cluster.namespace_ends.is_some() {
         return None;
     }
     let (name, pod) = (&claim.metadata.name, broker.name());

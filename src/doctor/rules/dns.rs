@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde_json::Value;
 
+use crate::cluster::Pod;
 use crate::cluster::PodState;
 use crate::doctor::failure;
 use crate::doctor::finding::Finding;
@@ -48,8 +48,8 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
 /// something else sets its addresses.
 fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     let selector = snapshot.headless["spec"]["selector"].as_object().filter(|selector| !selector.is_empty())?;
-    let pods: Vec<&Value> = snapshot.brokers.iter().map(|broker| &broker.object).filter(|pod| !pod.is_null()).collect();
-    let is_selected = |pod: &&Value| selector.iter().all(|(key, value)| pod["metadata"]["labels"][key] == *value);
+    let pods: Vec<&Pod> = snapshot.brokers.iter().map(|broker| &broker.pod).filter(|pod| pod.exists()).collect();
+    let is_selected = |pod: &&Pod| selector.iter().all(|(key, value)| pod.object.metadata.label(key) == value.as_str());
     if pods.is_empty() || pods.iter().any(is_selected) {
         return None;
     }
@@ -95,7 +95,7 @@ fn unresolved_peer<'a>(snapshot: &'a Snapshot, broker: &BrokerSnapshot) -> Optio
         return None;
     }
     snapshot.brokers.iter().filter(|peer| peer.name() != broker.name()).find_map(|peer| {
-        let address = peer.object["status"]["podIP"].as_str()?;
+        let address = peer.pod.object.status.ip.as_deref()?;
         let is_published = peer.pod.state == PodState::Ready || hides_waiting_pods(snapshot).is_none();
         let host = format!("{}.", peer.name());
         let is_unresolved = broker.probe.unresolved_peers.iter().any(|name| name.starts_with(&host));

@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde_json::Value;
 
 use crate::chart;
 use crate::doctor::finding::Finding;
@@ -11,6 +10,7 @@ use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::plan::recover::start_first::FORCE_BOOT_MARKER;
 use crate::recovery::node_reading::{MetadataStore, NodeReading};
+use crate::tools::kubectl::objects::container::Container;
 use crate::tools::pattern::pattern;
 
 static FORCED: LazyLock<Regex> =
@@ -45,8 +45,9 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
 fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
     // A chart of no known family may run `force_boot` in its command only under a condition.
     let is_conditional = snapshot.profile.chart_family() == chart::CUSTOM;
-    let is_in_template =
-        |broker: &BrokerSnapshot| forces_boot(snapshot.template_container(), broker.name(), is_conditional);
+    let is_in_template = |broker: &BrokerSnapshot| {
+        snapshot.template_container().is_some_and(|container| forces_boot(container, broker.name(), is_conditional))
+    };
     let is_forced = |broker: &&BrokerSnapshot| {
         reading_with_file(broker).is_none()
             && (is_in_template(broker)
@@ -67,14 +68,13 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Returns whether the container forces a boot. If it has the variable, the variable decides, because the command of
 /// the image or the chart reads it.
-fn forces_boot(container: &Value, pod: &str, is_conditional: bool) -> bool {
-    let command = format!("{}{}", container["command"], container["args"]);
+fn forces_boot(container: &Container, pod: &str, is_conditional: bool) -> bool {
+    let command = container.command();
     let is_ours = command.contains(FORCE_BOOT_MARKER);
     if is_ours && command.contains(&format!("= {pod} ]")) {
         return true;
     }
-    let env = container["env"].as_array().into_iter().flatten();
-    match env.filter(|env| env["name"] == "RABBITMQ_FORCE_BOOT").find_map(|env| env["value"].as_str()) {
+    match container.variable("RABBITMQ_FORCE_BOOT") {
         Some(value) => matches!(value, "yes" | "true"),
         None => !is_ours && !is_conditional && command.contains("rabbitmqctl force_boot"),
     }

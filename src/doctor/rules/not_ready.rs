@@ -17,16 +17,16 @@ use crate::tools::timestamp::Timestamp;
 /// proves this. The exit code does not: it is 0 if the broker stops when asked, and 137 or 143 have many other causes.
 /// Source: RabbitMQ documentation, Monitoring, "Health Checks"; Kubernetes documentation, Configure Probes.
 pub(super) fn killed_by_probe(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let end = broker.last_end();
+    let end = &broker.last_end;
     let kill = broker.probe_failure.as_ref().filter(|kill| kill.ended(end))?;
     let had_booted = broker.previous_log.contains("Server startup complete");
-    if broker.runs() || had_booted || broker.pod.restarts == 0 || end["reason"] == "OOMKilled" {
+    if broker.runs() || had_booted || broker.pod.restarts == 0 || end.reason == "OOMKilled" {
         return None;
     }
     let (pod, probe) = (broker.name(), &kill.probe);
-    let time = |key: &str| end[key].as_str().and_then(Timestamp::read);
-    let lived = time("finishedAt").zip(time("startedAt")).map_or(0, |(end, start)| end.0 - start.0);
-    let fix = match lint::longer(snapshot.profile.chart_family(), &broker.container, probe) {
+    let time = |time: &Option<String>| time.as_deref().and_then(Timestamp::read);
+    let lived = time(&end.finished_at).zip(time(&end.started_at)).map_or(0, |(end, start)| end.0 - start.0);
+    let fix = match lint::probe_fix(snapshot.profile.chart_family(), &broker.container, probe) {
         Some(value) => snapshot.upgrade_with(&value),
         None => {
             format!("give the {probe} more time than the boot takes, then: mqctl upgrade {}", snapshot.profile.name)
@@ -37,7 +37,7 @@ pub(super) fn killed_by_probe(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
             .evidence(format!("kubelet: {}", kill.message))
             .evidence(format!(
                 "exit code {} after {}, {} restarts",
-                end["exitCode"],
+                end.exit_code,
                 duration(lived),
                 broker.pod.restarts
             ))

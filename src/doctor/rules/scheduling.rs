@@ -37,8 +37,8 @@ pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
 fn accepted_settings(snapshot: &Snapshot, message: &str) -> String {
     let pods = Pods {
         desired: snapshot.ordinals().len(),
-        existing: snapshot.brokers.iter().filter(|broker| !broker.object.is_null()).count(),
-        resources: &snapshot.template_container()["resources"],
+        existing: snapshot.brokers.iter().filter(|broker| broker.pod.exists()).count(),
+        resources: &snapshot.template_container().cloned().unwrap_or_default().resources,
     };
     let wanted = refusal::wanted(message, &pods);
     if let Some(room) = wanted.room {
@@ -120,8 +120,8 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
 /// Cause: the data is in an `emptyDir`, which Kubernetes deletes with its pod.
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
 pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
-    let has_claims = snapshot.set["spec"]["volumeClaimTemplates"].as_array().is_some_and(|claims| !claims.is_empty());
-    if snapshot.set.pointer("/spec/template/spec").is_none() || has_claims {
+    let spec = snapshot.cluster.stateful_set_spec()?;
+    if spec.template.spec.containers.is_empty() || !spec.volume_claim_templates.is_empty() {
         return None;
     }
     Some(

@@ -1,8 +1,6 @@
 //! Differences between the profile and the release's revision and objects. A field that an object lacks is not a
 //! difference, because only the API server fills in all defaults. Pure.
 
-use serde_json::Value;
-
 use super::{Difference, DriftInput, DriftKind, Remedy, upgrade};
 use crate::chart::{self, ChartRef};
 use crate::cluster::{StatefulSet, VolumeClaim};
@@ -53,9 +51,9 @@ fn as_deployed(profile: &Profile, set: &StatefulSet) -> Profile {
     if let Some((repository, tag)) = image_of(set, &profile.names().container).and_then(split) {
         deployed.image = Image { repository: repository.to_owned(), tag: tag.to_owned() };
     }
-    if let Some(size) = claim_field(set, "resources/requests/storage").and_then(|size| size.parse().ok()) {
+    if let Some(size) = template_size(set).and_then(|size| size.parse().ok()) {
         deployed.storage.size = size;
-        deployed.storage.class = claim_field(set, "storageClassName").map(str::to_owned);
+        deployed.storage.class = template_class(set).map(str::to_owned);
     }
     deployed
 }
@@ -88,8 +86,7 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
 }
 
 fn image_of<'a>(set: &'a StatefulSet, broker: &str) -> Option<&'a str> {
-    let containers = set.pod_spec.get("containers").and_then(Value::as_array)?;
-    containers.iter().find(|container| container["name"] == broker)?["image"].as_str()
+    set.pod_spec().container(broker)?.image.as_deref()
 }
 
 /// Splits an image into repository and tag. A digest belongs to the tag. The colon before a registry's port does not
@@ -122,7 +119,7 @@ fn image(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
 /// yet, or the profile has changed since the installation.
 pub(crate) fn policy(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
     let desired = if input.release.profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
-    let live = set.manifest.pointer("/spec/podManagementPolicy").and_then(Value::as_str)?;
+    let live = set.spec.pod_management_policy.as_deref()?;
     if live == desired {
         return None;
     }
@@ -143,9 +140,12 @@ fn recreate_set(profile: &Profile) -> Remedy {
     Remedy::Command(format!("mqctl upgrade {} --recreate-statefulset   # its pods keep running", profile.name))
 }
 
-/// Returns a field in the `spec` of the StatefulSet's volume claim template.
-fn claim_field<'a>(set: &'a StatefulSet, path: &str) -> Option<&'a str> {
-    set.manifest.pointer(&format!("/spec/volumeClaimTemplates/0/spec/{path}"))?.as_str()
+fn template_size(set: &StatefulSet) -> Option<&str> {
+    set.spec.volume_claim_templates.first()?.spec.resources.request("storage")
+}
+
+fn template_class(set: &StatefulSet) -> Option<&str> {
+    set.spec.volume_claim_templates.first()?.spec.storage_class_name.as_deref()
 }
 
 /// Reports another storage size: of the existing volumes or, if there are none, of the volume claim template.
@@ -162,7 +162,7 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let (live, volumes) = match claims.as_slice() {
         [] if input.observed.claims.is_empty() => {
-            let template = claim_field(set?, "resources/requests/storage").filter(|size| differs(size))?;
+            let template = template_size(set?).filter(|size| differs(size))?;
             (template, "volumes of the StatefulSet have".to_owned())
         }
         [] => return None,
@@ -193,7 +193,7 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -
             (format!("PersistentVolumeClaim/{}", claim.metadata.name), claim.spec.storage_class_name.as_str())
         }
         None if input.release.profile.chart == ChartRef::Builtin => {
-            (format!("StatefulSet/{}", input.release.target.stateful_set), claim_field(set?, "storageClassName")?)
+            (format!("StatefulSet/{}", input.release.target.stateful_set), template_class(set?)?)
         }
         None => return None,
     };

@@ -8,10 +8,11 @@ use crate::cluster::ClusterState;
 use crate::error::code::ErrorCode;
 use crate::profile::{Release, Warning};
 use crate::terminal::command_name;
+use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::target::Target;
 
 pub use manifests::Manifests;
-pub(crate) use rules::{publishing, survived};
+pub(crate) use rules::{probe_fix, publishing, survived};
 
 mod credentials;
 mod fixes;
@@ -33,10 +34,21 @@ pub struct LintWarning {
 
 /// Returns all warnings for these objects. There are none if the objects do not contain the pod template.
 pub fn forecast(manifests: &Manifests<'_>) -> Vec<LintWarning> {
-    if manifests.pod().is_null() {
-        return Vec::new();
-    }
-    rules::RULES.iter().filter_map(|rule| rule(manifests)).collect()
+    let spec = match StatefulSet::find(manifests.objects, manifests.name) {
+        Ok(set) => set.unwrap_or_default().spec,
+        Err(error) => {
+            return vec![LintWarning {
+                code: ErrorCode::Admission,
+                subject: format!("StatefulSet/{}", manifests.name),
+                message: format!("the risks are unknown: {error}"),
+                fix: "correct the type of the value under `values`".to_owned(),
+            }];
+        }
+    };
+    let pod = &spec.template.spec;
+    let Some(broker) = pod.container(manifests.container).or(pod.containers.first()) else { return Vec::new() };
+    let workload = manifests::Workload { manifests: *manifests, spec: &spec, pod, broker };
+    rules::RULES.iter().filter_map(|rule| rule(&workload)).collect()
 }
 
 /// Returns the warnings for the objects of a profile's release.
@@ -87,12 +99,6 @@ pub(crate) fn beside(mut forecast: Vec<LintWarning>, observed: &ClusterState, re
 pub(crate) fn recreate_fix(name: &str, line: &str, is_in_profile: bool) -> String {
     let upgrade = format!("mqctl upgrade {name} --recreate-statefulset");
     if is_in_profile { upgrade } else { format!("{line}     in the profile, then: {upgrade}") }
-}
-
-/// Returns the value that makes a liveness or startup probe wait long enough for a boot. `None` for other probes.
-pub(crate) fn longer(family: &str, container: &Value, kind: &str) -> Option<String> {
-    let kind = ["livenessProbe", "startupProbe"].into_iter().find(|known| *known == kind)?;
-    Some(rules::longer(family, &probe::Probe::of(container, kind)?))
 }
 
 /// Returns the profile's warnings. The one about an even number of brokers is left out if a lint warning says the same.

@@ -3,34 +3,35 @@
 use serde_json::Value;
 
 use super::fixes::{ChartSetting, line};
-use super::manifests::{Manifests, list};
-use super::probe::Probe;
+use super::manifests::Workload;
+use super::probe::needs_booted_broker;
 use super::{LintWarning, in_namespace};
 use crate::chart;
 use crate::error::code::ErrorCode;
 use crate::terminal::output;
+use crate::tools::kubectl::objects::container::{Container, VolumeMount};
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::SecretKind;
 use crate::tools::units::Quantity;
 
-type Rule = fn(&Manifests<'_>) -> Option<LintWarning>;
+type Rule = fn(&Workload<'_>) -> Option<LintWarning>;
 
 /// All rules: first those about lost messages, then those about brokers that clients cannot reach.
 pub(super) const RULES: [Rule; 15] = [
     other_secret,
     ephemeral,
     deleted_with_the_set,
-    deleted_with_a_scale,
-    open_to_all,
-    many_brokers,
+    deleted_on_scale_down,
+    exposed_internal_ports,
+    no_peer_discovery,
     deadlock,
-    nameless,
+    unpublished_addresses,
     killed_while_it_waits,
     killed_while_it_stops,
     never_restarted,
-    even,
-    drained,
-    short_of_memory,
+    even_replicas,
+    disruption_budget,
+    low_memory_limit,
     generated_certificate,
 ];
 
@@ -50,9 +51,9 @@ fn warning(code: ErrorCode, object: &Value, message: impl Into<String>, fix: Str
     LintWarning { code, subject, message: message.into(), fix }
 }
 
-impl Manifests<'_> {
+impl Workload<'_> {
     fn fix(&self, setting: ChartSetting) -> String {
-        line(self.family, setting, 0)
+        line(self.manifests.family, setting, 0)
     }
 
     /// Returns whether there is more than one broker. A single broker does not wait for peers.
@@ -62,16 +63,16 @@ impl Manifests<'_> {
 
     /// Returns whether a pod is not ready while its broker waits for peers.
     fn is_ready_late(&self) -> bool {
-        self.probe("readinessProbe").is_some_and(|probe| probe.needs_a_booted_node())
+        self.broker.readiness_probe.as_ref().is_some_and(|probe| needs_booted_broker(self.broker, probe))
     }
 }
 
 /// Warns if the pods take their credentials from another Secret than mqctl's. The chart has then ignored the value that
 /// names mqctl's Secret, and generated secrets of its own.
-fn other_secret(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let own = manifests.secret?;
+fn other_secret(workload: &Workload<'_>) -> Option<LintWarning> {
+    let own = workload.manifests.secret?;
     let (own_references, others): (Vec<_>, Vec<_>) =
-        manifests.secret_references().into_iter().partition(|reference| reference.secret == own);
+        workload.secret_references().into_iter().partition(|reference| reference.secret == own);
     let find = |what: SecretKind| others.iter().find(|reference| reference.what == what);
     let (other, what) = if let Some(cookie) = find(SecretKind::ErlangCookie) {
         (cookie.secret, "cookie and password")
@@ -84,63 +85,55 @@ fn other_secret(manifests: &Manifests<'_>) -> Option<LintWarning> {
     };
     let message = format!("the pods read {what} from Secret {other}, so the credentials of the profile will not work");
     let fix = format!("the value of this chart that names the Secret {own}");
-    Some(warning(ErrorCode::CredMismatch, manifests.set(), message, fix))
+    Some(warning(ErrorCode::CredMismatch, workload.set(), message, fix))
 }
 
 /// Warns if the broker's data is on no volume that outlives the pod.
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
-fn ephemeral(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    if keeps_its_data(manifests) {
+fn ephemeral(workload: &Workload<'_>) -> Option<LintWarning> {
+    if keeps_its_data(workload) {
         return None;
     }
     let message = format!(
         "{} is not on a volume: a broker loses its messages, queues and users when its pod restarts",
-        manifests.base
+        workload.manifests.base
     );
-    Some(warning(ErrorCode::Ephemeral, manifests.set(), message, manifests.fix(ChartSetting::Volume)))
+    Some(warning(ErrorCode::Ephemeral, workload.set(), message, workload.fix(ChartSetting::Volume)))
 }
 
 /// Returns whether the broker's data survives a restart of its pod. The volume at the data folder, or at the nearest
 /// folder above it, decides. If there is none, the chart has an older layout, and any lasting volume counts.
-fn keeps_its_data(manifests: &Manifests<'_>) -> bool {
-    let path = |mount: &Value| mount["mountPath"].as_str().unwrap_or_default().trim_end_matches('/').to_owned();
-    let contains_data = |mount: &&Value| {
-        let rest = manifests.base.strip_prefix(&path(mount));
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    let mounts = list(manifests.broker(), "/volumeMounts");
-    match mounts.iter().filter(contains_data).max_by_key(|mount| path(mount).len()) {
-        Some(mount) => outlives_pod(manifests, mount),
-        None => mounts.iter().any(|mount| outlives_pod(manifests, mount)),
+fn keeps_its_data(workload: &Workload<'_>) -> bool {
+    let mounts = &workload.broker.volume_mounts;
+    match mounts.iter().filter(|mount| mount.contains(workload.manifests.base)).max_by_key(|mount| mount.path().len()) {
+        Some(mount) => outlives_pod(workload, mount),
+        None => mounts.iter().any(|mount| outlives_pod(workload, mount)),
     }
 }
 
-fn outlives_pod(manifests: &Manifests<'_>, mount: &Value) -> bool {
-    const TEMPORARY: [&str; 5] = ["emptyDir", "configMap", "secret", "projected", "downwardAPI"];
-    let name = &mount["name"];
-    let mut claims = list(manifests.set(), "/spec/volumeClaimTemplates").iter();
-    let volume = list(manifests.pod(), "/volumes").iter().find(|volume| volume["name"] == *name);
-    claims.any(|claim| claim["metadata"]["name"] == *name)
-        || volume.is_some_and(|volume| !TEMPORARY.iter().any(|kind| volume.get(kind).is_some()))
+fn outlives_pod(workload: &Workload<'_>, mount: &VolumeMount) -> bool {
+    workload.spec.claim_names().contains(&mount.name.as_str())
+        || workload.pod.volume(mount).is_some_and(|volume| !volume.is_temporary())
 }
 
 /// Warns if Kubernetes deletes the volumes together with the StatefulSet.
 /// Source: Kubernetes documentation, StatefulSet, "`PersistentVolumeClaim` retention".
-fn deleted_with_the_set(manifests: &Manifests<'_>) -> Option<LintWarning> {
+fn deleted_with_the_set(workload: &Workload<'_>) -> Option<LintWarning> {
     let message = "deleting the release also deletes its volumes, with all messages, queues and users";
-    retention(manifests, "whenDeleted", message, ChartSetting::KeptOnDelete)
+    retention(workload, "whenDeleted", message, ChartSetting::KeptOnDelete)
 }
 
 /// Warns if scaling down deletes volumes. An ordered stop scales the StatefulSet down too.
-fn deleted_with_a_scale(manifests: &Manifests<'_>) -> Option<LintWarning> {
+fn deleted_on_scale_down(workload: &Workload<'_>) -> Option<LintWarning> {
     let message = "scaling down deletes volumes with all their messages, and `mqctl stop` scales down";
-    retention(manifests, "whenScaled", message, ChartSetting::KeptOnScale)
+    retention(workload, "whenScaled", message, ChartSetting::KeptOnScale)
 }
 
-fn retention(manifests: &Manifests<'_>, event: &str, message: &str, fix: ChartSetting) -> Option<LintWarning> {
-    let set = manifests.set();
-    let is_deleted = set["spec"]["persistentVolumeClaimRetentionPolicy"][event] == "Delete";
-    is_deleted.then(|| warning(ErrorCode::Retention, set, message, manifests.fix(fix)))
+fn retention(workload: &Workload<'_>, event: &str, message: &str, fix: ChartSetting) -> Option<LintWarning> {
+    workload
+        .spec
+        .deletes_claims(event)
+        .then(|| warning(ErrorCode::Retention, workload.set(), message, workload.fix(fix)))
 }
 
 /// The ports of epmd and of the Erlang distribution. Anyone with the Erlang cookie can do everything there that the
@@ -148,8 +141,8 @@ fn retention(manifests: &Manifests<'_>, event: &str, message: &str, fix: ChartSe
 /// Source: RabbitMQ documentation, Networking, "Ports Used by RabbitMQ", and Clustering Guide, "the Erlang Cookie".
 const INTERNAL_PORTS: [u64; 2] = [4369, 25672];
 
-fn open_to_all(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let service = manifests.opened(&INTERNAL_PORTS)?;
+fn exposed_internal_ports(workload: &Workload<'_>) -> Option<LintWarning> {
+    let service = workload.external_service(&INTERNAL_PORTS)?;
     let kind = service.pointer("/spec/type").and_then(Value::as_str).unwrap_or_default();
     let message = "ports 4369 and 25672 are reachable from outside the cluster: anyone with the Erlang cookie can control the broker";
     let fix = format!("expose: {{type: {kind}, ports: [amqp]}}   # and no `service.type` under `values`");
@@ -158,35 +151,34 @@ fn open_to_all(manifests: &Manifests<'_>) -> Option<LintWarning> {
 
 /// Warns of missing peer discovery: each broker would form a cluster of its own.
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
-fn many_brokers(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let files = manifests.configuration();
+fn no_peer_discovery(workload: &Workload<'_>) -> Option<LintWarning> {
+    let files = workload.configuration();
     let discovers = files.iter().any(|text| text.contains("cluster_formation."));
-    if !manifests.is_cluster() || files.is_empty() || discovers {
+    if !workload.is_cluster() || files.is_empty() || discovers {
         return None;
     }
     let message = format!(
         "no peer discovery: the {} brokers form separate clusters, and a client finds the queues of only one",
-        manifests.replicas()
+        workload.replicas()
     );
-    Some(warning(ErrorCode::Split, manifests.set(), message, manifests.fix(ChartSetting::Discovery)))
+    Some(warning(ErrorCode::Split, workload.set(), message, workload.fix(ChartSetting::Discovery)))
 }
 
 /// Warns of a deadlock: the first pod never becomes ready, because its broker waits for pods that Kubernetes creates
 /// only after that.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Restarts, Kubernetes Pod Management and Health Checks".
-fn deadlock(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let parallel = manifests.set()["spec"]["podManagementPolicy"] == "Parallel";
-    if parallel || !manifests.is_cluster() || !manifests.is_ready_late() {
+fn deadlock(workload: &Workload<'_>) -> Option<LintWarning> {
+    if workload.spec.is_parallel() || !workload.is_cluster() || !workload.is_ready_late() {
         return None;
     }
-    let khepri = manifests.series().is_some_and(|series| series >= Series(4, 3));
+    let khepri = workload.series().is_some_and(|series| series >= Series(4, 3));
     let code = if khepri { ErrorCode::KhepriLeader } else { ErrorCode::BootMnesia };
     let message = format!(
         "the brokers cannot start after a full shutdown: {0}-0 waits for the others, and Kubernetes creates them only \
          when {0}-0 is ready; `mqctl recover` starts them without losing messages",
-        manifests.name
+        workload.manifests.name
     );
-    Some(warning(code, manifests.set(), message, manifests.fix(ChartSetting::AtOnce)))
+    Some(warning(code, workload.set(), message, workload.fix(ChartSetting::AtOnce)))
 }
 
 /// Returns the kubectl arguments that make a Service publish pods that are not ready. No chart of the known families
@@ -197,67 +189,78 @@ pub(crate) fn publishing(service: &str) -> String {
 
 /// Warns if the headless Service hides pods that are not ready, so that waiting brokers cannot find each other.
 /// Source: Kubernetes documentation, Service, `publishNotReadyAddresses`; seen with RabbitMQ 3.10.
-fn nameless(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let service = manifests.headless();
+fn unpublished_addresses(workload: &Workload<'_>) -> Option<LintWarning> {
+    let service = workload.headless();
     let hides = service["spec"]["clusterIP"] == "None" && service["spec"]["publishNotReadyAddresses"] != true;
-    if !hides || !manifests.is_cluster() || !manifests.is_ready_late() {
+    if !hides || !workload.is_cluster() || !workload.is_ready_late() {
         return None;
     }
     let message = "the brokers cannot start after a full shutdown: they wait for each other, but have no DNS names until \
                    they are ready";
     let name = service["metadata"]["name"].as_str().unwrap_or_default();
-    Some(warning(ErrorCode::Dns, service, message, in_namespace(manifests.namespace).kubectl(&publishing(name))))
+    Some(warning(
+        ErrorCode::Dns,
+        service,
+        message,
+        in_namespace(workload.manifests.namespace).kubectl(&publishing(name)),
+    ))
 }
 
 /// Warns if a probe kills brokers that wait for their peers. The startup probe is checked first, because the liveness
 /// probe begins only when it has passed.
 /// Source: Kubernetes documentation, Configure Liveness, Readiness and Startup Probes.
-fn killed_while_it_waits(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let startup = manifests.probe("startupProbe").filter(Probe::needs_a_booted_node);
-    let probe = startup.or_else(|| manifests.probe("livenessProbe").filter(Probe::needs_a_booted_node))?;
-    if !manifests.is_cluster() || probe.limit() >= WAIT {
+fn killed_while_it_waits(workload: &Workload<'_>) -> Option<LintWarning> {
+    let broker = workload.broker;
+    let (kind, probe) = match (&broker.startup_probe, &broker.liveness_probe) {
+        (Some(probe), _) if needs_booted_broker(broker, probe) => ("startupProbe", probe),
+        (_, Some(probe)) if needs_booted_broker(broker, probe) => ("livenessProbe", probe),
+        _ => return None,
+    };
+    let limit = probe.seconds_until_failure();
+    if !workload.is_cluster() || limit >= WAIT {
         return None;
     }
-    let message = format!(
-        "the {} kills a broker {} s after its start, but a broker may wait {WAIT} s for its peers",
-        probe.kind,
-        probe.limit()
-    );
-    Some(warning(ErrorCode::ProbeKill, manifests.set(), message, longer(manifests.family, &probe)))
+    let message =
+        format!("the {kind} kills a broker {limit} s after its start, but a broker may wait {WAIT} s for its peers");
+    Some(warning(ErrorCode::ProbeKill, workload.set(), message, probe_fix(workload.manifests.family, broker, kind)?))
 }
 
 /// Returns the value that makes this probe wait long enough. A liveness probe gets a longer initial delay: more allowed
 /// failures would also delay the detection of later problems.
-pub(super) fn longer(family: &str, probe: &Probe<'_>) -> String {
-    if probe.kind == "startupProbe" {
-        let failures = (WAIT + LEAD).saturating_sub(probe.delay()).div_ceil(probe.period()) + 1;
-        return line(family, ChartSetting::Startup, failures);
+pub(crate) fn probe_fix(family: &str, container: &Container, kind: &str) -> Option<String> {
+    if kind == "startupProbe" {
+        let probe = container.startup_probe.as_ref()?;
+        let seconds = (WAIT + LEAD).saturating_sub(probe.initial_delay_seconds.into());
+        return Some(line(family, ChartSetting::Startup, seconds.div_ceil(probe.period_seconds()) + 1));
     }
-    line(family, ChartSetting::Liveness, chart::LIVENESS_DELAY_SECONDS.into())
+    container
+        .liveness_probe
+        .is_some()
+        .then(|| line(family, ChartSetting::Liveness, chart::LIVENESS_DELAY_SECONDS.into()))
 }
 
 /// Warns if the grace period is too short for a busy broker.
 /// Source: Kubernetes documentation, Pod Lifecycle, "Pod termination".
-fn killed_while_it_stops(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let grace = manifests.pod()["terminationGracePeriodSeconds"].as_u64().unwrap_or(30);
+fn killed_while_it_stops(workload: &Workload<'_>) -> Option<LintWarning> {
+    let grace = workload.pod.termination_grace_period_seconds.unwrap_or(30);
     if grace >= SHORTEST_GRACE {
         return None;
     }
     let message = format!(
         "a broker that needs more than {grace} s to stop is killed, and loses messages that were not confirmed"
     );
-    let fix = line(manifests.family, ChartSetting::Grace, 2 * SHORTEST_GRACE);
-    Some(warning(ErrorCode::Grace, manifests.set(), message, fix))
+    let fix = line(workload.manifests.family, ChartSetting::Grace, 2 * SHORTEST_GRACE);
+    Some(warning(ErrorCode::Grace, workload.set(), message, fix))
 }
 
 /// Warns of the update strategy `OnDelete`: no pod restarts after a change.
 /// Source: Kubernetes documentation, StatefulSet, "Update strategies".
-fn never_restarted(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    if manifests.set()["spec"]["updateStrategy"]["type"] != "OnDelete" {
+fn never_restarted(workload: &Workload<'_>) -> Option<LintWarning> {
+    if workload.spec.update_strategy.kind != "OnDelete" {
         return None;
     }
     let message = "the update strategy is OnDelete: pods keep their old configuration until you delete them";
-    Some(warning(ErrorCode::ConfNotRolled, manifests.set(), message, manifests.fix(ChartSetting::Rolling)))
+    Some(warning(ErrorCode::ConfNotRolled, workload.set(), message, workload.fix(ChartSetting::Rolling)))
 }
 
 /// Returns how many failures an even number of brokers survives. One broker less survives as many.
@@ -271,35 +274,35 @@ pub(crate) fn survived(brokers: u64) -> String {
 
 /// Warns of an even number of brokers.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Count and Quorum".
-fn even(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let brokers = manifests.replicas();
+fn even_replicas(workload: &Workload<'_>) -> Option<LintWarning> {
+    let brokers = workload.replicas();
     if brokers == 0 || brokers % 2 == 1 {
         return None;
     }
     let message = format!("{}: quorum queues accept no messages if half of the brokers are down", survived(brokers));
-    Some(warning(ErrorCode::TwoNodes, manifests.set(), message, format!("replicas: {}", brokers + 1)))
+    Some(warning(ErrorCode::TwoNodes, workload.set(), message, format!("replicas: {}", brokers + 1)))
 }
 
 /// Warns if there is no PodDisruptionBudget, or if it blocks every drain of a node.
 /// Source: Kubernetes documentation, Disruptions, "Pod disruption budgets".
-fn drained(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    if !manifests.is_cluster() {
+fn disruption_budget(workload: &Workload<'_>) -> Option<LintWarning> {
+    if !workload.is_cluster() {
         return None;
     }
-    let fix = manifests.fix(ChartSetting::Budget);
-    if let Some(budget) = manifests.budgets().next() {
+    let fix = workload.fix(ChartSetting::Budget);
+    if let Some(budget) = workload.budgets().next() {
         let message = "the PodDisruptionBudget allows no disruption, so draining a node never ends";
-        return blocks(budget, manifests.replicas()).then(|| warning(ErrorCode::PdbDrain, budget, message, fix));
+        return blocks(budget, workload.replicas()).then(|| warning(ErrorCode::PdbDrain, budget, message, fix));
     }
     let message = "no PodDisruptionBudget: draining nodes may stop all brokers at once";
     let fix = if fix.starts_with("values:") {
         fix
     } else {
-        let (name, selector) = (manifests.name, manifests.selector());
+        let (name, selector) = (workload.manifests.name, workload.selector());
         let create = format!("create poddisruptionbudget {name} --selector {selector} --max-unavailable 1");
-        in_namespace(manifests.namespace).kubectl(&create)
+        in_namespace(workload.manifests.namespace).kubectl(&create)
     };
-    Some(warning(ErrorCode::PdbDrain, manifests.set(), message, fix))
+    Some(warning(ErrorCode::PdbDrain, workload.set(), message, fix))
 }
 
 /// Returns whether the budget allows no pod to be evicted.
@@ -317,8 +320,8 @@ fn blocks(budget: &Value, replicas: u64) -> bool {
 
 /// Warns of a memory limit that a broker soon exceeds.
 /// Source: RabbitMQ documentation, Memory Threshold and Alarms; seen with the 384Mi that a preset of a chart gives.
-fn short_of_memory(manifests: &Manifests<'_>) -> Option<LintWarning> {
-    let limit = manifests.broker().pointer("/resources/limits/memory")?.as_str()?.parse::<Quantity>().ok()?.bytes();
+fn low_memory_limit(workload: &Workload<'_>) -> Option<LintWarning> {
+    let limit = workload.broker.resources.limit("memory")?.parse::<Quantity>().ok()?.bytes();
     if limit >= LEAST_MEMORY {
         return None;
     }
@@ -326,7 +329,7 @@ fn short_of_memory(manifests: &Manifests<'_>) -> Option<LintWarning> {
         "a memory limit of {} is too low: brokers are killed under load, and lose messages that were not confirmed",
         output::format_bytes(limit)
     );
-    Some(warning(ErrorCode::Mem, manifests.set(), message, manifests.fix(ChartSetting::Memory)))
+    Some(warning(ErrorCode::Mem, workload.set(), message, workload.fix(ChartSetting::Memory)))
 }
 
 /// Names of private keys in the Secrets of all known charts.
@@ -334,13 +337,13 @@ const PRIVATE_KEYS: [&str; 5] = ["ca.key", "tls.key", "server.key", "server_key.
 
 /// Warns if the chart generates its own certificates.
 /// Source: Helm documentation, Chart Tips and Tricks; bitnami/rabbitmq 14.7.0, `auth.tls.autoGenerated`.
-fn generated_certificate(manifests: &Manifests<'_>) -> Option<LintWarning> {
+fn generated_certificate(workload: &Workload<'_>) -> Option<LintWarning> {
     let has_key = |object: &&Value| {
         let is_set = |key: &&str| object["data"].get(key).is_some() || object["stringData"].get(key).is_some();
         object["kind"] == "Secret" && PRIVATE_KEYS.iter().any(is_set)
     };
-    let secret = manifests.objects.iter().find(has_key)?;
+    let secret = workload.manifests.objects.iter().find(has_key)?;
     let message = "the chart generates its own certificates: they expire without being renewed, and an upgrade may replace \
                    them and restart all brokers";
-    Some(warning(ErrorCode::Generated, secret, message, manifests.fix(ChartSetting::Certificate)))
+    Some(warning(ErrorCode::Generated, secret, message, workload.fix(ChartSetting::Certificate)))
 }

@@ -55,8 +55,7 @@ impl Recovery<'_> {
 
     /// Returns whether the chart has a start gate.
     pub(super) fn has_gate(&self) -> bool {
-        let containers = self.desired.pointer("/spec/template/spec/initContainers").and_then(Value::as_array);
-        containers.into_iter().flatten().any(|container| container["name"] == "start-gate")
+        self.pod_spec.init_containers.iter().any(|container| container.name == "start-gate")
     }
 
     /// Returns the ordinals of the pods that start first. They must be consecutive, because a StatefulSet cannot leave

@@ -15,6 +15,7 @@ use crate::profile::Release;
 use crate::recovery::evidence::Evidence;
 use crate::recovery::in_progress::{self, RecoveryInProgress, clear_note};
 use crate::recovery::strategy::{Strategy, StrategyDetails};
+use crate::tools::kubectl::objects::{self, pod::PodSpec, stateful_set};
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::{self, StdinPart};
 use crate::tools::target::Target;
@@ -60,6 +61,8 @@ struct Recovery<'a> {
     names: &'a ResourceNames,
     /// The StatefulSet as it has to be at the end.
     desired: Value,
+    /// The pod template of `desired`.
+    pod_spec: PodSpec,
 }
 
 /// Plans one strategy, or the rest of an interrupted one.
@@ -127,7 +130,9 @@ pub(super) fn publish(release: &Release, observed: &ClusterState) -> Option<Step
 impl<'a> Recovery<'a> {
     fn new(input: &'a RecoveryInput<'a>) -> Result<Self, Failure> {
         let Release { names, target, .. } = input.release;
-        Ok(Self { input, target, names, desired: desired(input, names)? })
+        let desired = desired(input, names)?;
+        let pod_spec = objects::read::<stateful_set::StatefulSet>(&desired)?.spec.template.spec;
+        Ok(Self { input, target, names, desired, pod_spec })
     }
 
     fn steps(&self) -> Result<Vec<Step>, Failure> {

@@ -92,7 +92,7 @@ impl Recovery<'_> {
     /// apply would keep them.
     fn put_parallel(&self, step: Step, manifest: &Value) -> Step {
         let target = self.target;
-        let may_stay = |set: &StatefulSet| set.parallel && set.manifest.pointer("/spec/ordinals").is_none();
+        let may_stay = |set: &StatefulSet| set.parallel && set.spec.ordinals.is_none();
         if self.input.observed.stateful_set.as_ref().is_some_and(may_stay) {
             return step.action(Action::Run(self.put(manifest)));
         }

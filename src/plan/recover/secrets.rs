@@ -2,7 +2,6 @@
 //! to when a recovery creates a revision. Pure.
 
 use super::Recovery;
-use crate::cluster::pod_secrets;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::{Action, Impact, Step, credentials_secret, replaced_secrets};
@@ -51,7 +50,7 @@ impl Recovery<'_> {
     fn knows_keys_of(&self, secret: &str) -> bool {
         let own = self.input.release.profile.secret_keys();
         let known = |key: &&str| KEYS.iter().any(|(one, _)| one == key) || own.iter().any(|(one, _)| one == key);
-        let keys = pod_secrets::required_keys(&self.desired, secret).unwrap_or_default();
+        let keys = self.pod_spec.required_keys(secret).unwrap_or_default();
         *secret == *self.names.secret || (!keys.is_empty() && keys.iter().all(known))
     }
 

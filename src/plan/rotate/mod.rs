@@ -67,18 +67,13 @@ pub(super) fn new_password(input: &RotationInput<'_>) -> Vec<Step> {
 /// Returns which password the pods' probes log in with, if they log in.
 pub(crate) fn probe_login(release: &Release, observed: &ClusterState) -> Option<ProbeLogin> {
     let keys = release.profile.password_keys();
-    probe_login::find_probe_login(
-        &observed.stateful_set.as_ref()?.pod_spec,
-        &release.names.container,
-        &keys,
-        &release.names.secret,
-    )
+    probe_login::find_probe_login(observed.pod_spec()?, &release.names.container, &keys, &release.names.secret)
 }
 
 /// Returns how the pods get the password for their probes, if it comes from mqctl's Secret.
 fn probe_password(input: &RotationInput<'_>) -> Option<PasswordDelivery> {
     let own = &input.release.names.secret;
-    probe_login(input.release, input.observed).filter(|found| found.secret == *own).map(|found| found.shown)
+    probe_login(input.release, input.observed).filter(|found| found.secret == *own).map(|found| found.delivery)
 }
 
 /// Returns the steps for a new password if no broker runs. It is stored, and the brokers get it after the next boot.

@@ -15,6 +15,7 @@ use crate::chart::{
     self, BUILTIN_VERSION, ChartRef, ExternalChart, PARALLEL, ProfileField, RenderedNames, SecretField, ValuesLayout,
     set,
 };
+use crate::error::Failure;
 use crate::tools::helm::ChartSource;
 use crate::tools::process::StdinPart;
 use crate::tools::secret::{self, Secret, SecretKind};
@@ -33,15 +34,15 @@ impl Profile {
 
     /// Takes the names of a custom chart from the objects that it renders. Returns whether one of them runs the
     /// profile's image. Other charts have their names in mqctl's tables.
-    pub(crate) fn read_names(&mut self, objects: &[Value]) -> bool {
+    pub(crate) fn read_names(&mut self, objects: &[Value]) -> Result<bool, Failure> {
         let secret = self.names().secret;
         let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) = &mut self.chart else {
-            return true;
+            return Ok(true);
         };
-        let names = RenderedNames::read(objects, self.release.as_str(), &self.image.repository, &secret);
+        let names = RenderedNames::read(objects, self.release.as_str(), &self.image.repository, &secret)?;
         let is_found = names.is_some();
         custom.names = names.unwrap_or_default();
-        is_found
+        Ok(is_found)
     }
 }
 

@@ -79,8 +79,8 @@ fn reads_names_from_what_the_chart_renders() {
         service("mq-pages", &json!({"app": "mq"}), 15672),
         service("mq-clients", &json!({"app": "mq"}), 5672),
     ];
-    assert!(!profile.read_names(std::slice::from_ref(&database)), "no StatefulSet runs the image");
-    assert!(profile.read_names(&[&[database, stateful_set()], &services[..]].concat()));
+    assert!(!profile.read_names(std::slice::from_ref(&database)).unwrap(), "no StatefulSet runs the image");
+    assert!(profile.read_names(&[&[database, stateful_set()], &services[..]].concat()).unwrap());
     let names = profile.names();
     assert_eq!(names.services, ["mq-clients", "mq-nodes"]);
     assert_eq!(
@@ -110,7 +110,7 @@ fn uses_the_paths_of_the_official_image_without_variables() {
         {"name": "logs", "mountPath": "/var/log/rabbitmq"}, {"name": "disk", "mountPath": "/var/lib/rabbitmq"},
     ]);
     let mut profile = of(KEYS, "");
-    assert!(profile.read_names(&[set]));
+    assert!(profile.read_names(&[set]).unwrap());
     let names = profile.names();
     assert_eq!([&names.claims[0], &names.data_dir], ["disk-mq-0", "/var/lib/rabbitmq/mnesia"]);
     assert_eq!(names.client_service(), "mq-nodes", "the chart has no other Service");

@@ -9,7 +9,7 @@ use super::VOLUME_READER_LABEL;
 
 /// Runs the script with a time limit. The shell must stay process 1. As process 1, `timeout` of coreutils 9.8 ends at
 /// once with exit code 125, because its child treats a parent with PID 1 as a missing parent.
-const LIMITED: &str = "timeout -k 2 \"$2\" sh -c \"$1\"; exit";
+const RUN_WITH_TIMEOUT: &str = "timeout -k 2 \"$2\" sh -c \"$1\"; exit";
 
 /// A helper pod for one volume. It runs with the image and the user of the broker, because the files on the volume
 /// belong to that user. No Service sends clients to it: it lacks the labels by which the StatefulSet selects its pods,
@@ -99,9 +99,9 @@ impl HelperPod<'_> {
     /// to the broker's user later. The helper pod runs as the broker's user from the start, because root without
     /// capabilities may not read the broker's files.
     fn pod_security(&self) -> Value {
-        let (own, of_broker) = (&self.pod_spec()["securityContext"], self.of_broker("securityContext"));
+        let (own, of_broker) = (&self.pod_spec()["securityContext"], self.broker_field("securityContext"));
         let mut all = json!({});
-        if !says_user(own) && !says_user(&of_broker) {
+        if !sets_user(own) && !sets_user(&of_broker) {
             all = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
             if let Some(user) = self.user {
                 all["runAsUser"] = json!(user);
@@ -121,7 +121,7 @@ impl HelperPod<'_> {
     }
 
     /// Returns the value of this key in the broker's container; null if there is none.
-    fn of_broker(&self, key: &str) -> Value {
+    fn broker_field(&self, key: &str) -> Value {
         let containers = self.pod_spec()["containers"].as_array();
         let broker = containers.and_then(|all| all.iter().find(|container| container["name"] == self.broker));
         broker.map(|container| container[key].clone()).unwrap_or_default()
@@ -130,14 +130,14 @@ impl HelperPod<'_> {
     fn container(&self) -> Value {
         json!({
             "name": "reader",
-            "image": self.of_broker("image").as_str().unwrap_or(self.image),
-            "command": ["sh", "-c", LIMITED, "reader", self.script, self.seconds.to_string()],
-            "securityContext": or(&self.of_broker("securityContext"), json!({
+            "image": self.broker_field("image").as_str().unwrap_or(self.image),
+            "command": ["sh", "-c", RUN_WITH_TIMEOUT, "reader", self.script, self.seconds.to_string()],
+            "securityContext": or(&self.broker_field("securityContext"), json!({
                 "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
             })),
             "resources": {
                 "requests": {"cpu": "10m", "memory": "64Mi"},
-                "limits": {"cpu": or(&self.of_broker("resources")["limits"]["cpu"], json!("500m")), "memory": "256Mi"},
+                "limits": {"cpu": or(&self.broker_field("resources")["limits"]["cpu"], json!("500m")), "memory": "256Mi"},
             },
             // A policy may demand both probes. No process listens on the port, so the pod is never ready and no Service
             // sends clients to it. The pod ends before the first liveness probe.
@@ -150,13 +150,13 @@ impl HelperPod<'_> {
 
 /// Returns whether a security context determines the user, either by its id or by the demand that the image's user is
 /// not root.
-fn says_user(context: &Value) -> bool {
+fn sets_user(context: &Value) -> bool {
     context["runAsUser"].is_u64() || context["runAsNonRoot"] == true
 }
 
 /// Returns `value`, or `otherwise` if `value` is null or an empty object. The API server adds an empty object for some
 /// fields that a chart does not set.
 fn or(value: &Value, otherwise: Value) -> Value {
-    let says_nothing = value.is_null() || value.as_object().is_some_and(Map::is_empty);
-    if says_nothing { otherwise } else { value.clone() }
+    let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
+    if is_empty { otherwise } else { value.clone() }
 }

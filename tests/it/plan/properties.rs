@@ -145,7 +145,7 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet 
         settled: true,
         values_digest,
         revision: None,
-        pod_spec: serde_json::Value::Null,
+        spec: objects::stateful_set::StatefulSetSpec::default(),
         parallel: true,
         recovery: None,
         migration: None,

@@ -7,6 +7,7 @@ use crate::chart;
 use crate::cluster::pod_secrets;
 use crate::credentials::broker_check::{Candidate, Holder};
 use crate::tools::helm::{self, Revision};
+use crate::tools::kubectl::objects::{pod::PodSpec, stateful_set::StatefulSet};
 use crate::tools::process::{self, CommandOutput, CommandRunner};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -29,8 +30,8 @@ pub(crate) struct ReleaseSnapshot {
     /// All values, including the defaults of the chart.
     pub(crate) all: Value,
     /// The StatefulSet in the manifest of the revision; `live` is the one in the cluster.
-    pub(crate) rendered: Value,
-    pub(crate) live: Value,
+    pub(crate) rendered: StatefulSet,
+    pub(crate) live: StatefulSet,
 }
 
 /// Reads which revision is deployed, then its values and its manifest.
@@ -88,17 +89,16 @@ impl ReleaseSnapshot {
         ];
         let replies = all(tools, &calls)?;
         let manifest = helm::read_manifest(&replies[2])?;
-        let rendered = refusals::stateful_set(target, &revision, yaml::parse_documents(&manifest))?;
-        let name = &rendered["metadata"]["name"];
-        let Some(live) = sets.iter().find(|set| set["metadata"]["name"] == *name) else {
-            return Err(refusals::missing_statefulset(target, &rendered).into());
+        let rendered = refusals::stateful_set(target, &revision, &yaml::parse_documents(&manifest))?;
+        let Some(live) = StatefulSet::find(sets, &rendered.metadata.name)? else {
+            return Err(refusals::missing_statefulset(target, &rendered.metadata.name).into());
         };
         Ok(Self {
             release: target.release.clone(),
             failed,
             values: helm::read_values(&replies[0])?,
             all: helm::read_values(&replies[1])?.into(),
-            live: live.clone(),
+            live,
             rendered,
             revision,
         })
@@ -122,10 +122,10 @@ pub(crate) fn secret_of_chart(
     tools: &CommandRunner,
     target: &Target,
     own: &str,
-    template: &Value,
+    template: &PodSpec,
 ) -> Result<Option<Candidate>> {
-    let referred = pod_secrets::referenced_secrets(template).into_iter().filter(|name| *name != target.stateful_set);
-    let names = std::iter::once(target.stateful_set.clone()).chain(referred).filter(|name| name != own);
+    let referred = template.secret_names().into_iter().filter(|name| *name != target.stateful_set);
+    let names = std::iter::once(target.stateful_set.as_str()).chain(referred).filter(|name| *name != own);
     let objects: Vec<String> = names.map(|name| format!("secret/{name}")).collect();
     let reply = tools.run(&kubectl::get(target, &objects), &SecretStore::default())?;
     if !reply.success() {

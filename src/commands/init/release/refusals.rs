@@ -6,6 +6,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::tools::helm::{HelmRelease, Revision};
+use crate::tools::kubectl::objects::{self, stateful_set::StatefulSet};
 use crate::tools::target::Target;
 
 fn refusal(text: &str) -> Failure {
@@ -65,38 +66,36 @@ pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
 }
 
 /// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
-pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: Vec<Value>) -> Result<Value, Failure> {
+pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Value]) -> Result<StatefulSet, Failure> {
     let release = &target.release;
     if manifest.iter().any(|object| object["kind"] == OPERATORS) {
         return Err(operator(target));
     }
-    let mut sets: Vec<Value> = manifest.into_iter().filter(runs_rabbitmq).collect();
+    let sets = manifest.iter().filter(|object| objects::kind(object) == "StatefulSet");
+    let mut sets: Vec<StatefulSet> = sets.map(objects::read).collect::<Result<_, _>>()?;
+    sets.retain(runs_rabbitmq);
     match sets.len() {
         1 => Ok(sets.remove(0)),
         0 => Err(refusal(&format!("`{release}` uses chart `{}`, which does not run RabbitMQ", revision.chart))
             .hint(target.helm("list"))
             .code(ErrorCode::ReleaseTaken)),
         _ => {
-            let name = |set: &Value| set["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-            let names: Vec<String> = sets.iter().map(name).collect();
+            let names: Vec<&str> = sets.iter().map(|set| set.metadata.name.as_str()).collect();
             let text = format!("`{release}` has several StatefulSets that run RabbitMQ: {}", names.join(", "));
             Err(refusal(&text).code(ErrorCode::ReleaseTaken))
         }
     }
 }
 
-/// Returns whether the object is a StatefulSet that runs RabbitMQ, by the image or the name of a container.
-fn runs_rabbitmq(object: &Value) -> bool {
-    let mut containers =
-        object.pointer("/spec/template/spec/containers").and_then(Value::as_array).into_iter().flatten();
-    let says = |container: &Value, key: &str| container[key].as_str().is_some_and(|text| text.contains("rabbitmq"));
-    let broker = |container: &Value| says(container, "name") || says(container, "image");
-    object["kind"] == "StatefulSet" && containers.any(broker)
+/// Returns whether the StatefulSet runs RabbitMQ, by the image or the name of a container.
+fn runs_rabbitmq(set: &StatefulSet) -> bool {
+    set.spec.template.spec.containers.iter().any(|container| {
+        container.name.contains("rabbitmq") || container.image.as_ref().is_some_and(|image| image.contains("rabbitmq"))
+    })
 }
 
 /// Returns the error for a StatefulSet that was deleted outside Helm.
-pub(super) fn missing_statefulset(target: &Target, rendered: &Value) -> Failure {
-    let name = rendered["metadata"]["name"].as_str().unwrap_or_default();
+pub(super) fn missing_statefulset(target: &Target, name: &str) -> Failure {
     refusal(&format!("StatefulSet `{name}` of release `{}` does not exist any more", target.release))
         .hint(format!("restore it first: {}", target.helm(&format!("rollback {}", target.release))))
 }

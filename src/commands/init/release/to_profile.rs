@@ -13,6 +13,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::{ChartLookupFn, Image, InvalidProfile, Profile, name_of, remove};
+use crate::tools::kubectl::objects::stateful_set::{ClaimTemplate, StatefulSet};
 use crate::tools::secret::SecretStore;
 use crate::tools::secret::in_values::{self, ExtractedSecrets};
 
@@ -60,28 +61,28 @@ pub(crate) fn to_profile(
 /// Takes the fields from the live StatefulSet. Its claim template, which is immutable, contains the storage class.
 fn fields(reading: &ReleaseSnapshot, answers: InitAnswers) -> InitAnswers {
     let image = chart::broker(&reading.live, Image::REPOSITORY)
-        .and_then(|container| container["image"].as_str())
+        .and_then(|container| container.image.as_deref())
         .and_then(image_parts);
-    let claim = claim(reading).unwrap_or(&Value::Null);
+    let claim = claim(reading).cloned().unwrap_or_default().spec;
     let texts = [
         (InitField::Repository, image.map(|(name, _)| name.to_owned())),
         (InitField::Tag, image.map(|(_, tag)| tag.to_owned())),
         (InitField::Replicas, replicas(reading).map(|count| count.to_string())),
-        (InitField::Class, claim.pointer("/spec/storageClassName").and_then(Value::as_str).map(str::to_owned)),
-        (InitField::Size, claim.pointer("/spec/resources/requests/storage").and_then(Value::as_str).map(str::to_owned)),
+        (InitField::Class, claim.storage_class_name),
+        (InitField::Size, claim.resources.request("storage").map(str::to_owned)),
     ];
     let given = texts.into_iter().filter_map(|(field, text)| Some((field, text?)));
     given.fold(answers, |answers, (field, text)| answers.with(field, text))
 }
 
 /// Returns the number of replicas. If the StatefulSet is scaled to zero, the number in Helm's manifest counts.
-fn replicas(reading: &ReleaseSnapshot) -> Option<u64> {
-    let count = |set: &Value| set["spec"]["replicas"].as_u64().filter(|count| *count > 0);
+fn replicas(reading: &ReleaseSnapshot) -> Option<u32> {
+    let count = |set: &StatefulSet| set.spec.replicas.filter(|count| *count > 0);
     count(&reading.live).or_else(|| count(&reading.rendered))
 }
 
 /// Returns the claim template of the volume with the broker's data, or `None` if it is not clear which one that is.
-fn claim(reading: &ReleaseSnapshot) -> Option<&Value> {
+fn claim(reading: &ReleaseSnapshot) -> Option<&ClaimTemplate> {
     chart::data_claim(&reading.live, chart::broker(&reading.live, Image::REPOSITORY)?)
 }
 
@@ -196,8 +197,7 @@ fn leave_out_unread(values: &mut Map<String, Value>, bare: &Profile) -> Vec<Stri
 
 /// Keeps a StatefulSet parallel that was recreated as `Parallel` outside Helm.
 fn parallel(reading: &ReleaseSnapshot, bare: &Profile, values: &mut Map<String, Value>) {
-    let is = |set: &Value| set["spec"]["podManagementPolicy"] == "Parallel";
-    if is(&reading.live) && !is(&reading.rendered) && !bare.is_parallel() {
+    if reading.live.spec.is_parallel() && !reading.rendered.spec.is_parallel() && !bare.is_parallel() {
         values.insert("podManagementPolicy".to_owned(), "Parallel".into());
     }
 }
@@ -211,9 +211,8 @@ fn agree(reading: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
         return Err(refuse(text).hint(reading.chart_pull_command()).code(ErrorCode::ReleaseTaken));
     }
     let names = profile.names();
-    let set = reading.live["metadata"]["name"].as_str().unwrap_or_default();
-    let claims = claim(reading).and_then(|claim| claim["metadata"]["name"].as_str());
-    let there = claims.map(|claim| format!("{claim}-{set}-0"));
+    let set = reading.live.metadata.name.as_str();
+    let there = claim(reading).map(|claim| format!("{}-{set}-0", claim.metadata.name));
     let expected = names.claims.first().cloned();
     if names.stateful_set != set || there.as_ref().is_some_and(|there| Some(there) != expected.as_ref()) {
         let found = there.map_or_else(String::new, |claim| format!(" with the claim `{claim}`"));

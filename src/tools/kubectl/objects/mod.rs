@@ -17,9 +17,13 @@ pub use service::{Service, ServicePort};
 pub use volume_claim::VolumeClaim;
 
 mod config;
+pub mod container;
 mod event;
 mod namespace;
+pub mod pod;
+pub mod secret_use;
 mod service;
+pub mod stateful_set;
 mod volume_claim;
 
 /// The `metadata` of an object. Times are RFC 3339 in UTC.
@@ -45,6 +49,11 @@ impl Metadata {
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.annotations.get(key).map(String::as_str)
     }
+}
+
+/// Returns the keys of the labels that have this value.
+pub fn labels_with_value<'a>(labels: &'a BTreeMap<String, String>, value: &str) -> Vec<&'a str> {
+    labels.iter().filter(|(_, actual)| *actual == value).map(|(key, _)| key.as_str()).collect()
 }
 
 /// Parses an object or a part of it. Charts render empty fields as `null`, which counts as absent, as it does for the
@@ -98,7 +107,10 @@ fn remove_nulls(value: &mut Value) {
             fields.retain(|_, field| !field.is_null());
             fields.values_mut().for_each(remove_nulls);
         }
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        Value::Array(items) => {
+            items.retain(|item| !item.is_null());
+            items.iter_mut().for_each(remove_nulls);
+        }
         _ => {}
     }
 }

@@ -1,10 +1,9 @@
 //! A `PersistentVolumeClaim`.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 
 use super::Metadata;
+use super::container::Resources;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -26,12 +25,6 @@ pub struct VolumeClaimSpec {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Resources {
-    requests: BTreeMap<String, String>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
 pub struct VolumeClaimStatus {
     pub phase: String,
 }
@@ -39,7 +32,7 @@ pub struct VolumeClaimStatus {
 impl VolumeClaim {
     /// Returns the requested size, such as `8Gi`.
     pub fn size(&self) -> &str {
-        self.spec.resources.requests.get("storage").map_or("", String::as_str)
+        self.spec.resources.request("storage").unwrap_or_default()
     }
 
     pub fn has_access_mode(&self, mode: &str) -> bool {
