@@ -15,7 +15,7 @@ use crate::plan::release_change::ReleaseChange;
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::target::Target;
-use crate::tools::units::format_nodes;
+use crate::tools::units::format_brokers;
 use crate::tools::{helm, kubectl};
 
 /// Plans an installation or an upgrade. After an interruption, the next run plans what is left.
@@ -89,7 +89,10 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         summary: about(profile),
         changes: change.preview().map_or_else(Vec::new, |p| p.changes.objects.clone()),
         warnings,
-        no_change_message: format!("nothing to change (revision {revision}, {} ready)", format_nodes(profile.replicas)),
+        no_change_message: format!(
+            "nothing to change (revision {revision}, {} ready)",
+            format_brokers(profile.replicas)
+        ),
         next_steps: vec![format!(
             "{release} is ready.   {address}     mqctl status {name}     mqctl credentials show {name}"
         )],
@@ -98,12 +101,12 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     }
 }
 
-/// `builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi standard`
+/// `builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
 pub(super) fn about(profile: &Profile) -> String {
     let class = profile.storage.class.as_deref().unwrap_or("default class");
-    let nodes = format_nodes(profile.replicas);
+    let brokers = format_brokers(profile.replicas);
     let chart = profile.chart_title();
-    format!("{chart} · RabbitMQ {} · {nodes} · {} {class}", profile.image.tag, profile.storage.size)
+    format!("{chart} · RabbitMQ {} · {brokers} · {} {class}", profile.image.tag, profile.storage.size)
 }
 
 /// Returns whether the plan might change an existing release. Only then does Helm render the next revision.
@@ -218,7 +221,7 @@ fn boot(change: &ReleaseChange<'_>) -> Step {
     let (title, detail) = rollout::describe(change);
     let step = Step::reads(title, detail)
         .wait(Condition::AllReady)
-        .done(format!("{} ready", format_nodes(change.release.profile.replicas)));
+        .done(format!("{} ready", format_brokers(change.release.profile.replicas)));
     if change.boot_is_noted() || change.import.is_some_and(|import| import.diff.is_none()) {
         step
     } else {
@@ -238,7 +241,7 @@ pub(super) fn note_boot(change: &ReleaseChange<'_>) -> Action {
 pub(super) fn log_in(release: &Release) -> Step {
     let expected = ExpectedHealth::of(release);
     let title = format!("login as {}", expected.username);
-    let cluster = if release.profile.replicas == 1 { "1 node" } else { "one cluster" };
+    let cluster = if release.profile.replicas == 1 { "1 broker" } else { "one cluster" };
     Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
         .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
         .action(Action::VerifyHealth(expected))

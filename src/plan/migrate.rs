@@ -16,7 +16,7 @@ use crate::tools::kubectl::annotations::Migration;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
 use crate::tools::rabbitmq::{self, shovels};
 use crate::tools::target::Target;
-use crate::tools::units::{format_duration, format_nodes, named, show_clients, show_messages, show_queues};
+use crate::tools::units::{format_brokers, format_duration, named, show_clients, show_messages, show_queues};
 
 /// The input of the planner.
 pub struct MigrationInput<'a> {
@@ -153,11 +153,11 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     } else {
         format!("the new chart cannot use the volumes of {old}: {}", misfits.join(", "))
     };
-    let (nodes, size) = (format_nodes(input.profile.replicas), &input.profile.storage.size);
+    let (brokers, size) = (format_brokers(input.profile.replicas), &input.profile.storage.size);
     let address = input.new.address();
     let mut lines = vec![
         ("side by side", reason),
-        ("costs", format!("{nodes} more, each with a volume of {size}, until {old} is retired")),
+        ("costs", format!("{brokers} more, each with a volume of {size}, until {old} is retired")),
         ("clients", format!("keep using {old}; point them to {address} when all is moved, consumers first")),
     ];
     if let Some(service) = input.external {

@@ -6,7 +6,7 @@ use super::replaced_secrets::next_stateful_set;
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod};
 use crate::plan::release_change::ReleaseChange;
-use crate::tools::units::{format_duration, format_nodes};
+use crate::tools::units::{format_brokers, format_duration};
 
 /// The shortest restart of a broker that a plan expects, in seconds: stop, new pod and boot. 10 to 40 seconds were seen
 /// with small volumes.
@@ -53,7 +53,7 @@ pub(super) fn describe_boot(booting: &[&str], names: &ResourceNames, limit: Dura
 }
 
 fn count<T>(pods: &[T]) -> String {
-    format_nodes(u32::try_from(pods.len()).unwrap_or(u32::MAX))
+    format_brokers(u32::try_from(pods.len()).unwrap_or(u32::MAX))
 }
 
 /// Returns the pods that are missing or not ready, the highest ordinal first.

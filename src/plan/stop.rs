@@ -16,7 +16,7 @@ use crate::profile::{Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::kubectl::stop_note::StopNote;
 use crate::tools::target::Target;
-use crate::tools::units::format_nodes;
+use crate::tools::units::format_brokers;
 
 /// The input of both planners. `observed` contains all pods of the release, including those beyond the profile's
 /// replicas.
@@ -73,7 +73,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     // The profile may have another number of replicas by now. An upgrade applies that.
     let release = &Release::new(Profile { replicas, ..input.release.profile.clone() }, input.release.target.clone());
     let Release { profile, target, names } = release;
-    let nodes = format_nodes(replicas);
+    let brokers = format_brokers(replicas);
     if set.replicas == 0 {
         require_data(input, set, names)?;
     }
@@ -83,15 +83,15 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     }
     if !steps.is_empty() || !set.all_ready() {
         let (title, detail) = rollout::describe_boot(&rollout::unready(observed, names), names, limit);
-        steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{nodes} ready")));
+        steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{brokers} ready")));
         steps.push(log_in(release));
     }
     let without_data = observed.without_volume(names).filter(|_| set.replicas == 0);
     let name = &profile.name;
     Ok(Plan {
         warnings: without_data.into_iter().collect(),
-        summary: set.stopped.as_ref().map_or_else(|| format!("start {nodes}"), |stopped| format!("start; {stopped}")),
-        no_change_message: format!("nothing to change ({nodes} ready)"),
+        summary: set.stopped.as_ref().map_or_else(|| format!("start {brokers}"), |stopped| format!("start; {stopped}")),
+        no_change_message: format!("nothing to change ({brokers} ready)"),
         next_steps: vec![format!("{} is ready.   mqctl status {name}", target.release)],
         limit,
         ..Plan::new("start", release, observed, steps)
@@ -168,11 +168,11 @@ fn wait_for_pods(observed: &ClusterState) -> Option<Step> {
 /// Returns the step that starts the brokers. If they start in order, ordinal 0 is the first. It has stopped last, so on
 /// Mnesia it boots without the others.
 fn scale(target: &Target, set: &StatefulSet, replicas: u32) -> Step {
-    let nodes = format_nodes(replicas);
+    let brokers = format_brokers(replicas);
     let order = if set.parallel || replicas == 1 { "all at once" } else { "one after the other" };
-    let mut step = Step::changes(format!("start {nodes}"), order)
+    let mut step = Step::changes(format!("start {brokers}"), order)
         .run(kubectl::scale(target, replicas))
-        .done(format!("StatefulSet scaled to {nodes}"));
+        .done(format!("StatefulSet scaled to {brokers}"));
     if set.stopped.is_some() {
         step = step.run(kubectl::note_stop(target, None));
     }

@@ -216,9 +216,9 @@ fn invalid_duration() -> ParseError {
     ParseError("a time such as 10m, 90s or 1h30m".to_owned())
 }
 
-/// Returns the number with its noun: `1 node`, `3 nodes`.
-pub fn format_nodes(count: u32) -> String {
-    if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") }
+/// Returns the number with its noun: `1 broker`, `3 brokers`.
+pub fn format_brokers(count: u32) -> String {
+    if count == 1 { "1 broker".to_owned() } else { format!("{count} brokers") }
 }
 
 /// Formats a duration in whole seconds, so that [`duration`] can parse it: `10m`, `1h30m`, `0s`.

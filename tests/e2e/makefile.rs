@@ -68,7 +68,7 @@ fn make_install(world: &World, page: &Page) {
     namespace.kubectl(&["create", "namespace", &namespace.0]);
     let recipe = recipe(page, "install").replace("$(COOKIE)", COOKIE).replace("$(PASSWORD)", PASSWORD);
     World::run(&mut shell(world, &here(world, &format!("set -e\n{recipe}")))).expect(0);
-    namespace.until("2 nodes of the Makefile's are ready", BOOT, |namespace| {
+    namespace.until("2 brokers of the Makefile's are ready", BOOT, |namespace| {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 2
     });
 }

@@ -30,7 +30,7 @@ const STEPS: [&str; 11] = [
     "Secret mq-next-mqctl-credentials written",
     "mq-next.secrets.yaml written",
     "helm release installed",
-    "3 nodes ready",
+    "3 brokers ready",
     "mq marked",
     "definitions imported and verified",
     "2 shovels created",

@@ -70,8 +70,14 @@ fn assert_every_message_is_there(world: &World, password: &str) {
 
 /// The output at the end of each step.
 const PASSWORD_STEPS: [&str; 4] = ["stored in the Secret", "have the new password", "rewritten", "credentials written"];
-const COOKIE_STEPS: [&str; 6] =
-    ["stored in the Secret", "shutdown announced", "mq-0 stopped", "rewritten", "credentials written", "1 node ready"];
+const COOKIE_STEPS: [&str; 6] = [
+    "stored in the Secret",
+    "shutdown announced",
+    "mq-0 stopped",
+    "rewritten",
+    "credentials written",
+    "1 broker ready",
+];
 
 /// Each run is killed one step later than the previous one, and completed by the same command.
 fn killed(args: &[&str], steps: &[&str]) {

@@ -42,7 +42,7 @@ fn night(world: &World, policy: &str) {
     shows(world, &["doctor", NAME], 4, &["stopped by ", "mqctl start mq"]);
     shows(world, &["upgrade", NAME, "--yes"], 78, &["stopped by ", "mqctl start mq"]);
 
-    kill_after(world, &START, "scaled to 3 nodes");
+    kill_after(world, &START, "scaled to 3 brokers");
     world.mqctl(&START).expect(0);
     shows(world, &["start", NAME], 0, &["nothing to change"]);
     assert_eq!(world.namespace.pods().len(), PODS.len());

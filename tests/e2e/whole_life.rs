@@ -181,7 +181,7 @@ impl Life {
 
     fn a_resource_limit(&mut self) {
         let before = self.world.namespace.pods();
-        let order = if self.replicas == 1 { "1 node restarted" } else { "mq-2, mq-1, mq-0: one by one" };
+        let order = if self.replicas == 1 { "1 broker restarted" } else { "mq-2, mq-1, mq-0: one by one" };
         let planned = ["limits.memory: 512Mi -> 600Mi", order, "save the definitions"];
         self.upgraded("/values/resources/limits/memory", "600Mi".into(), &planned);
         for (old, new) in before.iter().zip(self.world.namespace.pods()) {

@@ -6,7 +6,7 @@ use crate::chart::{self, ChartRef};
 use crate::cluster::{StatefulSet, VolumeClaim};
 use crate::profile::helm::expected_digest;
 use crate::profile::{Image, Profile};
-use crate::tools::units::{Quantity, format_nodes};
+use crate::tools::units::{Quantity, format_brokers};
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     let Some(set) = &input.observed.stateful_set else { return Vec::new() };
@@ -75,7 +75,7 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
     if desired == live || live == 0 || set.recovery.is_some() {
         return None;
     }
-    let mut message = format!("the StatefulSet has {}, the profile wants {desired}", format_nodes(live));
+    let mut message = format!("the StatefulSet has {}, the profile wants {desired}", format_brokers(live));
     let mut end = upgrade(&input.release.profile);
     if live > desired {
         // A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.

@@ -19,7 +19,7 @@ use crate::tools::kubectl::objects::{self, pod::PodSpec, stateful_set};
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::{self, StdinPart};
 use crate::tools::target::Target;
-use crate::tools::units::{format_duration, format_nodes};
+use crate::tools::units::{format_brokers, format_duration};
 use start_first::ForceBootMethod;
 
 pub mod abandon;
@@ -235,7 +235,7 @@ impl<'a> Recovery<'a> {
 
     fn all_ready(&self) -> Step {
         let detail = format!("up to {}", format_duration(self.input.limit));
-        Step::new(Impact::ReadOnly, format!("{} ready", format_nodes(self.replicas())), detail)
+        Step::new(Impact::ReadOnly, format!("{} ready", format_brokers(self.replicas())), detail)
             .action(Action::Wait(Condition::AllReady))
     }
 

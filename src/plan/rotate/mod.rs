@@ -15,7 +15,7 @@ use crate::profile::Release;
 use crate::tools::process::CommandSpec;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
-use crate::tools::units::{format_duration, format_nodes};
+use crate::tools::units::{format_brokers, format_duration};
 use crate::tools::{kubectl, rabbitmq};
 
 mod with_probe_login;
@@ -178,5 +178,5 @@ fn start(input: &RotationInput<'_>) -> Step {
     Step::changes("start all brokers", detail)
         .run(kubectl::scale(&input.release.target, count))
         .wait(Condition::AllReady)
-        .done(format!("{} ready", format_nodes(count)))
+        .done(format!("{} ready", format_brokers(count)))
 }

@@ -176,7 +176,7 @@ fn skips_an_upgrade_without_changes() {
     world.object("release", &release("16.0.16"));
     let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
     run.changed_nothing();
-    assert!(run.stdout.contains("nothing to change (revision 1, 3 nodes ready)"), "{run}");
+    assert!(run.stdout.contains("nothing to change (revision 1, 3 brokers ready)"), "{run}");
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked

@@ -25,7 +25,7 @@ fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
 #[test]
 fn plan_names_corrected_chart_defaults() {
     assert_snapshot!(plan("cloudpirates", "4.0.5-management", "").stdout, @"
-    test / rabbitmq / prodmq     cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     cloudpirates rabbitmq-0.21.18 · RabbitMQ 4.0.5-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
@@ -33,11 +33,11 @@ fn plan_names_corrected_chart_defaults() {
                    peerDiscoveryK8sPlugin.enabled: true                without it, the brokers form no cluster
                    serviceAccount.automountServiceAccountToken: true   brokers before 4.1 need the token to ask the API server for their peers
                    livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.6-management", "").stdout, @"
-    test / rabbitmq / prodmq     groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
@@ -46,18 +46,18 @@ fn plan_names_corrected_chart_defaults() {
                    k8sPeerDiscoveryPlugin.enabled: true   without it, the brokers form no cluster
                    startupProbe.failureThreshold: 75      a broker may wait 300 s for its peers, but the default probe kills it after that time
                    terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
                    podManagementPolicy: Parallel            pods that start in order wait for each other for ever after a full shutdown
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
 }

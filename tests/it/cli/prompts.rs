@@ -128,7 +128,7 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     let (words, code) = to_the_end(session);
     assert_eq!((code, changes(&world)), (130, 2), "{words}");
     assert!(!world.path("cluster/lease.prodmq-mqctl").exists(), "it is given back: {words}");
-    for said in ["3 nodes booted: interrupted", "hint: run the same command again", "steps not run: login as user"] {
+    for said in ["3 brokers booted: interrupted", "hint: run the same command again", "steps not run: login as user"] {
         assert!(words.contains(said), "{said}: {words}");
     }
 }

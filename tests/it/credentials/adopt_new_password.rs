@@ -124,13 +124,13 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     ");
     assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).ended(0).words(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
       2  changes   password of user                 changed through prodmq-0; open connections stay open
       3  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let run = world.run(&INSTALL).ended(0);

@@ -150,7 +150,7 @@ fn warns_about_an_alarm_if_nothing_changes() {
     ["prodmq-0", "prodmq-1"].iter().for_each(|pod| world.object(&format!("answer.{pod}"), &answer));
     assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).ended(0).words(), @"
     $ mqctl install prodmq --yes   [exit 0]
-    test / rabbitmq / prodmq     nothing to change (revision 1, 3 nodes ready)
+    test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
     warning: memory alarm on prodmq-0: publishers are blocked
     ");
 }

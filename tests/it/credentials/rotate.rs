@@ -181,7 +181,7 @@ fn stops_all_brokers_for_a_new_cookie() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     let now = assert_everywhere(&world, &run);

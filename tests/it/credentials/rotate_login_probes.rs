@@ -349,7 +349,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     assert!(!kept(&world).contains("mqctl/rotating"), "{run}");
     let plan = world.run(&["install", "prodmq", "--dry-run"]).ended(0).words();
     let at = |words: &str| plan.find(words).unwrap_or_else(|| panic!("no {words}: {plan}"));
-    assert!(at("password of user") < at("3 nodes booted"), "{plan}");
+    assert!(at("password of user") < at("3 brokers booted"), "{plan}");
     let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
     assert_rotated(&world, &run);
 }

@@ -62,7 +62,7 @@ fn imports_definitions_on_the_first_install_only() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s definitions imported and verified: 1 virtual host, 1 user, 1 queue
        0.0s one cluster, no alarm, logged in as user
     ");

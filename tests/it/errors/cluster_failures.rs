@@ -60,7 +60,7 @@ fn reports_a_namespace_deleted_during_the_install() {
     error: install: Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
     hint: run the same command again when the namespace is gone
     see: mqctl explain NAMESPACE
-    steps not run: helm install, 3 nodes booted, login as user
+    steps not run: helm install, 3 brokers booted, login as user
     "#);
 }
 
@@ -84,7 +84,7 @@ fn reports_a_quota_that_rejects_chart_objects() {
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
     hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"services":"3"}}}'   # then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 nodes booted, login as user
+    steps not run: 3 brokers booted, login as user
     "#);
 }
 
@@ -104,7 +104,7 @@ fn reports_all_violations_of_a_policy() {
         check: 'validation error: a label `team` is wanted'
     hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 nodes booted, login as user
+    steps not run: 3 brokers booted, login as user
     "#);
 }
 
@@ -146,7 +146,7 @@ fn reports_a_quota_that_rejects_pods() {
        0.0s prodmq-1 not created yet
        0.0s prodmq-2 not created yet
        0.0s prodmq-0 create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
-    error: install: 3 nodes booted: not finished after 1s: 0 of 3 brokers are ready
+    error: install: 3 brokers booted: not finished after 1s: 0 of 3 brokers are ready
       prodmq-0   create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
       prodmq-1   not created yet
       prodmq-2   not created yet
@@ -178,7 +178,7 @@ fn keeps_waiting_during_an_api_server_outage() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
 }
@@ -192,7 +192,7 @@ fn stops_at_the_timeout_if_the_api_server_stays_down() {
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
        0.0s the API server does not answer; mqctl keeps waiting
-    error: install: 3 nodes booted: the API server did not answer at the end of the wait (2s)
+    error: install: 3 brokers booted: the API server did not answer at the end of the wait (2s)
     hint: run the same command again to continue
     see: mqctl explain UNREACHABLE
     steps not run: login as user

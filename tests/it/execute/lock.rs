@@ -133,7 +133,7 @@ fn replaces_an_expired_lease() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     is_given_back(&world);
@@ -175,7 +175,7 @@ fn second_install_names_the_first_and_keeps_nothing() {
     hint: run the same command again when it has ended
     hint: mqctl unlock prodmq   # if that process has died or must be stopped
     see: mqctl explain LOCKED
-    steps not run: prodmq.secrets.yaml, helm install, 3 nodes booted, login as user
+    steps not run: prodmq.secrets.yaml, helm install, 3 brokers booted, login as user
     ");
     assert_eq!(run.changing_verbs(), ["create"], "{run}");
     assert!(!world.path(SECRETS_FILE).exists(), "what it generated is nobody's");
@@ -206,7 +206,7 @@ fn uses_a_secret_that_another_install_created() {
     error: install: Secret prodmq-mqctl-credentials: another mqctl process has just created the Secret `prodmq-mqctl-credentials` with another password
     hint: run the same command again to compare them
     see: mqctl explain CRED-MISMATCH
-    steps not run: helm install, 3 nodes booted, login as user
+    steps not run: helm install, 3 brokers booted, login as user
     ");
     assert_eq!(fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(), secret);
     is_given_back(&world);
@@ -262,7 +262,7 @@ fn stops_after_losing_the_lease() {
     assert_eq!(run.changing_verbs(), ["create", "upgrade"], "{run}");
     let lines: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(lines.join("\n"), @"
-    error: install: 3 nodes booted: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
+    error: install: 3 brokers booted: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
     hint: mqctl status prodmq
     hint: run the same command again to continue
     see: mqctl explain LOCKED

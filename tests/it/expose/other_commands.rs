@@ -110,7 +110,7 @@ fn install_creates_the_service_of_the_profile() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
        0.0s external address is ready
@@ -123,7 +123,7 @@ fn install_creates_the_service_of_the_profile() {
     let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).ended(2);
     assert_snapshot!(run.words(), @"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Service prodmq-external  endpoints of ready brokers instead of all brokers
       2  waits     external address         up to 2m, then tests a connection

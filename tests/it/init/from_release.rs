@@ -169,7 +169,7 @@ fn creates_a_profile_from_a_bitnami_release() {
     dry.changed_nothing();
     assert_snapshot!(dry.words(), @"
     $ mqctl init prodmq --from-release prodmq -n rabbitmq --chart ./charts/bitnami-like --dry-run   [exit 0]
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi standard
+    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
       1  changes   profiles/prodmq.yaml             new; explains every field, with defaults commented out
       2  changes   profiles/.gitignore              keeps *.secrets.yaml out of Git

@@ -22,7 +22,7 @@ fn first_install_uses_existing_secrets() {
     stderr |    0.0s prodmq-0 ready
     stderr |    0.0s prodmq-1 ready
     stderr |    0.0s prodmq-2 ready
-    stderr |    0.0s 3 nodes ready
+    stderr |    0.0s 3 brokers ready
     stderr |    0.0s one cluster, no alarm, logged in as user
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
@@ -143,7 +143,7 @@ fn generates_and_saves_missing_secrets_first() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
@@ -194,7 +194,7 @@ fn prints_the_report_as_json() {
         },
         {
           "seconds": 0,
-          "title": "3 nodes ready"
+          "title": "3 brokers ready"
         },
         {
           "seconds": 0,
@@ -222,12 +222,12 @@ fn dry_run_changes_nothing() {
     run.changed_nothing();
     assert_snapshot!(run.words(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let json = World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).ended(0);
@@ -239,7 +239,7 @@ fn dry_run_changes_nothing() {
 fn reports_that_nothing_changes() {
     let run = World::installed().run(&["install", "prodmq"]).ended(0);
     run.changed_nothing();
-    assert_snapshot!(run.stdout, @"test / rabbitmq / prodmq     nothing to change (revision 1, 3 nodes ready)");
+    assert_snapshot!(run.stdout, @"test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)");
     assert_eq!(run.calls.len(), 3 + objects::PODS.len(), "each broker is asked whether it accepts the password: {run}");
 }
 
@@ -285,11 +285,11 @@ fn stops_and_reports_at_a_failed_step() {
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: no such luck
-    steps not run: 3 nodes booted, login as user
+    steps not run: 3 brokers booted, login as user
     ");
     let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).ended(1).json();
     assert_eq!(json["failed"]["title"], "helm install");
-    assert_eq!(json["notReached"], serde_json::json!(["3 nodes booted", "login as user"]));
+    assert_eq!(json["notReached"], serde_json::json!(["3 brokers booted", "login as user"]));
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn reports_another_helm_operation_as_temporary() {
     error: install: helm install: `helm upgrade`: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress: another helm process is changing this release
     hint: run the same command again in a minute
     see: mqctl explain HELM-PENDING
-    steps not run: 3 nodes booted, login as user
+    steps not run: 3 brokers booted, login as user
     ");
 }
 
@@ -326,7 +326,7 @@ fn timeout_report_shows_the_state_of_each_pod() {
        0.0s prodmq-0 waiting for tables of its peers (7 tries left)
        0.0s prodmq-1 cannot be scheduled: 0/3 nodes are available: 3 Insufficient memory.
        0.0s prodmq-2 image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
-    error: install: 3 nodes booted: not finished after 1s: 0 of 3 brokers are ready
+    error: install: 3 brokers booted: not finished after 1s: 0 of 3 brokers are ready
       prodmq-0   waiting for tables of its peers (7 tries left)
         | Starting RabbitMQ 4.0.5
         | Waiting for Mnesia tables for 30000 ms, 7 retries left
@@ -353,7 +353,7 @@ fn checks_brokers_after_the_pods_are_ready() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
     error: install: login as user: `prodmq-2` uses another Erlang cookie
     see: mqctl explain CRED-MISMATCH
     ");

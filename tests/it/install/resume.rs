@@ -80,7 +80,7 @@ fn only_waits_if_pods_are_starting() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 recovering queues
-    error: install: 1 node booted: not finished after 1s: 2 of 3 brokers are ready
+    error: install: 1 broker booted: not finished after 1s: 2 of 3 brokers are ready
       prodmq-0   ready
       prodmq-1   ready
       prodmq-2   recovering queues
@@ -107,7 +107,7 @@ fn restores_a_lost_secrets_file_from_the_cluster() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
 }
@@ -181,7 +181,7 @@ fn reports_a_password_that_differs_from_the_volumes() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
     error: install: login as user: `prodmq-0` refuses the login of `user`: its volume was created with another password
     hint: write the password that the volumes were created with into the secrets file
     see: mqctl explain CRED-MISMATCH

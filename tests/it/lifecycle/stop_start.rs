@@ -66,17 +66,17 @@ fn starts_the_previous_number_of_brokers() {
     $ mqctl start prodmq --yes   [exit 0]
     prodmq is ready.   mqctl status prodmq
     test/rabbitmq/prodmq: start: 1 to change, 0 to destroy
-       0.0s StatefulSet scaled to 3 nodes
+       0.0s StatefulSet scaled to 3 brokers
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));
     let again = world.run(&["start", "prodmq"]).ended(0);
     again.changed_nothing();
-    assert!(again.stdout.contains("nothing to change (3 nodes ready)"), "{again}");
+    assert!(again.stdout.contains("nothing to change (3 brokers ready)"), "{again}");
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn shows_the_plan_and_asks_for_confirmation() {
     $ mqctl start prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     start; stopped by alice@laptop since 2026-03-02T20:00:00Z
 
-      1  changes   start 3 nodes   one after the other
-      2  waits     3 nodes booted  up to 10m
+      1  changes   start 3 brokers   one after the other
+      2  waits     3 brokers booted  up to 10m
       3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
     ");
     world.run(&["start", "prodmq"]).ended(64).changed_nothing();

@@ -128,7 +128,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
     run.changed_nothing();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
-    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
       2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
@@ -136,7 +136,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
       4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
       6  changes   helm install                          1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
-      7  waits     3 nodes booted                        up to 10m
+      7  waits     3 brokers booted                      up to 10m
       8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
       9  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
      10  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
@@ -146,7 +146,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
      13  changes   delete the shovels                    and their user, once no client is connected to prodmq
 
     side by side  the new chart cannot use the volumes of prodmq: data on the volume (the volume itself) would become mnesia, user id 1001 would become 999
-    costs         3 nodes more, each with a volume of 8Gi, until prodmq is retired
+    costs         3 brokers more, each with a volume of 8Gi, until prodmq is retired
     clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
     rollback      prodmq runs until --retire and keeps its volumes (mqctl install prodmq); moved messages are only in prodmq-next
     ");
@@ -172,7 +172,7 @@ fn moves_and_counts_all_messages() {
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
        0.0s prodmq marked
        0.0s definitions imported and verified
@@ -287,7 +287,7 @@ fn reports_queues_missing_in_the_new_cluster() {
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
        0.0s prodmq marked
        0.0s definitions imported and verified
@@ -341,7 +341,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
        0.0s prodmq marked
        0.0s definitions imported and verified
@@ -386,7 +386,7 @@ fn stops_waiting_for_messages_at_the_timeout() {
        0.0s prodmq-next-0 ready
        0.0s prodmq-next-1 ready
        0.0s prodmq-next-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
        0.0s prodmq marked
        0.0s definitions imported and verified

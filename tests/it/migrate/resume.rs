@@ -147,5 +147,5 @@ fn json_plan_contains_reason_and_impact() {
     let told = plan["told"].as_array().unwrap();
     let about: Vec<&str> = told.iter().map(|one| one["about"].as_str().unwrap()).collect();
     assert_eq!(about, ["side by side", "costs", "clients", "rollback"]);
-    assert!(told[1]["text"].as_str().unwrap().starts_with("3 nodes more, each with a volume"), "{plan:#}");
+    assert!(told[1]["text"].as_str().unwrap().starts_with("3 brokers more, each with a volume"), "{plan:#}");
 }

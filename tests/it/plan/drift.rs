@@ -164,20 +164,20 @@ fn reverts_an_image_changed_outside_helm() {
 fn reports_another_number_of_brokers() {
     assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @"
     status [exit 0]
-      drift         the StatefulSet has 5 nodes, the profile wants 3, and mqctl cannot remove brokers: replicas: 5   # in the profile
+      drift         the StatefulSet has 5 brokers, the profile wants 3, and mqctl cannot remove brokers: replicas: 5   # in the profile
     json: objects replicas: 3 / 5
     plan [exit 78]
-    error: the StatefulSet has 5 nodes, the profile wants 3, and mqctl cannot remove brokers; nothing was changed
+    error: the StatefulSet has 5 brokers, the profile wants 3, and mqctl cannot remove brokers; nothing was changed
     ");
     assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(2))), @"
     status [exit 0]
-      drift         the StatefulSet has 2 nodes, the profile wants 3: mqctl upgrade prodmq
+      drift         the StatefulSet has 2 brokers, the profile wants 3: mqctl upgrade prodmq
     json: objects replicas: 3 / 2
     plan [exit 0]
     json: objects replicas: 3 / 2
     ");
     let plan = with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).ended(0);
-    assert!(plan.stdout.contains("~ the StatefulSet has 2 nodes, the profile wants 3\n"), "below its step: {plan}");
+    assert!(plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"), "below its step: {plan}");
     let recovered = with_set(|set| {
         set["spec"]["replicas"] = json!(2);
         set["metadata"]["annotations"]["mqctl/recovery"] = json!("newest-first");

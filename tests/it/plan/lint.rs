@@ -223,13 +223,13 @@ fn warns_before_a_first_install_of_stable() {
     run.changed_nothing();
     assert_snapshot!(run.words(), @r#"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
 
     forecast: expected problems, and how to prevent them

@@ -18,12 +18,12 @@ fn plans_a_first_install() {
     run.changed_nothing();
     assert_snapshot!(run.words(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
-      4  waits     3 nodes booted                   up to 10m
+      4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
 }
@@ -66,7 +66,7 @@ fn json_plan_contains_commands_and_no_secrets() {
           "danger": "waits",
           "detail": "up to 10m",
           "step": 3,
-          "title": "3 nodes booted"
+          "title": "3 brokers booted"
         },
         {
           "calls": [],
@@ -100,7 +100,7 @@ fn plan_of_an_unchanged_release_is_empty() {
     let run = World::installed().run(&["plan", "prodmq"]).ended(0);
     assert_snapshot!(run.words(), @r"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     nothing to change (revision 1, 3 nodes ready)
+    test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
     ");
     let json = World::installed().run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
     assert_eq!((&json["changes"], json["steps"].as_array().unwrap().len()), (&false.into(), 0));
@@ -113,12 +113,12 @@ fn warns_about_risky_settings() {
     let run = world.run(&["plan", "prodmq"]).ended(0);
     assert_snapshot!(run.words(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 2 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
-      4  waits     2 nodes booted                   up to 10m
+      4  waits     2 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
 
     warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number

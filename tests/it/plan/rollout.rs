@@ -44,21 +44,21 @@ fn does_not_restart_a_broker_that_is_down() {
     let world = more_memory();
     without_image(&world, "prodmq-2");
     let restarted = "prodmq-1, prodmq-0: one by one, each once no quorum needs it";
-    assert_eq!(wait(&world), format!("2 nodes restarted {restarted}; prodmq-2 boots; about 1m30s"));
+    assert_eq!(wait(&world), format!("2 brokers restarted {restarted}; prodmq-2 boots; about 1m30s"));
 }
 
 #[test]
 fn estimates_the_start_of_one_new_broker() {
     let world = changed(&DEPLOYED.replace("replicas: 3", "replicas: 4"));
     world.profile("prodmq", &format!("{PROFILE}replicas: 4\n"));
-    assert_eq!(wait(&world), "1 node booted prodmq-3; up to 10m");
+    assert_eq!(wait(&world), "1 broker booted prodmq-3; up to 10m");
 }
 
 #[test]
 fn continues_an_interrupted_rollout() {
     let world = World::installed();
     half_rolled(&world, &["prodmq-2", "prodmq-1"]);
-    assert_eq!(wait(&world), "1 node restarted prodmq-0: once no quorum needs it; about 30s");
+    assert_eq!(wait(&world), "1 broker restarted prodmq-0: once no quorum needs it; about 30s");
 }
 
 /// `prodmq-2` could not pull the wrong image, and the profile has the old tag again.
@@ -73,10 +73,10 @@ fn corrected_tag_restarts_only_affected_brokers() {
     };
     let right = mqctl::profile::Image::TAG;
     for (tag, words) in [
-        (right, "1 node booted prodmq-2; up to 10m"),
+        (right, "1 broker booted prodmq-2; up to 10m"),
         (
             "4.3.7",
-            "2 nodes restarted prodmq-1, prodmq-0: one by one, each once no quorum needs it; prodmq-2 boots; about 1m30s",
+            "2 brokers restarted prodmq-1, prodmq-0: one by one, each once no quorum needs it; prodmq-2 boots; about 1m30s",
         ),
     ] {
         let world = changed(&manifest(tag));

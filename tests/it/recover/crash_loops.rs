@@ -139,7 +139,7 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     );
     let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).ended(0);
     nothing_is_left(&world);
-    assert!(!run.stderr.contains("nodes ready"), "nothing is waited for: {run}");
+    assert!(!run.stderr.contains("brokers ready"), "nothing is waited for: {run}");
     world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
     assert!(world.run(&abandon).ended(0).stdout.contains("nothing to abandon"));
 }

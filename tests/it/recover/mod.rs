@@ -121,7 +121,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -158,7 +158,7 @@ fn recreates_an_ordered_statefulset_as_parallel() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -197,7 +197,7 @@ fn resolves_a_khepri_deadlock() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -244,7 +244,7 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -315,7 +315,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s quorum queues have prodmq-1 again
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
@@ -366,7 +366,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s quorum queues have prodmq-0 again
        0.0s quorum queues have prodmq-1 again
        0.0s all brokers agree, logged in as user

@@ -78,7 +78,7 @@ fn dry_run_changes_nothing() {
       3  changes   release prodmq-1                          without a restart, when it waits for its peers: it loads its own copy
       4  waits     clients are served by prodmq-1, prodmq-2
       5  changes   open the start gate                       ConfigMap prodmq-hold is deleted
-      6  waits     3 nodes ready                             up to 10m
+      6  waits     3 brokers ready                           up to 10m
       7  reads     login as user                             asks each broker for members, alarms and cookie
       8  reads     a leader for every queue                  asks every queue
       9  changes   delete the saved progress
@@ -122,7 +122,7 @@ fn prints_the_plan_as_a_script() {
     kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl --context test --namespace rabbitmq exec prodmq-0 --container start-gate -- touch /tmp/go || true   # may fail
 
-    # 6. waits 3 nodes ready: up to 10m
+    # 6. waits 3 brokers ready: up to 10m
     until kubectl --context test --namespace rabbitmq get pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
     kubectl --context test --namespace rabbitmq wait --for=condition=Ready pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 --timeout=600s
 

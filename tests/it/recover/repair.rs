@@ -77,7 +77,7 @@ fn starts_all_brokers_with_khepri() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -115,7 +115,7 @@ fn shows_the_lost_data_and_its_location() {
       3  changes   stop all brokers                              sets rabbitmq:4.0.5-management in StatefulSet prodmq
       4  changes   the same feature flags on prodmq-2            through helper pods, deleted afterwards
       5  changes   start all brokers                             StatefulSet prodmq
-      6  waits     3 nodes ready                                 up to 10m
+      6  waits     3 brokers ready                               up to 10m
       7  reads     login as user                                 asks each broker for members, alarms and cookie
       8  reads     a leader for every queue                      asks every queue
       9  changes   delete the saved progress
@@ -259,7 +259,7 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     assert_snapshot!(error.join("\n"), @"
     error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2   # shows its output
-    steps not run: start all brokers, 3 nodes ready, login as user, a leader for every queue, delete the saved progress
+    steps not run: start all brokers, 3 brokers ready, login as user, a leader for every queue, delete the saved progress
     to finish the recovery: mqctl recover prodmq
     ");
     world.remove("rules/0/pattern");

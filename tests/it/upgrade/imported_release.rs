@@ -40,7 +40,7 @@ fn without_calls(run: &Transcript) -> String {
 #[test]
 fn plan_explains_the_change_of_the_secret() {
     assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).ended(0).stdout, @"
-    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
       2  changes   keep Secret prodmq    for pods that restart before the rollout
@@ -51,7 +51,7 @@ fn plan_explains_the_change_of_the_secret() {
                    - Secret/prodmq
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
                    the pods restart to read cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
-      4  waits     3 nodes restarted     prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
+      4  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
       5  reads     login as user         also checks members, alarms and Erlang cookie of each broker
       6  changes   delete Secret prodmq  the chart's own; no pod uses it any more
 
@@ -99,7 +99,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
        0.0s Secret prodmq deleted
     ");

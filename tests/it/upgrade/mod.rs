@@ -55,7 +55,7 @@ fn plan_explains_changes_of_objects_and_pods() {
     let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).ended(2);
     run.changed_nothing();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
       2  changes   helm upgrade          2 objects changed
@@ -66,7 +66,7 @@ fn plan_explains_changes_of_objects_and_pods() {
                        data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
                    ~ StatefulSet/prodmq
                        spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
-      3  waits     3 nodes restarted     prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
+      3  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
       4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
     ");
     assert_eq!(
@@ -87,7 +87,7 @@ fn saves_definitions_before_running_helm() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();

@@ -71,7 +71,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     let policy = plan(at_once());
     policy.changed_nothing();
     assert_snapshot!(policy.stdout, @"
-    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 nodes · 8Gi default class
+    test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept
                    podManagementPolicy: no pod restarts; takes effect the next time all pods start
@@ -80,13 +80,13 @@ fn plan_explains_the_effect_of_each_immutable_field() {
                        spec.podManagementPolicy: OrderedReady -> Parallel
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
                    resourcesPreset: none                    the default limits a broker to 384Mi of memory; set `resources` under `values`
-      3  waits     3 nodes booted      up to 10m
+      3  waits     3 brokers booted    up to 10m
       4  reads     login as user       also checks members, alarms and Erlang cookie of each broker
     ");
     let size = plan(larger());
     size.changed_nothing();
     assert_snapshot!(size.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 nodes · 16Gi default class
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
 
       1  changes   enlarge 3 volumes   8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
       2  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept
@@ -94,7 +94,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       3  changes   helm upgrade        1 object changed
                    ~ StatefulSet/prodmq
                        spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
-      4  waits     3 nodes booted      up to 10m
+      4  waits     3 brokers booted    up to 10m
       5  reads     login as user       also checks members, alarms and Erlang cookie of each broker
     ");
 }
@@ -123,7 +123,7 @@ fn expands_volumes_before_recreating_the_statefulset() {
        0.0s prodmq-0 ready
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
-       0.0s 3 nodes ready
+       0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
     ");
     let verbs = run.changing_verbs();
