@@ -139,9 +139,7 @@ fn resumes_an_adoption_killed_at_any_call() {
     for pattern in ["kubectl * exec *", "kubectl * apply *", "kubectl * annotate *"] {
         for moment in ["kill/before", "kill/after"] {
             let world = forgotten(PASSWORD);
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(&ADOPT);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            world.run_killed(moment, pattern, &ADOPT);
             let run = world.run(&ADOPT).ended(0);
             // What has booted is noted with the Secret, or by the next install.
             world.run(&["install", "prodmq", "--yes"]).ended(0);

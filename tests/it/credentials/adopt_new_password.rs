@@ -143,9 +143,7 @@ fn resumes_after_a_kill_with_running_brokers() {
     for pattern in ["kubectl * apply *", "kubectl * exec *"] {
         for moment in ["kill/before", "kill/after"] {
             let world = forgotten(FORMER);
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(&ANEW);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            world.run_killed(moment, pattern, &ANEW);
             let run = world.run(&ANEW).ended(0);
             assert_done(&world, &run);
         }
@@ -167,9 +165,7 @@ fn resumes_after_a_kill_without_running_brokers() {
             if args == INSTALL {
                 world.run(&ANEW).ended(0);
             }
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(args);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            world.run_killed(moment, pattern, args);
             if args == ANEW {
                 world.run(&ANEW).ended(0);
             }

@@ -208,9 +208,7 @@ fn resumes_with_the_same_secret_after_a_kill() {
         for pattern in patterns {
             for moment in ["kill/before", "kill/after"] {
                 let world = World::installed();
-                world.write(moment, &format!("{pattern}\n"));
-                let killed = world.run_to_the_last_child(args);
-                assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+                world.run_killed(moment, pattern, args);
                 if secret_in_cluster(&world).contains("next-") {
                     let refused = world.run(&["install", "prodmq", "--yes"]).ended(78);
                     assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");

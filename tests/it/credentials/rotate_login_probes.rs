@@ -222,9 +222,7 @@ fn resumes_after_a_kill_at_any_call() {
     for pattern in patterns {
         for moment in ["kill/before", "kill/after"] {
             let world = stable();
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(&ROTATE);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            world.run_killed(moment, pattern, &ROTATE);
             if kept(&world).contains("next-") {
                 for verb in ["install", "upgrade"] {
                     let refused = world.run(&[verb, "prodmq", "--yes"]).ended(78);

@@ -31,9 +31,7 @@ const KILLED: i32 = 128 + 9;
 pub fn killed_at(pattern: &str, world: fn() -> World, args: &[&str], then: impl Fn(&World)) {
     for moment in ["kill/before", "kill/after"] {
         let world = world();
-        world.write(moment, &format!("{pattern}\n"));
-        let killed = world.run_to_the_last_child(args);
-        assert_eq!(killed.code, Some(KILLED), "{moment} {pattern}: nobody was killed\n{killed}");
+        world.run_killed(moment, pattern, args);
         then(&world);
     }
 }

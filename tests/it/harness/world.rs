@@ -6,6 +6,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -16,9 +17,10 @@ use crate::program;
 
 pub struct World {
     root: TempDir,
-    /// The digest of the built-in chart, which changes with each build. It is calculated once.
-    chart: String,
 }
+
+/// The digest of the built-in chart, which changes with each build. It is calculated once.
+static CHART_DIGEST: LazyLock<String> = LazyLock::new(mqctl::chart::builtin_digest);
 
 /// The default profile of the tests.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";
@@ -38,7 +40,7 @@ const PARTS: [(&str, &str); 6] = [
 impl World {
     /// Creates an empty cluster and the profile `prodmq`, without secrets.
     pub fn new() -> Self {
-        let world = Self { root: tempfile::tempdir().unwrap(), chart: mqctl::chart::builtin_digest() };
+        let world = Self { root: tempfile::tempdir().unwrap() };
         for folder in ["home", "work/profiles", "bin", "calls", "rules", "cluster", "chart", "kill"] {
             fs::create_dir_all(world.path(folder)).unwrap();
         }
@@ -77,9 +79,10 @@ impl World {
         let world = Self::with_secrets();
         world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
         world.object("secret.prodmq-mqctl-credentials", &objects::secret(objects::COOKIE, objects::PASSWORD));
+        let digest = world.digest();
         for (file, bytes) in world.files_below("chart") {
             let text = String::from_utf8(bytes).unwrap();
-            let text = text.replace("REVISION", "1").replace("DIGEST", &world.digest());
+            let text = text.replace("REVISION", "1").replace("DIGEST", &digest);
             fs::write(world.path("cluster").join(file.strip_prefix("chart/").unwrap()), text).unwrap();
         }
         world
@@ -197,6 +200,15 @@ impl World {
         self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null", args))
     }
 
+    /// Runs mqctl and kills it at the first matching command. `moment` is `kill/before` or `kill/after`.
+    #[track_caller]
+    pub fn run_killed(&self, moment: &str, pattern: &str, args: &[&str]) -> Transcript {
+        self.write(moment, &format!("{pattern}\n"));
+        let run = self.run_to_the_last_child(args);
+        assert_eq!(run.code, Some(128 + 9), "{moment} {pattern}: mqctl was not killed\n{run}");
+        run
+    }
+
     /// Runs a command, and returns what happened since the last transcript.
     pub fn transcribe(&self, args: &[&str], command: &mut Command) -> Transcript {
         let before = self.files();
@@ -235,7 +247,7 @@ impl World {
     /// Removes everything that differs between runs and builds.
     fn steady(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
-        let text = text.replace(&self.chart, "CHART");
+        let text = text.replace(&*CHART_DIGEST, "CHART");
         let steady = |line| without_date(&without_unsteady(&without_time(line)));
         let lines: Vec<String> = text.split('\n').map(steady).collect();
         lines.join("\n")

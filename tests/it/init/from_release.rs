@@ -220,9 +220,7 @@ fn resumes_after_a_kill_at_any_call() {
     for pattern in ["helm list *", "kubectl * exec *", "kubectl * apply *", "kubectl * annotate *"] {
         for moment in ["kill/before", "kill/after"] {
             let world = plain(&stable());
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(&STABLE);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}\n{killed}");
+            world.run_killed(moment, pattern, &STABLE);
             let run = world.run(&STABLE).ended(0);
             canaries(&world, &run);
             world.run(&["credentials", "verify", "prodmq"]).ended(0);

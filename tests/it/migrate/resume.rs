@@ -24,9 +24,7 @@ fn next_run_completes_a_killed_migration() {
     for pattern in calls {
         for moment in ["kill/before", "kill/after"] {
             let world = leaving();
-            world.write(moment, &format!("{pattern}\n"));
-            let killed = world.run_to_the_last_child(&MOVE);
-            assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}: nobody was killed\n{killed}");
+            let killed = world.run_killed(moment, pattern, &MOVE);
             let run = world.run(&MOVE).ended(0);
             without_secrets(&run);
             let twice =

@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::cli::prompts::{at_terminal, to_the_end};
 use crate::recover::evidence::{RECOVER, waiting};
 
 #[test]
@@ -58,4 +59,18 @@ fn saved_readings_spare_helper_pods() {
     let run = world.run(&RECOVER[..3]).ended(0);
     run.changed_nothing();
     assert!(run.stdout.contains("prodmq-2: certain") && !run.stdout.contains("not read"), "{run}");
+}
+
+#[test]
+fn answering_no_creates_no_helper_pod() {
+    let world = waiting();
+    let mut session = at_terminal(&world, &RECOVER[..3]);
+    let plan = session.exp_string("Continue?").unwrap();
+    assert!(plan.contains("create 2 helper pods"), "{plan}");
+    session.send_line("n").unwrap();
+    let (output, code) = to_the_end(session);
+    assert_eq!(code, 3, "{output}");
+    assert!(output.contains("1 of 3 brokers read") && output.contains("prodmq-2 may be newer"), "{output}");
+    let changes: Vec<_> = world.calls().into_iter().filter(|call| !call.reads()).map(|call| call.stdin).collect();
+    assert!(changes.len() == 1 && changes[0].contains("evidence.json"), "only the evidence is saved: {changes:?}");
 }

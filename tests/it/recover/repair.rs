@@ -195,9 +195,7 @@ fn keeps_a_broker_without_khepri_files() {
 fn killed_at(pattern: &str, world: fn() -> World, again: &[&str]) {
     for moment in ["kill/before", "kill/after"] {
         let world = world();
-        world.write(moment, &format!("{pattern}\n"));
-        let killed = world.run_to_the_last_child(&AUTO);
-        assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}: nobody was killed\n{killed}");
+        world.run_killed(moment, pattern, &AUTO);
         let again = world.run(again).ended(0);
         assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
         is_repaired(&world);

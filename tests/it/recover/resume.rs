@@ -33,9 +33,7 @@ pub fn serves(world: &World) {
 fn killed_at(pattern: &str, world: fn() -> World, args: &[&str]) {
     for moment in ["kill/before", "kill/after"] {
         let world = world();
-        world.write(moment, &format!("{pattern}\n"));
-        let killed = world.run_to_the_last_child(args);
-        assert_eq!(killed.code, Some(128 + 9), "{moment} {pattern}: nobody was killed\n{killed}");
+        world.run_killed(moment, pattern, args);
         let ready = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
         if ready.contains("\"readyReplicas\":3") {
             serves(&world);

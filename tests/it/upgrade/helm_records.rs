@@ -187,8 +187,7 @@ fn resumes_after_a_kill_at_any_call() {
     for pattern in ["kubectl * apply * <*mqctl-record-v*", "kubectl * replace *"] {
         for moment in ["kill/before", "kill/after"] {
             let world = broken("uninstalling");
-            world.write(moment, &format!("{pattern}\n"));
-            world.run_to_the_last_child(&REPAIR).ended(128 + 9);
+            world.run_killed(moment, pattern, &REPAIR);
             let run = world.run(&REPAIR).ended(0);
             assert_repaired(&world, &run);
             let copies = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-record-v"));

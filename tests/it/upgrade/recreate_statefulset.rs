@@ -172,8 +172,7 @@ fn resumes_after_a_kill_at_any_call() {
     for pattern in patterns {
         for moment in ["kill/before", "kill/after"] {
             let world = larger();
-            world.write(moment, &format!("{pattern}\n"));
-            world.run_to_the_last_child(&RECREATE).ended(128 + 9);
+            world.run_killed(moment, pattern, &RECREATE);
             let run = world.run(&RECREATE).ended(0);
             assert!(world.path("cluster/statefulset.prodmq").exists(), "{moment} {pattern}: {run}");
             for pod in PODS {
