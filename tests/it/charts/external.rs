@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -88,7 +89,7 @@ fn shows_how_a_profile_maps_to_another_chart() {
     speak(&world, "bitnami", "");
     world.rule("helm template *", 1, "", "Error: not here");
     let run = world.run(&["inspect", "prodmq"]).ended(65);
-    assert_snapshot!(without_files(&run), @r#"
+    assert_snapshot!(abbreviate(&without_files(&run)), @r#"
     $ mqctl inspect prodmq   [exit 65]
     stdout | test / rabbitmq / prodmq
     stdout | 
@@ -138,7 +139,7 @@ fn shows_how_a_profile_maps_to_another_chart() {
     stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2
     stderr | error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: not here
     stderr | hint: helm show values profiles/../charts/bitnami-like   # lists the possible `values`
-    1. reads helm template prodmq profiles/../charts/bitnami-like --values - --namespace rabbitmq --kube-context test
+    1. reads helm template prodmq profiles/../charts/bitnami-like --values - HELM_TARGET
       < {
       <   "auth": {
       <     "existingErlangSecret": "prodmq-mqctl-credentials",
@@ -182,7 +183,7 @@ fn skips_an_upgrade_without_changes() {
 #[test]
 fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     let world = locked("stable", "");
-    assert_snapshot!(story(&world.run(&AUTO).ended(0)), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).ended(0))), @r#"
     prodmq is back.   mqctl status prodmq
     the StatefulSet is Parallel now; to keep it so, add to profiles/prodmq.yaml
         values: {podManagementPolicy: Parallel}
@@ -199,26 +200,18 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
        0.0s Service prodmq-headless publishes pods that are not ready
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s StatefulSet prodmq is Parallel
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
-    kubectl create '--validate=false' --filename - --output json (2 pods that read volumes)
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl patch service prodmq-headless --field-manager mqctl --type merge --patch '{"spec":{"publishNotReadyAddresses":true}}'
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
-    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
-    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+    kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET patch service prodmq-headless --field-manager mqctl --type merge --patch '{"spec":{"publishNotReadyAddresses":true}}'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    (mqctl deletes the saved progress)
     "#);
 }
 

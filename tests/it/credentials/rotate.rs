@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
@@ -169,7 +170,7 @@ fn stops_all_brokers_for_a_new_cookie() {
     let world = World::installed();
     let run = world.run(&ROTATE_COOKIE).ended(0);
     assert_eq!(run.changing_verbs(), ["apply", "annotate", "scale", "scale", "scale", "apply", "scale"], "{run}");
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: credentials rotate: 8 to change, 0 to destroy
        0.0s new Erlang cookie stored in the Secret
        0.0s shutdown announced
@@ -178,10 +179,7 @@ fn stops_all_brokers_for_a_new_cookie() {
        0.0s prodmq-0 stopped
        0.0s prodmq.secrets.yaml rewritten
        0.0s Secret prodmq-mqctl-credentials written
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
     let now = assert_everywhere(&world, &run);

@@ -9,6 +9,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::errors::invalid_input::refused;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::transcript::{Recorded, Transcript};
 use crate::harness::world::{PROFILE, World};
 use crate::migrate::{MOVE, leaving};
@@ -53,16 +54,13 @@ fn imports_definitions_on_the_first_install_only() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     let run = world.run(&INSTALL).ended(0);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(abbreviate(&run.words()), @"
     $ mqctl install prodmq --yes   [exit 0]
     prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s definitions imported and verified: 1 virtual host, 1 user, 1 queue
        0.0s one cluster, no alarm, logged in as user
     ");

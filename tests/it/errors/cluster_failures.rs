@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::credentials::adopt::ADOPT;
 use crate::errors::invalid_input::refused;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -169,16 +170,13 @@ fn keeps_waiting_during_an_api_server_outage() {
     world.fails(LOOK, 2, AWAY);
     // Just started, it has not read its rules yet.
     world.fails(LOOK, 1, "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot list resource \"pods\"");
-    assert_snapshot!(world.run(&INSTALL).ended(0).stderr, @"
+    assert_snapshot!(abbreviate(&world.run(&INSTALL).ended(0).stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
        0.0s the API server does not answer; mqctl keeps waiting
        0.0s the API server answers again
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
 }

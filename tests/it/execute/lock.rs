@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
@@ -124,16 +125,13 @@ fn replaces_an_expired_lease() {
     let world = World::with_secrets();
     world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(1));
     let run = world.run(&INSTALL).ended(0);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 1 s
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
     took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
     is_given_back(&world);

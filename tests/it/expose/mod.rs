@@ -8,6 +8,7 @@ use std::net::TcpListener;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 
@@ -160,7 +161,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     let flags =
         ["--ip", BALANCER, "--port", "amqp,management", "--source-range", "10.0.0.0/8", "--annotation", "a/b=c"];
     let run = world.run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat()).ended(0);
-    assert_snapshot!(run, @r#"
+    assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl expose prodmq --yes --timeout 1s --ip 127.83.0.1 --port amqp,management --source-range 10.0.0.0/8 --annotation 'a/b=c'   [exit 0]
     stdout | external address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
     stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
@@ -168,43 +169,15 @@ fn warns_if_the_load_balancer_does_not_answer() {
     stderr |    0.0s Service prodmq-external written
     stderr | warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
     stderr |    0.0s external address is ready
-    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (8 access reviews)
-    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < Guesses = [<<"guest">>, <<"admin">>, <<"administrator">>, <<"password">>, <<"rabbitmq">>, <<"rabbit">>, <<"changeme">>, <<"CHANGEME">>, <<"secret">>, <<"test">>, <<"user">>, <<"123456">>], Local = case application:get_env(rabbit, loopback_users) of {ok, L} -> L; _ -> [] end, Fits = fun(N, P) -> case rabbit_auth_backend_internal:user_login_authentication(N, [{password, P}]) of {ok, _} -> true; _ -> false end end, All = [proplists:get_value(user, U) || U <- rabbit_auth_backend_internal:list_users()], Open = [N || N <- All, not lists:member(N, Local), lists:any(fun(P) -> Fits(N, P) end, [N | Guesses])], io:format("mqctl ~s~n", [rabbit_json:encode(#{openUsers => [base64:encode(N) || N <- Open]})]).
-    4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
-    5. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [
-      <     {
-      <       "apiVersion": "coordination.k8s.io/v1",
-      <       "kind": "Lease",
-      <       "metadata": {
-      <         "annotations": {
-      <           "mqctl/machine": "MACHINE",
-      <           "mqctl/pid": "PID",
-      <           "mqctl/started": "TICKS"
-      <         },
-      <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
-      <         },
-      <         "name": "prodmq-mqctl",
-      <         "namespace": "rabbitmq"
-      <       },
-      <       "spec": {
-      <         "acquireTime": "NOW",
-      <         "holderIdentity": "HOLDER",
-      <         "leaseDurationSeconds": 45,
-      <         "renewTime": "NOW"
-      <       }
-      <     }
-      <   ],
-      <   "kind": "List"
-      < }
-    6. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < (the search for default passwords)
+    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
+    5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+      < (the Lease)
+    6. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "kind": "Service",
@@ -247,16 +220,9 @@ fn warns_if_the_load_balancer_does_not_answer() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    7. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    8. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "kind": "DeleteOptions",
-      <   "preconditions": {
-      <     "resourceVersion": "1",
-      <     "uid": "u1"
-      <   }
-      < }
+    7. reads kubectl TARGET get --ignore-not-found --output json service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    8. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < (only if the Lease is unchanged)
     "#);
 }
 

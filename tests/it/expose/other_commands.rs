@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::expose::{BALANCER, live, with_profile};
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::World;
 
@@ -14,56 +15,21 @@ fn removes_the_service_without_a_release() {
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
     world.run(&["delete", "prodmq", "--yes"]).ended(0);
     let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).ended(0);
-    assert_snapshot!(run, @r#"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl expose prodmq --remove --yes   [exit 0]
     stdout | no longer exposed. To expose it again: mqctl expose prodmq
     stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
     stderr |    0.0s Service prodmq-external deleted
-    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (7 access reviews)
-    3. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
-    4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [
-      <     {
-      <       "apiVersion": "coordination.k8s.io/v1",
-      <       "kind": "Lease",
-      <       "metadata": {
-      <         "annotations": {
-      <           "mqctl/machine": "MACHINE",
-      <           "mqctl/pid": "PID",
-      <           "mqctl/started": "TICKS"
-      <         },
-      <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
-      <         },
-      <         "name": "prodmq-mqctl",
-      <         "namespace": "rabbitmq"
-      <       },
-      <       "spec": {
-      <         "acquireTime": "NOW",
-      <         "holderIdentity": "HOLDER",
-      <         "leaseDurationSeconds": 45,
-      <         "renewTime": "NOW"
-      <       }
-      <     }
-      <   ],
-      <   "kind": "List"
-      < }
-    5. CHANGES kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m service/prodmq-external
-    6. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "kind": "DeleteOptions",
-      <   "preconditions": {
-      <     "resourceVersion": "1",
-      <     "uid": "u1"
-      <   }
-      < }
-    "#);
+    3. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
+    4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+      < (the Lease)
+    5. CHANGES kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m service/prodmq-external
+    6. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < (only if the Lease is unchanged)
+    ");
     let again = world.run(&["expose", "prodmq", "--remove"]).ended(0);
     again.changed_nothing();
     assert_snapshot!(again.words(), @"
@@ -98,7 +64,7 @@ fn install_creates_the_service_of_the_profile() {
     world.write("balancer", BALANCER);
     let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "apply", "annotate"]);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(abbreviate(&run.words()), @"
     $ mqctl install prodmq --yes --timeout 1s   [exit 0]
     external address: amqp://user@127.83.0.1:5672
     prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
@@ -107,10 +73,7 @@ fn install_creates_the_service_of_the_profile() {
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
        0.0s Service prodmq-external written
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
        0.0s external address is ready

@@ -1,5 +1,6 @@
 //! Runs mqctl against fake versions of helm and kubectl, and records what it does.
 
+pub mod abbreviations;
 pub mod objects;
 pub mod plain_helm;
 pub mod transcript;

@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::transcript::Transcript;
 use crate::init::world;
 
@@ -11,7 +12,7 @@ fn reports_an_unreachable_cluster() {
     let words = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
     world.rule("kubectl *", 1, "", words);
     let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
-    assert_snapshot!(run, @r"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl init prodmq --yes   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     stderr | test/rabbitmq/prodmq: init: 3 to change, 0 to destroy
@@ -20,8 +21,8 @@ fn reports_an_unreachable_cluster() {
     stderr |    0.0s profiles/.gitignore written
     stderr |    0.0s prodmq.secrets.yaml written
     1. reads helm version --short
-    2. reads kubectl --context test --namespace rabbitmq get namespaces,storageclasses --output json
-    3. reads kubectl --context test --namespace rabbitmq version --output json
+    2. reads kubectl TARGET get namespaces,storageclasses --output json
+    3. reads kubectl TARGET version --output json
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)
     wrote work/profiles/prodmq.yaml (644)

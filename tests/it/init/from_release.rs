@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::charts::external::release;
 use crate::credentials::leaks::nowhere;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::plain_helm::{FILE, SECRET, STABLE, answers, bare, bitnami, history, plain, stable, text};
 use crate::harness::transcript::Transcript;
@@ -58,7 +59,7 @@ fn creates_a_profile_from_a_stable_release() {
         type: LoadBalancer
     ");
     let run = plain(&stable()).run(&STABLE).ended(0);
-    assert_snapshot!(run, @r#"
+    assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl upgrade prodmq
     stdout | no pod was changed; the first upgrade restarts the pods, so that they read cookie and password from Secret prodmq-mqctl-credentials
@@ -67,26 +68,26 @@ fn creates_a_profile_from_a_stable_release() {
     stderr |    0.0s profiles/.gitignore written
     stderr |    0.0s prodmq.secrets.yaml written
     stderr |    0.0s Secret prodmq-mqctl-credentials written
-    1. reads helm get manifest prodmq --revision 1 --namespace rabbitmq --kube-context test
-    2. reads helm get values prodmq --revision 1 --output json --all --namespace rabbitmq --kube-context test
-    3. reads helm get values prodmq --revision 1 --output json --namespace rabbitmq --kube-context test
-    4. reads helm history prodmq --output json --namespace rabbitmq --kube-context test
-    5. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    6. reads helm list --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    7. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    1. reads helm get manifest prodmq --revision 1 HELM_TARGET
+    2. reads helm get values prodmq --revision 1 --output json --all HELM_TARGET
+    3. reads helm get values prodmq --revision 1 --output json HELM_TARGET
+    4. reads helm history prodmq --output json HELM_TARGET
+    5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    6. reads helm list --output json (in any state) HELM_TARGET
+    7. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (20 access reviews)
-    8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    8. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    9. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    10. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    10. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    11. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    11. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    12. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json secret/prodmq
-    13. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
-    14. reads kubectl --context test --namespace rabbitmq get statefulsets --output json
-    15. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    12. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq
+    13. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
+    14. reads kubectl TARGET get statefulsets --output json
+    15. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < {
       <   "apiVersion": "v1",
       <   "items": [
@@ -117,7 +118,7 @@ fn creates_a_profile_from_a_stable_release() {
       <   ],
       <   "kind": "List"
       < }
-    16. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    16. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "data": {
@@ -145,16 +146,9 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "type": "Opaque"
       < }
-    17. CHANGES kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
-    18. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "kind": "DeleteOptions",
-      <   "preconditions": {
-      <     "resourceVersion": "1",
-      <     "uid": "u1"
-      <   }
-      < }
+    17. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
+    18. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < (only if the Lease is unchanged)
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)
     wrote work/profiles/prodmq.yaml (644)

@@ -11,6 +11,7 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
@@ -35,7 +36,7 @@ pub fn read(world: &World, file: &str) -> String {
 fn creates_a_profile_from_flags() {
     let world = world();
     let run = world.run(&["init", "prodmq", "--yes", "--replicas", "5", "--size", "20Gi", "--storage-class", "fast"]);
-    assert_snapshot!(run, @r#"
+    assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --yes --replicas 5 --size 20Gi --storage-class fast   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     stderr | test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
@@ -43,14 +44,14 @@ fn creates_a_profile_from_flags() {
     stderr |    0.0s profiles/.gitignore written
     stderr |    0.0s prodmq.secrets.yaml written
     stderr |    0.0s namespace rabbitmq created
-    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm version --short
-    3. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    3. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (22 access reviews)
-    4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 pod/prodmq-3 pod/prodmq-4 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 persistentvolumeclaim/data-prodmq-3 persistentvolumeclaim/data-prodmq-4
-    5. reads kubectl --context test --namespace rabbitmq get namespaces,storageclasses --output json
-    6. reads kubectl --context test --namespace rabbitmq version --output json
-    7. CHANGES kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    4. reads kubectl TARGET get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 pod/prodmq-3 pod/prodmq-4 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2 persistentvolumeclaim/data-prodmq-3 persistentvolumeclaim/data-prodmq-4
+    5. reads kubectl TARGET get namespaces,storageclasses --output json
+    6. reads kubectl TARGET version --output json
+    7. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "kind": "Namespace",

@@ -6,6 +6,7 @@ mod resume;
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::transcript::{Recorded, Transcript};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
@@ -346,14 +347,11 @@ fn checks_brokers_after_the_pods_are_ready() {
     foreign["cookie"] = "00".repeat(32).into();
     world.chart("answer.prodmq-2", &foreign);
     let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
     error: install: login as user: `prodmq-2` uses another Erlang cookie
     see: mqctl explain CRED-MISMATCH
     ");

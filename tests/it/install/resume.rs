@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -100,14 +101,11 @@ fn restores_a_lost_secrets_file_from_the_cluster() {
     assert_eq!(run.wrote.last().unwrap(), "work/profiles/prodmq.secrets.yaml (600)");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")), "{kept}");
-    assert_snapshot!(run.stderr, @r"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s prodmq.secrets.yaml written
        0.0s helm release upgraded
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
 }
@@ -175,13 +173,10 @@ fn reports_a_password_that_differs_from_the_volumes() {
     let mut refusing = objects::answer("prodmq-0");
     refusing["login"] = false.into();
     world.chart("answer.prodmq-0", &refusing);
-    assert_snapshot!(world.run(&AGAIN).ended(78).stderr, @"
+    assert_snapshot!(abbreviate(&world.run(&AGAIN).ended(78).stderr), @"
     test/rabbitmq/prodmq: install: 1 to change, 0 to destroy
        0.0s helm release upgraded
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
     error: install: login as user: `prodmq-0` refuses the login of `user`: its volume was created with another password
     hint: write the password that the volumes were created with into the secrets file
     see: mqctl explain CRED-MISMATCH

@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -9,7 +10,7 @@ use crate::harness::world::{SECRETS_FILE, World};
 fn stops_brokers_in_order_and_keeps_the_data() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--yes"]);
-    assert_snapshot!(run, @r#"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl delete prodmq --yes   [exit 0]
     stdout | kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
     stdout | restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
@@ -19,59 +20,24 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |    0.0s prodmq-1 stopped
     stderr |    0.0s prodmq-0 stopped
     stderr |    0.0s release uninstalled
-    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (13 access reviews)
-    3. reads kubectl --context test --namespace rabbitmq get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
-    4. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
-      < {
-      <   "apiVersion": "v1",
-      <   "items": [
-      <     {
-      <       "apiVersion": "coordination.k8s.io/v1",
-      <       "kind": "Lease",
-      <       "metadata": {
-      <         "annotations": {
-      <           "mqctl/machine": "MACHINE",
-      <           "mqctl/pid": "PID",
-      <           "mqctl/started": "TICKS"
-      <         },
-      <         "labels": {
-      <           "app.kubernetes.io/instance": "prodmq",
-      <           "app.kubernetes.io/managed-by": "mqctl"
-      <         },
-      <         "name": "prodmq-mqctl",
-      <         "namespace": "rabbitmq"
-      <       },
-      <       "spec": {
-      <         "acquireTime": "NOW",
-      <         "holderIdentity": "HOLDER",
-      <         "leaseDurationSeconds": 45,
-      <         "renewTime": "NOW"
-      <       }
-      <     }
-      <   ],
-      <   "kind": "List"
-      < }
-    5. CHANGES kubectl --context test --namespace rabbitmq annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    6. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 2
-    7. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-2
-    8. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 1
-    9. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-1
-    10. CHANGES kubectl --context test --namespace rabbitmq scale statefulset prodmq --replicas 0
-    11. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-0
-    12. CHANGES helm uninstall prodmq --timeout 3m --namespace rabbitmq --kube-context test
-    13. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    14. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
-      < {
-      <   "apiVersion": "v1",
-      <   "kind": "DeleteOptions",
-      <   "preconditions": {
-      <     "resourceVersion": "1",
-      <     "uid": "u1"
-      <   }
-      < }
-    "#);
+    3. reads kubectl TARGET get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
+    4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+      < (the Lease)
+    5. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    6. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    7. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    9. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
+    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    11. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
+    12. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    13. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    14. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+      < (only if the Lease is unchanged)
+    ");
     let left = world.files_below("cluster");
     for kept in [
         "secret.prodmq-mqctl-credentials",

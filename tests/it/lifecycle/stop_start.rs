@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::execute::killed::killed_at;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 
@@ -62,15 +63,12 @@ fn starts_the_previous_number_of_brokers() {
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     let run = world.run(&START).ended(0);
     assert_eq!(run.changing_verbs(), ["scale", "annotate"]);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(abbreviate(&run.words()), @"
     $ mqctl start prodmq --yes   [exit 0]
     prodmq is ready.   mqctl status prodmq
     test/rabbitmq/prodmq: start: 1 to change, 0 to destroy
        0.0s StatefulSet scaled to 3 brokers
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
     assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));

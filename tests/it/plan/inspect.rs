@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -29,7 +30,7 @@ fn shows_a_complete_profile() {
     let run = world.run(&["inspect", "prodmq", "-vv"]).ended(0);
     looked_only(&run);
     let run = world.run(&["inspect", "prodmq"]).ended(0);
-    assert_snapshot!(steady(&world, &run.to_string()), @r#"
+    assert_snapshot!(abbreviate(&steady(&world, &run.to_string())), @r#"
     $ mqctl inspect prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq
     stdout | 
@@ -69,7 +70,7 @@ fn shows_a_complete_profile() {
     stdout | Secret                  by mqctl        prodmq-mqctl-credentials
     stdout | Pod                     by Kubernetes   prodmq-0, prodmq-1, prodmq-2, prodmq-3, prodmq-4
     stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2, data-prodmq-3, data-prodmq-4
-    1. reads helm template prodmq '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - --namespace rabbitmq --kube-context test
+    1. reads helm template prodmq '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - HELM_TARGET
       < {
       <   "annotations": {
       <     "mqctl/values": "VALUES"

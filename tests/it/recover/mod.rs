@@ -22,6 +22,7 @@ mod together;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -89,7 +90,7 @@ pub fn story(run: &Transcript) -> String {
     let told = run.stderr.lines().skip_while(|line| !line.starts_with("recovery strategies"));
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
     for call in run.work() {
-        let text = call.to_string().replace(" --context test --namespace rabbitmq", "");
+        let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
         lines.push(text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" "));
     }
     lines.join("\n")
@@ -126,22 +127,22 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
        0.0s saved progress deleted
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
-    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
-    kubectl exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
-    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
+    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
     "#);
 }
 
 #[test]
 fn recreates_an_ordered_statefulset_as_parallel() {
-    assert_snapshot!(story(&deadlock().run(&AUTO).ended(0)), @r#"
+    assert_snapshot!(abbreviate(&story(&deadlock().run(&AUTO).ended(0))), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
@@ -155,24 +156,16 @@ fn recreates_an_ordered_statefulset_as_parallel() {
     test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s StatefulSet prodmq is Parallel
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
-    kubectl create '--validate=false' --filename - --output json (2 pods that read volumes)
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
-    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+    kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -180,7 +173,7 @@ fn recreates_an_ordered_statefulset_as_parallel() {
 fn resolves_a_khepri_deadlock() {
     let world = deadlock();
     PODS.iter().for_each(|pod| khepri(&world, pod));
-    assert_snapshot!(story(&world.run(&AUTO).ended(0)), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).ended(0))), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
@@ -194,24 +187,16 @@ fn resolves_a_khepri_deadlock() {
     test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s StatefulSet prodmq is Parallel
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
-    kubectl create '--validate=false' --filename - --output json (2 pods that read volumes)
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
-    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+    kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
+    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -220,15 +205,9 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     let world = trap();
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
     let run = world.run(&AUTO).ended(0);
-    assert_snapshot!(story(&run), @r#"
+    assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+    (the strategies if prodmq-1 and prodmq-2 tie)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
@@ -241,29 +220,21 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
        0.0s prodmq-2 ready
        0.0s clients are served by prodmq-1, prodmq-2
        0.0s StatefulSet prodmq has all its ordinals
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
-       0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
-       0.0s all queues checked
-       0.0s saved progress deleted
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
-    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
-    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals {"start":1}, update {"type":"RollingUpdate"})
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
-    kubectl wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=1' --timeout 5s
-    kubectl scale statefulset prodmq --replicas 2
-    kubectl exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
-    kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
-    kubectl apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals {"start":1}, update {"type":"RollingUpdate"})
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    kubectl TARGET wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=1' --timeout 5s
+    kubectl TARGET scale statefulset prodmq --replicas 2
+    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
+    kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
+    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -287,10 +258,10 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
     hint: check the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
-    assert_snapshot!(story(&run), @r#"
+    assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
@@ -312,29 +283,25 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s prodmq-0 ready
        0.0s clients are served by prodmq-0 too
        0.0s the start gate is open
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s quorum queues have prodmq-1 again
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
        0.0s saved progress deleted
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "forget", first ["prodmq-2"])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=forget'
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
-    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
-    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
-    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl forget_cluster_node rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
-    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
-    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
-    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
-    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "forget", first ["prodmq-2"])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=forget'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl forget_cluster_node rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -344,7 +311,7 @@ fn starts_the_only_khepri_volume_alone() {
     PODS[..2].iter().for_each(|pod| blank(&world, pod));
     khepri(&world, "prodmq-2");
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
-    assert_snapshot!(story(&run), @r#"
+    assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues of prodmq-0, prodmq-1 come back empty; what only they knew is lost   about 90 s   recommended
@@ -363,29 +330,25 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s clients are served by prodmq-2
        0.0s quorum queues shrunk
        0.0s the start gate is open
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s quorum queues have prodmq-0 again
        0.0s quorum queues have prodmq-1 again
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
        0.0s saved progress deleted
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "khepri-standalone", first ["prodmq-2"])
-    kubectl annotate statefulset prodmq --overwrite 'mqctl/recovery=khepri-standalone'
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
-    kubectl delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
-    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
-    kubectl exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().
-    kubectl delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
-    kubectl exec prodmq-0 --container start-gate -- touch /tmp/go
-    kubectl exec prodmq-1 --container start-gate -- touch /tmp/go
-    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local all
-    kubectl exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
-    kubectl annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "khepri-standalone", first ["prodmq-2"])
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=khepri-standalone'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
+    kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    (mqctl deletes the saved progress)
     "#);
 }

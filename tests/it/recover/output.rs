@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 
 use crate::charts::external::speak;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::world::World;
 use crate::recover::{AUTO, blank, deadlock, story, trap};
@@ -50,19 +51,13 @@ fn suggests_no_purge_if_a_volume_is_unread() {
 fn lists_strategies_without_a_terminal() {
     let run = trap().run(&["recover", "prodmq"]).ended(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
-    assert_snapshot!(story(&run), @r#"
-    recovery strategies
-      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+    assert_snapshot!(abbreviate(&story(&run)), @r#"
+    (the strategies if prodmq-1 and prodmq-2 tie)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     error: no strategy given, and mqctl runs non-interactively; no broker was started or stopped
     hint: mqctl recover prodmq --strategy auto --yes
-    kubectl apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
 }
 
@@ -89,54 +84,54 @@ fn dry_run_changes_nothing() {
 fn prints_the_plan_as_a_script() {
     let run = trap().run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
-    assert_snapshot!(run.stdout, @r#"
+    assert_snapshot!(abbreviate(&run.stdout), @r#"
     #!/bin/sh
     # test/rabbitmq/prodmq: recover (newest-first)
     # Fits the present state of the cluster only: run it soon, and stop if a command fails.
     set -eu
 
     # 1. changes ConfigMap prodmq-mqctl-evidence: saves the progress and the final StatefulSet
-    kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
     {"apiVersion":"v1","data":{"recovery.json":"{\"strategy\":\"newest-first\",\"way\":{\"first\":[\"prodmq-1\",\"prodmq-2\"],\"lost\":[],\"strangers\":[]},\"statefulSet\":{\"apiVersion\":\"apps/v1\",\"kind\":\"StatefulSet\",\"metadata\":{\"annotations\":{\"mqctl/values\":\"d\"},\"name\":\"prodmq\"},\"spec\":{\"podManagementPolicy\":\"Parallel\",\"replicas\":3,\"template\":{\"spec\":{\"containers\":[{\"image\":\"rabbitmq:4.0.5-management\",\"name\":\"rabbitmq\"}],\"initContainers\":[{\"name\":\"start-gate\"}]}},\"updateStrategy\":{\"type\":\"RollingUpdate\"}}},\"byChart\":false,\"copies\":false}"},"kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-mqctl-evidence"}}
     END
-    kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first' || true   # may fail
+    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first' || true   # may fail
 
     # 2. changes hold back prodmq-0: at the start gate, by ConfigMap prodmq-hold
-    kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl --filename - --output name <<'END'
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name <<'END'
     {"apiVersion":"v1","data":{"pods":"prodmq-0\n"},"kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-hold"}}
     END
-    kubectl --context test --namespace rabbitmq delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
+    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
 
     # 3. changes release prodmq-1: without a restart, when it waits for its peers: it loads its own copy
-    until kubectl --context test --namespace rabbitmq logs prodmq-1 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
-    until kubectl --context test --namespace rabbitmq logs prodmq-2 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
-    kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval <<'END'
+    until kubectl TARGET logs prodmq-1 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
+    until kubectl TARGET logs prodmq-2 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
+    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval <<'END'
     case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
     END
 
     # 4. waits clients are served by prodmq-1, prodmq-2
-    until kubectl --context test --namespace rabbitmq get pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
-    kubectl --context test --namespace rabbitmq wait --for=condition=Ready pod/prodmq-1 pod/prodmq-2 --timeout=600s
+    until kubectl TARGET get pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
+    kubectl TARGET wait --for=condition=Ready pod/prodmq-1 pod/prodmq-2 --timeout=600s
 
     # 5. changes open the start gate: ConfigMap prodmq-hold is deleted
-    kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
-    kubectl --context test --namespace rabbitmq exec prodmq-0 --container start-gate -- touch /tmp/go || true   # may fail
+    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
+    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go || true   # may fail
 
     # 6. waits 3 brokers ready: up to 10m
-    until kubectl --context test --namespace rabbitmq get pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
-    kubectl --context test --namespace rabbitmq wait --for=condition=Ready pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 --timeout=600s
+    until kubectl TARGET get pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
+    kubectl TARGET wait --for=condition=Ready pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 --timeout=600s
 
     # 7. reads login as user: asks each broker for members, alarms and cookie
-    kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
-    kubectl --context test --namespace rabbitmq exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
-    kubectl --context test --namespace rabbitmq exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
+    kubectl TARGET exec prodmq-0 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
+    kubectl TARGET exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
+    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
 
     # 8. reads a leader for every queue: asks every queue
-    kubectl --context test --namespace rabbitmq exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl list_queues name state leader messages
+    kubectl TARGET exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl list_queues name state leader messages
 
     # 9. changes delete the saved progress
-    kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl --context test --namespace rabbitmq apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
+    kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
+    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
     {"apiVersion":"v1","kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-mqctl-evidence"}}
     END
     "#);

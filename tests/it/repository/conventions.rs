@@ -26,7 +26,7 @@ fn files_below(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-fn with_ending(folder: &str, ending: &str) -> Vec<PathBuf> {
+pub fn with_ending(folder: &str, ending: &str) -> Vec<PathBuf> {
     files_below(folder).into_iter().filter(|file| file.extension().is_some_and(|e| e == ending)).collect()
 }
 

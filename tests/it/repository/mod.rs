@@ -1,6 +1,6 @@
 //! Checks of the source code itself.
 
-mod conventions;
+pub mod conventions;
 mod embedded;
 pub mod error_coverage;
 mod layers;

@@ -6,13 +6,14 @@ mod logs;
 use insta::assert_snapshot;
 use serde_json::json;
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PASSWORD, PODS};
 use crate::harness::world::World;
 
 #[test]
 fn shows_a_healthy_release() {
     let run = World::installed().run(&["status", "prodmq"]);
-    assert_snapshot!(run, @"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl status prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy     builtin 1.0.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
     stdout | 
@@ -24,14 +25,14 @@ fn shows_a_healthy_release() {
     stdout |   queues        35
     stdout |   messages      1212   ready 1200   unacked 12
     stdout |   credentials   profile, Secret and broker agree
-    1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
-    2. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    3. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    4. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    5. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
+    5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     ");
 }
 

@@ -5,6 +5,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::credentials::leaks::nowhere;
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::plain_helm::{Family, bitnami, plain, stable, text};
 use crate::harness::transcript::Transcript;
@@ -87,19 +88,16 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     let world = taken_over(&stable());
     let run = world.run(&UPGRADE).ended(0);
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
-    assert_snapshot!(without_calls(&run), @"
+    assert_snapshot!(abbreviate(&without_calls(&run)), @"
     $ mqctl upgrade prodmq --yes   [exit 0]
     prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
     forecast: EPHEMERAL: /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts; fix: values: {persistence: {enabled: true}}
     forecast: GRACE: a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed; fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more
-    forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector  --max-unavailable 1
+    forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl TARGET create poddisruptionbudget prodmq --selector  --max-unavailable 1
        0.0s Secret prodmq kept
        0.0s helm release upgraded
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
        0.0s Secret prodmq deleted
     ");

@@ -9,6 +9,7 @@ mod recreate_statefulset;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -80,14 +81,11 @@ fn plan_explains_changes_of_objects_and_pods() {
 fn saves_definitions_before_running_helm() {
     let world = more_memory();
     let run = world.run(&UPGRADE).ended(0);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 1 to change, 0 to destroy
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s helm release upgraded
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
     let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();

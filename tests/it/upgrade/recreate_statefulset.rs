@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::charts::external::{locked, release, speak};
 use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -115,15 +116,12 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
     let run = world.run(&RECREATE).ended(0);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
        0.0s data-prodmq-0, data-prodmq-1, data-prodmq-2 enlarged to 16Gi
        0.0s StatefulSet prodmq deleted without its pods; saved in ConfigMap prodmq-mqctl-evidence
        0.0s helm release upgraded
-       0.0s prodmq-0 ready
-       0.0s prodmq-1 ready
-       0.0s prodmq-2 ready
-       0.0s 3 brokers ready
+       0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
     ");
     let verbs = run.changing_verbs();
