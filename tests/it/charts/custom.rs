@@ -62,7 +62,7 @@ fn install(run: &Transcript) -> &Recorded {
 fn passes_values_under_the_described_keys() {
     let world = World::with_secrets();
     speak(&world, BY_SECRET);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let values: Value = serde_json::from_str(&install(&run).stdin).unwrap();
     assert_snapshot!(values.to_string(), @r#"{"disk":{"class":"standard","size":"1Gi"},"env":{"A":"b"},"image":"rabbitmq:4.3.6-management","login":{"name":"user","secret":"prodmq-mqctl-credentials"},"nodes":3}"#);
     let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
@@ -87,7 +87,7 @@ fn rewrites_a_secret_without_the_keys_of_the_chart() {
         "release",
         &json!({"name": "prodmq", "revision": "1", "status": "deployed", "chart": "mq-1.2.0", "updated": ""}),
     );
-    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("Secret prodmq-mqctl-credentials"), "{run}");
 }
 
@@ -132,12 +132,12 @@ fn finds_a_liveness_probe_in_the_described_container() {
 fn passes_secrets_as_placeholders_in_values() {
     let world = World::with_secrets();
     speak(&world, BY_VALUE);
-    let run = world.run(&["install", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     for name in ["erlangCookie", "password"] {
         assert!(run.stdout.contains(&format!("`chart.custom.keys.{name}`: the chart takes the ")), "{run}");
     }
     assert!(run.stdout.contains("and helm keeps values in its record of each revision"), "{run}");
-    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
     let values: Value = serde_json::from_str(&install(&run).stdin).unwrap();
     assert_eq!(values["login"], json!({"name": "user", "password": PASSWORD, "cookie": COOKIE}));
     assert!(
@@ -171,7 +171,7 @@ fn masks_objects_that_contain_a_secret() {
     };
     world.write("cluster/manifest", &manifest("user:of-before", "a"));
     world.write("cluster/next", &json!({"manifest": manifest(&format!("user:{PASSWORD}"), "b")}).to_string());
-    let run = world.run(&["plan", "prodmq", "-vv"]).ended(0);
+    let run = world.run(&["plan", "prodmq", "-vv"]).assert_exit(0);
     assert!(run.stdout.contains("data.login: (masked) -> (masked)") && !run.stdout.contains("of-before"), "{run}");
     assert!(run.stdout.contains("data.list: a -> b"), "{run}");
     assert_hidden(&run);
@@ -183,8 +183,8 @@ fn masks_objects_that_contain_a_secret() {
 fn rejects_a_rotation_if_the_chart_stores_the_secrets() {
     let world = World::installed();
     speak(&world, BY_VALUE);
-    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the chart takes its secrets as values and stores them in its own objects, which mqctl cannot change; nothing was changed
     hint: name the values of an existing Secret under `chart.custom.keys`: passwordSecret, cookieSecret
@@ -195,7 +195,7 @@ fn rejects_a_rotation_if_the_chart_stores_the_secrets() {
 fn force_boot_by_chart_needs_a_value_key() {
     let world = World::installed();
     speak(&world, BY_SECRET);
-    let run = world.run(&FORCE).ended(64);
+    let run = world.run(&FORCE).assert_exit(64);
     assert!(run.stderr.contains("`chart.custom.keys` has no `forceBoot`; nothing was changed"), "{run}");
 }
 
@@ -207,8 +207,8 @@ fn force_boot_by_chart_needs_a_pod_management_policy() {
         renders(&world, policy, "rabbitmq");
         world.run(&FORCE)
     };
-    let run = forced("", "OrderedReady").ended(64);
-    run.changed_nothing();
+    let run = forced("", "OrderedReady").assert_exit(64);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the chart creates the pods in order, and `chart.custom.keys` has no `podManagementPolicy`; nothing was changed
     hint: mqctl force-boot prodmq --via live
@@ -244,12 +244,12 @@ fn recovered(rendered: &str) -> World {
 #[test]
 fn recreates_an_ordered_statefulset_after_a_recovery() {
     for verb in ["upgrade", "install", "plan"] {
-        let run = recovered("OrderedReady").run(&[verb, "prodmq"]).ended(78);
-        run.changed_nothing();
+        let run = recovered("OrderedReady").run(&[verb, "prodmq"]).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains("mqctl upgrade prodmq --recreate-statefulset"), "{verb}: {run}");
     }
     let world = recovered("OrderedReady");
-    let run = world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--yes"]).ended(0);
+    let run = world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--yes"]).assert_exit(0);
     let last = run.changing_verbs().split_off(1);
     assert_eq!(last, ["apply", "delete", "upgrade", "apply"], "the chart's keys go into the Secret first: {run}");
     assert_snapshot!(recovered("OrderedReady").run(&["upgrade", "prodmq"]).stderr, @"
@@ -258,7 +258,7 @@ fn recreates_an_ordered_statefulset_after_a_recovery() {
     hint: or have the chart take it as a value, and name that as `chart.custom.keys.podManagementPolicy`
     see: mqctl explain IMMUTABLE
     ");
-    recovered("Parallel").run(&["upgrade", "prodmq", "--yes"]).ended(0);
+    recovered("Parallel").run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
 }
 
 /// Without the chart, the release that it has made tells its names.
@@ -267,10 +267,10 @@ fn names_come_from_the_release_if_the_chart_does_not_render() {
     let world = World::installed();
     speak(&world, BY_SECRET);
     std::fs::rename(world.path("cluster/template"), world.path("cluster/manifest")).unwrap();
-    world.rule("*template prodmq*", 1, "", "Error: repo acme not found");
-    world.run(&["status", "prodmq"]).ended(0);
-    world.rule("*get manifest prodmq*", 1, "", "Error: release: not found");
-    let run = world.run(&["status", "prodmq"]).ended(65);
+    world.respond("*template prodmq*", 1, "", "Error: repo acme not found");
+    world.run(&["status", "prodmq"]).assert_exit(0);
+    world.respond("*get manifest prodmq*", 1, "", "Error: release: not found");
+    let run = world.run(&["status", "prodmq"]).assert_exit(65);
     assert_snapshot!(run.stderr, @"error: `helm template`: repo acme not found; nothing was changed");
 }
 
@@ -278,8 +278,8 @@ fn names_come_from_the_release_if_the_chart_does_not_render() {
 fn all_mistakes_at_once() {
     let world = World::new();
     speak(&world, "replica: nodes, storageclass: a, password: 'hunter 2', forceBoot: login");
-    let run = world.run(&["plan", "prodmq"]).ended(65);
-    run.changed_nothing();
+    let run = world.run(&["plan", "prodmq"]).assert_exit(65);
+    run.assert_unchanged();
     assert!(!run.stderr.contains("hunter"), "{run}");
     assert_snapshot!(run.stderr, @"
     error: profiles/prodmq.yaml has 4 mistakes

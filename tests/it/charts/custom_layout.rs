@@ -35,8 +35,8 @@ fn speak(world: &World, keys: &str) {
 fn accepts_a_cookie_that_the_chart_leaves_to_the_volume() {
     let world = World::with_secrets();
     speak(&world, ", password: boss.password");
-    world.object("runs-with", &objects::runs_with(Some("COOKIEOFTHEVOLUME"), PASSWORD, PASSWORD));
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    world.object("runs-with", &objects::broker_credentials(Some("COOKIEOFTHEVOLUME"), PASSWORD, PASSWORD));
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let is_wait = |call: &&Recorded| call.args.iter().any(|arg| arg == "statefulsets,pods");
     let waits: Vec<&Recorded> = run.calls.iter().filter(is_wait).collect();
     let selects = |call: &&Recorded| call.args.iter().any(|arg| arg == "--selector");
@@ -49,7 +49,7 @@ fn accepts_a_cookie_that_the_chart_leaves_to_the_volume() {
 fn asks_for_the_password_or_its_source() {
     let world = World::new();
     speak(&world, "");
-    let run = world.run(&["profile", "check", "prodmq"]).ended(65);
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
     assert!(run.stderr.contains("a chart without such a value needs `credentials.password`"), "{run}");
 }
 
@@ -63,9 +63,9 @@ fn rejects_a_new_password_that_the_next_start_resets() {
     let broker = json!({"name": "rabbitmq", "command": ["sh", "-ec"], "args": [script]});
     set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("the next start would restore the old password"), "{run}");
-    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--yes"]).ended(64);
+    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--yes"]).assert_exit(64);
     assert!(run.stderr.contains("has no `cookieSecret`"), "{run}");
 }

@@ -28,7 +28,7 @@ fn originals() -> Vec<(PathBuf, Vec<u8>)> {
 #[test]
 fn exports_the_chart_of_the_repository() {
     let world = World::new();
-    let run = world.run(&["chart", "export", "charts/mq"]).ended(0);
+    let run = world.run(&["chart", "export", "charts/mq"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
     let originals = originals();
     assert_eq!(run.wrote.len(), originals.len(), "{run}");
@@ -44,40 +44,40 @@ fn exports_the_chart_of_the_repository() {
 fn accepts_an_empty_folder() {
     let world = World::new();
     std::fs::create_dir(world.path("work/mq")).unwrap();
-    world.run(&["chart", "export", "mq/"]).ended(0);
+    world.run(&["chart", "export", "mq/"]).assert_exit(0);
     assert!(world.path("work/mq/.helmignore").is_file() && world.path("work/mq/templates/statefulset.yaml").is_file());
 }
 
 #[test]
 fn never_overwrites_files() {
     let world = World::new();
-    world.run(&["chart", "export", "mq"]).ended(0);
+    world.run(&["chart", "export", "mq"]).assert_exit(0);
     world.write("work/mq/values.yaml", "mine: true\n");
-    let again = world.run(&["chart", "export", "mq"]).ended(64);
-    again.changed_nothing();
-    assert_snapshot!(again.words(), @"
+    let again = world.run(&["chart", "export", "mq"]).assert_exit(64);
+    again.assert_unchanged();
+    assert_snapshot!(again.output(), @"
     $ mqctl chart export mq   [exit 64]
     error: `mq` is not empty; nothing was written
     hint: name a new folder
     ");
     for (folder, why) in [("profiles/prodmq.yaml", "is not a folder"), (".", "is not empty"), ("new/..", "has no name")]
     {
-        let run = world.run(&["chart", "export", folder]).ended(64);
-        run.changed_nothing();
+        let run = world.run(&["chart", "export", folder]).assert_exit(64);
+        run.assert_unchanged();
         assert!(run.stderr.contains(why), "{run}");
     }
 }
 
 #[test]
 fn dry_run_writes_nothing() {
-    let run = World::new().run(&["chart", "export", "mq", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = World::new().run(&["chart", "export", "mq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.starts_with("chart 1.0.0 would be written to mq: "), "{run}");
 }
 
 #[test]
 fn prints_the_report_as_json() {
-    let answer = World::new().run(&["chart", "export", "mq", "-o", "json"]).ended(0).json();
+    let answer = World::new().run(&["chart", "export", "mq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(
         (&answer["kind"], &answer["path"], &answer["version"]),
         (&"ChartExport".into(), &"mq".into(), &"1.0.0".into())
@@ -89,7 +89,7 @@ fn prints_the_report_as_json() {
 
 #[test]
 fn rejects_a_parent_that_is_not_a_folder() {
-    let run = World::new().run(&["chart", "export", "profiles/prodmq.yaml/mq"]).ended(64);
-    run.changed_nothing();
+    let run = World::new().run(&["chart", "export", "profiles/prodmq.yaml/mq"]).assert_exit(64);
+    run.assert_unchanged();
     assert!(run.stderr.contains("profiles/prodmq.yaml/mq` is not a folder"), "{run}");
 }

@@ -54,7 +54,7 @@ fn without_files(run: &Transcript) -> String {
 fn values_of(chart: &str) -> String {
     let world = World::new();
     speak(&world, chart, "");
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let call = run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
     assert!(call.args.contains(&format!("profiles/../charts/{chart}-like")), "{run}");
     assert!(!run.wrote.iter().any(|file| file.contains("built-in chart")), "{run}");
@@ -74,7 +74,7 @@ fn passes_values_under_the_keys_of_each_chart() {
 fn finds_objects_by_the_label_of_stable() {
     let world = World::new();
     speak(&world, "stable", "");
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let looks = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--selector"));
     let labels: Vec<&String> =
         looks.map(|call| &call.args[call.args.iter().position(|a| a == "--selector").unwrap() + 1]).collect();
@@ -87,8 +87,8 @@ fn finds_objects_by_the_label_of_stable() {
 fn shows_how_a_profile_maps_to_another_chart() {
     let world = World::new();
     speak(&world, "bitnami", "");
-    world.rule("helm template *", 1, "", "Error: not here");
-    let run = world.run(&["inspect", "prodmq"]).ended(65);
+    world.respond("helm template *", 1, "", "Error: not here");
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
     assert_snapshot!(abbreviate(&without_files(&run)), @r#"
     $ mqctl inspect prodmq   [exit 65]
     stdout | test / rabbitmq / prodmq
@@ -175,15 +175,15 @@ fn skips_an_upgrade_without_changes() {
     let world = World::installed();
     speak(&world, "bitnami", "");
     world.object("release", &release("16.0.16"));
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.contains("nothing to change (revision 1, 3 brokers ready)"), "{run}");
 }
 
 #[test]
 fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     let world = locked("stable", "");
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).ended(0))), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
     the StatefulSet is Parallel now; to keep it so, add to profiles/prodmq.yaml
         values: {podManagementPolicy: Parallel}
@@ -217,20 +217,20 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
 
 #[test]
 fn suggests_only_settings_that_mqctl_does_not_set_itself() {
-    let run = locked("bitnami", "").run(&AUTO).ended(0);
+    let run = locked("bitnami", "").run(&AUTO).assert_exit(0);
     assert!(!story(&run).contains("publishNotReadyAddresses"), "{run}");
     assert!(!run.stdout.contains("to keep it so"), "{run}");
     let other_tag = locked("bitnami", "");
     let latest = profile("bitnami", "").replace("4.3.6-management", "latest");
     other_tag.profile("prodmq", &latest);
-    let run = other_tag.run(&AUTO).ended(0);
+    let run = other_tag.run(&AUTO).assert_exit(0);
     let line = "add to profiles/prodmq.yaml\n    values: {podManagementPolicy: Parallel}";
     assert!(run.stdout.contains(line), "nobody knows which broker that is: {run}");
 }
 
 #[test]
 fn suggests_no_setting_that_the_profile_has() {
-    let run = locked("stable", ", podManagementPolicy: Parallel").run(&AUTO).ended(0);
+    let run = locked("stable", ", podManagementPolicy: Parallel").run(&AUTO).assert_exit(0);
     assert!(!run.stdout.contains("to keep it so"), "{run}");
 }
 
@@ -248,8 +248,8 @@ pub fn drifted(more: &str) -> World {
 #[test]
 fn rejects_an_upgrade_with_another_pod_management_policy() {
     for verb in ["upgrade", "plan"] {
-        let run = drifted("").run(&[verb, "prodmq"]).ended(78);
-        run.changed_nothing();
+        let run = drifted("").run(&[verb, "prodmq"]).assert_exit(78);
+        run.assert_unchanged();
         assert_eq!(
             run.stderr,
             "error: the StatefulSet is Parallel, the profile wants OrderedReady; nothing was changed\n\
@@ -288,6 +288,6 @@ fn updates_the_pod_management_policy_in_the_helm_record() {
     };
     world.write("cluster/manifest", &manifest("OrderedReady"));
     world.write("cluster/next", &json!({"manifest": manifest("Parallel")}).to_string());
-    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("spec.podManagementPolicy: OrderedReady -> Parallel"), "{run}");
 }

@@ -17,8 +17,8 @@ fn plan(chart: &str, tag: &str, more: &str) -> Transcript {
     let file = world.path("work/profiles/prodmq.yaml");
     let text = std::fs::read_to_string(&file).unwrap().replace("4.3.6-management", tag);
     std::fs::write(file, text).unwrap();
-    let run = world.run(&["plan", "prodmq"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
     run
 }
 
@@ -73,7 +73,7 @@ fn does_not_correct_values_of_the_profile() {
 fn inspect_names_corrected_chart_defaults() {
     let world = World::new();
     speak(&world, "groundhog2k", "");
-    let run = world.run(&["inspect", "prodmq"]).ended(0);
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
     let told = run.stdout.lines().skip_while(|line| !line.starts_with("image.registry"));
     let told: Vec<&str> = told.take_while(|line| !line.starts_with("objects")).collect();
     assert_snapshot!(told.join("\n"), @"
@@ -127,9 +127,9 @@ fn keeps_an_ordered_statefulset() {
     for (chart, policy) in
         [("bitnami", Value::Null), ("groundhog2k", Value::Null), ("cloudpirates", json!("OrderedReady"))]
     {
-        let run = in_order(chart).run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        let run = in_order(chart).run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
         assert_eq!(rendered(&run)["podManagementPolicy"], policy, "{run}");
-        run.changed_nothing();
+        run.assert_unchanged();
     }
 }
 
@@ -142,7 +142,7 @@ fn stops_a_broker_without_a_hook_despite_critical_queues() {
         let world = in_order(chart);
         world.write("cluster/manifest", DEPLOYED);
         world.object("next", &json!({"manifest": DEPLOYED.replace("512Mi", "1Gi")}));
-        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
         assert!(run.stdout.contains(order), "{run}");
     }
 }
@@ -159,7 +159,7 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
         let world = deadlock();
         speak(&world, chart, "");
         let args = ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
-        let run = world.run(&args).ended(64);
+        let run = world.run(&args).assert_exit(64);
         assert!(run.calls.is_empty(), "{run}");
         assert_eq!(
             run.stderr,
@@ -171,7 +171,7 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
 #[test]
 fn rejects_a_cookie_rotation_that_reaches_no_broker() {
     let world = in_order("groundhog2k");
-    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"]).ended(64);
+    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"]).assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
     assert_eq!(
         run.stderr,
@@ -193,7 +193,7 @@ fn resolves_a_deadlock_of_groundhog2k() {
     }
     let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-internal"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-internal", &headless);
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     let read: Vec<&str> =
         run.calls.iter().map(|call| call.stdin.as_str()).filter(|text| text.contains("claimName")).collect();
     assert!(read.iter().any(|pods| pods.contains("rabbitmq-volume-prodmq-1")), "{run}");

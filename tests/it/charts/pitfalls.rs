@@ -37,7 +37,7 @@ fn fresh(family: &str) -> World {
 /// An installed release of this family.
 fn installed(family: &str) -> World {
     let world = fresh(family);
-    world.run(&["install", "prodmq", "--yes"]).ended(0);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     world
 }
 
@@ -63,15 +63,15 @@ fn rejects_pods_with_secrets_from_elsewhere() {
         let world = wished(family);
         let other = manifest(family).replace("prodmq-mqctl-credentials", "prodmq");
         world.object("next", &json!({"manifest": other}));
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
-        run.changed_nothing();
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
         let said = "error: `StatefulSet/prodmq`: the pods read cookie and password from Secret prodmq, so the credentials \
                     of the profile will not work; nothing was changed\n\
                     hint: the value of this chart that names the Secret prodmq-mqctl-credentials\n\
                     see: mqctl explain CRED-MISMATCH\n";
         assert_eq!(run.stderr, said, "{family}");
         world.object("next", &rendered(family));
-        world.run(&["install", "prodmq", "--yes"]).ended(0);
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     }
 }
 
@@ -83,7 +83,7 @@ fn keeps_digits_as_text() {
         let world = fresh(family);
         world.secrets_file(cookie, password);
         saying(&world, "credentials: {username: '1e3'}");
-        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let tree = if family == "stable" { "rabbitmq" } else { "auth" };
         assert_eq!(values[tree]["username"], json!("1e3"), "{family}");
         let secret = text(&world, "cluster/secret.prodmq-mqctl-credentials");
@@ -94,7 +94,7 @@ fn keeps_digits_as_text() {
     let world = World::with_secrets();
     world.secrets_file(cookie, password);
     custom::speak(&world, BY_VALUE);
-    let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+    let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
     assert_eq!((&values["login"]["password"], &values["login"]["cookie"]), (&json!(password), &json!(cookie)));
 }
 
@@ -109,8 +109,8 @@ fn rejects_a_password_that_the_chart_would_change() {
     {
         let world = fresh(family);
         world.secrets_file(COOKIE, password);
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
-        run.changed_nothing();
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
+        run.assert_unchanged();
         let hint = "hint: remove it from the source and from the secrets file, and mqctl generates a password\n";
         let said = format!("error: `credentials.password`: {why}; nothing was changed\n{hint}");
         assert_eq!(run.stderr, said, "{family}");
@@ -123,7 +123,7 @@ fn rejects_a_password_that_the_chart_would_change() {
     ] {
         let world = fresh(family);
         world.secrets_file(COOKIE, password);
-        world.run(&["install", "prodmq", "--yes"]).ended(0);
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     }
 }
 
@@ -132,11 +132,11 @@ fn rejects_a_password_that_the_chart_would_change() {
 fn warns_about_an_installed_password_and_generates_a_safe_one() {
     let world = installed("stable");
     world.secrets_file(COOKIE, "p@ss/word");
-    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(65);
-    run.changed_nothing();
+    let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
     assert!(run.stderr.contains("`credentials.password`: the chart puts it into a URL"), "{run}");
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "p@ss/word"));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.to_string().contains("`credentials.password`: the chart puts it into a URL"), "{run}");
 }
 
@@ -145,13 +145,13 @@ fn warns_about_an_installed_password_and_generates_a_safe_one() {
 fn passes_numbers_and_booleans_with_their_type() {
     for (family, ..) in FAMILIES {
         let world = fresh(family);
-        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let count = if family == "stable" { "replicas" } else { "replicaCount" };
         assert_eq!(values[count], json!(3), "{family}");
         let size = if family == "groundhog2k" { "/storage/requestedSize" } else { "/persistence/size" };
         assert_eq!(values.pointer(size), Some(&json!("8Gi")), "{family}");
         saying(&world, "replicas: '3'");
-        let run = world.run(&["plan", "prodmq"]).ended(65);
+        let run = world.run(&["plan", "prodmq"]).assert_exit(65);
         assert!(run.stderr.contains("`replicas`"), "{run}");
     }
 }
@@ -161,8 +161,8 @@ fn passes_numbers_and_booleans_with_their_type() {
 fn each_revision_has_all_values_and_no_secret() {
     for (family, ..) in FAMILIES {
         let world = fresh(family);
-        let first = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
-        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+        let first = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
+        let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
         assert_eq!(fed(&run, "--dry-run"), first, "{family}");
         let told = first.to_string();
         assert!(!told.contains(COOKIE) && !told.contains(PASSWORD), "{family}: {told}");
@@ -181,8 +181,8 @@ fn rotates_without_helm() {
             "statefulset.prodmq",
             &crate::credentials::rotate_login_probes::set_with("prodmq-mqctl-credentials"),
         );
-        let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).ended(0);
-        assert!(run.work().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
+        let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(0);
+        assert!(run.plan_changes().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
         let old = format!("\"rabbitmq-password\":\"{}\"", base64(PASSWORD));
         assert!(!text(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old), "{family}");
     }
@@ -194,13 +194,13 @@ fn finds_the_default_user_of_groundhog2k() {
     let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/groundhog2k-like", "--yes"];
     let world = plain_helm::plain(&plain_helm::groundhog2k(&json!({"value": "user"})));
     world.remove("cluster/secret.prodmq");
-    world.run(&init).ended(0);
+    world.run(&init).assert_exit(0);
     let profile = text(&world, FILE);
     assert!(profile.contains("\n  username: user ") && !profile.contains("authentication"), "{profile}");
     let world = plain_helm::plain(&plain_helm::groundhog2k(&Value::Null));
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&init).ended(78);
-    run.changed_nothing();
+    let run = world.run(&init).assert_exit(78);
+    run.assert_unchanged();
     assert!(
         run.stderr.contains("credentials.username  RabbitMQ lets this user log in only from the broker's own host"),
         "{run}"
@@ -214,7 +214,7 @@ fn removes_and_reports_values_that_the_chart_ignores() {
     family.given["replicaCount"] = 5.into();
     family.given["service"]["managerNodePort"] = 30673.into();
     let world = plain_helm::plain(&family);
-    let run = world.run(&plain_helm::STABLE).ended(0);
+    let run = world.run(&plain_helm::STABLE).assert_exit(0);
     for path in ["replicaCount", "service.managerNodePort"] {
         let said = format!("warning: `values.{path}` was left out: this chart ignores it\n");
         assert!(run.stderr.contains(&said), "{path}: {run}");
@@ -245,15 +245,15 @@ fn secret_has_the_keys_of_all_families() {
 fn opens_only_client_ports() {
     for (family, ..) in FAMILIES {
         let world = fresh(family);
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         let waits =
             |call: &Recorded| ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag));
         assert!(!run.calls.iter().any(waits), "{run}");
         saying(&world, "expose: {type: LoadBalancer, ports: [amqp]}");
-        let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).ended(0);
+        let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0);
         let plan = run.json().to_string();
         assert!(plan.contains("Service prodmq-external"), "{plan}");
-        world.rule("kubectl * get *service/prodmq-external", 0, "", "");
+        world.respond("kubectl * get *service/prodmq-external", 0, "", "");
         let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]);
         let applied = run.calls.iter().find(|call| call.stdin.contains("prodmq-external")).unwrap();
         let service: Value = serde_json::from_str(&applied.stdin).unwrap();
@@ -273,7 +273,7 @@ fn rejects_one_volume_claim_for_all_pods() {
     ] {
         let world = World::new();
         speak(&world, family, &format!(", {key}"));
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
         assert!(run.calls.is_empty() && run.stderr.contains("each broker needs its own volume"), "{run}");
     }
 }
@@ -284,9 +284,9 @@ fn rejects_a_disruption_budget_with_a_removed_api() {
     let world = fresh("stable");
     let words = "Error: unable to build kubernetes objects from release manifest: resource mapping not found for name: \
                  \"prodmq\" namespace: \"\" from \"\": no matches for kind \"PodDisruptionBudget\" in version \"policy/v1beta1\"";
-    world.rule("helm upgrade * --dry-run *", 1, "", words);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
-    run.changed_nothing();
+    world.respond("helm upgrade * --dry-run *", 1, "", words);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
     assert!(run.stderr.contains("no matches for kind") && run.stderr.contains("nothing was changed"), "{run}");
 }
 
@@ -298,7 +298,7 @@ fn sets_the_complete_image() {
         let world = fresh(family);
         let profile = text(&world, FILE).replace("repository: rabbitmq", "repository: hub.example/mq");
         world.profile("prodmq", &profile.replace("4.3.6-management", &digest));
-        let values = fed(&world.run(&["install", "prodmq", "--yes"]).ended(0), "--install");
+        let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let image = json!({"registry": "hub.example", "repository": "mq", "tag": digest});
         assert_eq!(values["image"], image, "{family}");
     }
@@ -311,8 +311,8 @@ fn rejects_unsupported_rabbitmq_upgrades_on_each_chart() {
         let world = installed(family);
         let profile = text(&world, FILE).replace("4.3.6-management", "3.13.7-management");
         world.profile("prodmq", &profile);
-        let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-        run.changed_nothing();
+        let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains("see: mqctl explain VERSION-STEP"), "{family}: {run}");
     }
 }
@@ -325,11 +325,11 @@ fn rejects_an_upgrade_that_does_not_replace_pods() {
     let set = told.replace("{type: RollingUpdate}", "{type: OnDelete}");
     world.write("cluster/manifest", &set);
     world.object("next", &json!({"manifest": set}));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"), "{run}");
     world.object("next", &json!({"manifest": set.replace("initialDelaySeconds: 120", "initialDelaySeconds: 600")}));
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("hint: values: {updateStrategy: {type: RollingUpdate}}"), "{run}");
     assert!(run.stderr.contains("see: mqctl explain CONF-NOT-ROLLED"), "{run}");
 }

@@ -43,7 +43,7 @@ fn shows(run: &Transcript) -> Vec<String> {
 fn installed(chart: &str, version: &str, values: &str) -> (Vec<String>, Vec<String>) {
     let world = with(chart, World::new());
     has(&world, version, values);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let call = run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
     let named = call.args[3..].iter().take_while(|arg| *arg != "--values").cloned().collect();
     (named, shows(&run))
@@ -76,14 +76,14 @@ fn reads_a_packed_chart_through_helm() {
     let world = with("ref: ../any-name.tgz, version: 16.0.16", World::new());
     world.write("work/any-name.tgz", "");
     has(&world, "16.0.16", BITNAMI);
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert_eq!(shows(&run), ["show chart profiles/../any-name.tgz", "show values profiles/../any-name.tgz"]);
     assert!(run.stdout.contains("bitnami rabbitmq-16.0.16 · "), "{run}");
     has(&world, "16.0.17", BITNAMI);
-    let run = world.run(&["plan", "prodmq"]).ended(65);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(65);
     assert!(run.stderr.contains("`chart.version`   the chart is version 16.0.17, not `16.0.16`"), "{run}");
     world.remove("shown.chart");
-    let run = world.run(&["plan", "prodmq"]).ended(65);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(65);
     assert!(run.stderr.contains("`chart.ref`   `profiles/../any-name.tgz`: helm: repo profiles not found"), "{run}");
 }
 
@@ -92,20 +92,20 @@ fn reads_a_packed_chart_through_helm() {
 fn commands_that_need_only_names_do_not_read_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::installed());
     world.object("release", &release("16.0.16"));
-    let run = world.run(&["status", "prodmq"]).ended(0);
+    let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(shows(&run).is_empty() && run.stdout.contains("bitnami rabbitmq-16.0.16"), "{run}");
-    let run = world.run(&["delete", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(shows(&run).is_empty(), "{run}");
     let world = with("ref: ./rabbitmq-16.0.16.tgz, dialect: bitnami", World::installed());
-    let run = world.run(&["status", "prodmq"]).ended(0);
+    let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(shows(&run).is_empty() && run.stdout.contains("bitnami rabbitmq-16.0.16"), "{run}");
 }
 
 fn refused(chart: &str, words: &str) -> Transcript {
     let world = with(chart, World::new());
-    world.rule("helm show *", 1, "", words);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(69);
-    run.changed_nothing();
+    world.respond("helm show *", 1, "", words);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(69);
+    run.assert_unchanged();
     assert!(run.calls.iter().all(|call| call.verb() == "show"), "{run}");
     run
 }
@@ -156,7 +156,7 @@ fn rejects_invalid_references_and_versions() {
         ("ref: acme/rabbitmq, version: 16.x", "not a range; found `16.x`"),
         ("ref: acme/rabbitmq, version: latest", "not a range; found `latest`"),
     ] {
-        let run = with(chart, World::new()).run(&["install", "prodmq", "--yes"]).ended(65);
+        let run = with(chart, World::new()).run(&["install", "prodmq", "--yes"]).assert_exit(65);
         assert!(run.stderr.contains(mistake) && run.calls.is_empty(), "{chart}: {run}");
     }
 }
@@ -178,11 +178,11 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
     ] {
         let world = with(chart, World::new());
         has(&world, "16.0.16", values);
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
-        run.changed_nothing();
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
+        run.assert_unchanged();
         assert!(run.stderr.contains(&format!("3:8   `chart.dialect`   missing, and {doubt}stable, bitnami")), "{run}");
         world.profile("prodmq", &profile(&format!("{chart}, dialect: bitnami")));
-        world.run(&["install", "prodmq", "--yes"]).ended(0);
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     }
 }
 
@@ -209,7 +209,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 #[test]
 fn inspect_marks_values_that_need_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["inspect", "prodmq"]).ended(0);
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
     assert_eq!(run.calls.len(), 2, "no render without a chart: {run}");
     let page: Vec<&str> =
         run.stdout.lines().filter(|line| line.contains("chart.") || line.contains("objects,")).collect();
@@ -220,10 +220,10 @@ fn inspect_marks_values_that_need_the_chart() {
     objects, from mqctl's own list of names: no chart `bitnami/rabbitmq` 16.0.16: helm: repo bitnami not found
     ");
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["inspect", "prodmq"]).ended(69);
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(69);
     assert!(run.stderr.contains("repo acme not found"), "{run}");
     has(&world, "16.0.16", BITNAMI);
-    let run = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0);
+    let run = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0);
     let page: Value = run.json();
     assert_eq!((&page["chart"]["ref"], &page["rendered"]), (&Value::from("acme/rabbitmq"), &Value::from(true)));
 }
@@ -231,9 +231,9 @@ fn inspect_marks_values_that_need_the_chart() {
 #[test]
 fn profile_list_does_not_read_charts() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["profile", "list"]).ended(0);
+    let run = world.run(&["profile", "list"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"), "{run}");
-    let run = world.run(&["profile", "check", "prodmq"]).ended(69);
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(69);
     assert!(run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"), "{run}");
     assert!(run.stderr.contains("hint: helm repo add acme URL"), "{run}");
 }

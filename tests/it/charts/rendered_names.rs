@@ -31,18 +31,18 @@ fn named_otherwise(set: &mut Value) {
 #[test]
 fn rejects_a_wrong_volume_claim_template() {
     for verb in [&["recover", "prodmq", "--strategy", "auto", "--yes"][..], &["doctor", "prodmq"]] {
-        let run = custom(named_otherwise).run(verb).ended(65);
-        run.changed_nothing();
+        let run = custom(named_otherwise).run(verb).assert_exit(65);
+        run.assert_unchanged();
         let words = "profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed\n\
                      hint: name the chart and the version that created it: `chart.ref` and `chart.version`";
         assert!(run.stderr.contains(words), "{run}");
     }
-    custom(|_| ()).run(&["recover", "prodmq"]).ended(64);
+    custom(|_| ()).run(&["recover", "prodmq"]).assert_exit(64);
 }
 
 #[test]
 fn rejects_a_wrong_container_or_headless_service() {
-    let said = |change: &dyn Fn(&mut Value)| custom(change).run(&["recover", "prodmq"]).ended(65).stderr;
+    let said = |change: &dyn Fn(&mut Value)| custom(change).run(&["recover", "prodmq"]).assert_exit(65).stderr;
     assert_snapshot!(said(&|set| set["spec"]["template"]["spec"]["containers"][0]["name"] = "broker".into()), @"
     error: profiles/prodmq.yaml: this chart has `rabbitmq` as container, but StatefulSet `prodmq` has broker; nothing was changed
     hint: name the chart and the version that created it: `chart.ref` and `chart.version`
@@ -60,21 +60,21 @@ fn rejects_a_wrong_release_label() {
         let labels = json!({"app": "mq", label: "prodmq"});
         custom(move |set| set["spec"]["template"]["metadata"] = json!({"labels": labels}))
     };
-    let said = labelled("helm").run(&["recover", "prodmq"]).ended(65).stderr;
+    let said = labelled("helm").run(&["recover", "prodmq"]).assert_exit(65).stderr;
     assert!(said.contains("this chart has `release` as releaseLabel, but StatefulSet `prodmq` has helm;"), "{said}");
     let run = custom(|set| set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}}));
     assert!(
-        run.run(&["recover", "prodmq"]).ended(65).stderr.contains("has helm;"),
+        run.run(&["recover", "prodmq"]).assert_exit(65).stderr.contains("has helm;"),
         "claims have those of the selector"
     );
-    labelled("release").run(&["recover", "prodmq"]).ended(64);
+    labelled("release").run(&["recover", "prodmq"]).assert_exit(64);
 }
 
 #[test]
 fn rejects_a_statefulset_of_another_chart_family() {
     let world = deadlock();
     world.object("statefulset.prodmq", &set(named_otherwise));
-    assert_snapshot!(world.run(&["recover", "prodmq"]).ended(65).stderr, @"
+    assert_snapshot!(world.run(&["recover", "prodmq"]).assert_exit(65).stderr, @"
     error: profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed
     hint: name the chart and the version that created it: `chart.ref` and `chart.version`
     ");
@@ -91,12 +91,12 @@ fn checks_the_rendered_chart_before_the_first_install() {
     };
     render(named_otherwise);
     for verb in ["install", "plan"] {
-        let run = world.run(&[verb, "prodmq"]).ended(65);
-        run.changed_nothing();
+        let run = world.run(&[verb, "prodmq"]).assert_exit(65);
+        run.assert_unchanged();
         assert!(run.stderr.contains("this chart has `data` as claimTemplate"), "{run}");
     }
     render(|_| ());
-    world.run(&["plan", "prodmq"]).ended(0);
+    world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
 /// A chart may install a database, whose objects have the label of the release, too.
@@ -117,8 +117,8 @@ fn leaves_a_bundled_database_unchanged() {
         json!({"kind": "PersistentVolumeClaim", "metadata": {"name": "logs-prodmq-0"}, "status": {"phase": "Bound"}});
     world.object("persistentvolumeclaim.logs-prodmq-0", &logs);
     world.object("statefulset.prodmq", &set(|_| ()));
-    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
-    let touched = run.work().iter().any(|call| call.to_string().contains("prodmq-db"));
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    let touched = run.plan_changes().iter().any(|call| call.to_string().contains("prodmq-db"));
     assert!(!touched && run.stderr.contains(PODS[2]), "{run}");
     assert!(others.iter().all(|name| world.path(&format!("cluster/persistentvolumeclaim.{name}")).exists()), "{run}");
     assert!(!world.path("cluster/persistentvolumeclaim.logs-prodmq-0").exists(), "a volume of the broker's own pod");

@@ -13,14 +13,14 @@ fn looks_up() -> World {
     let world = World::installed();
     speak(&world, "bitnami", "");
     world.object("release", &release("16.0.16"));
-    world.rule("helm upgrade * --dry-run --output json *", 1, "", ERROR);
+    world.respond("helm upgrade * --dry-run --output json *", 1, "", ERROR);
     world
 }
 
 #[test]
 fn renders_again_with_cluster_access_if_needed() {
-    let run = looks_up().run(&["upgrade", "prodmq", "--yes"]).ended(0);
-    run.changed_nothing();
+    let run = looks_up().run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.contains("nothing to change"), "{run}");
     let looked = |arg: &String| arg == "--dry-run=server";
     assert_eq!(
@@ -33,9 +33,9 @@ fn renders_again_with_cluster_access_if_needed() {
 #[test]
 fn reports_a_secret_without_the_expected_passwords() {
     let world = looks_up();
-    world.rule("helm upgrade * --dry-run=server *", 1, "", ERROR);
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    world.respond("helm upgrade * --dry-run=server *", 1, "", ERROR);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the chart did not find password and cookie in its Secret (PASSWORDS ERROR); nothing was changed
     hint: mqctl credentials adopt prodmq   # restores the Secret from the brokers
@@ -47,9 +47,9 @@ fn reports_a_secret_without_the_expected_passwords() {
 fn rejects_helm_versions_without_server_dry_run() {
     let world = looks_up();
     let words = "Error: invalid argument \"server\" for \"--dry-run\" flag: strconv.ParseBool: parsing \"server\": invalid syntax";
-    world.rule("helm upgrade * --dry-run=server *", 1, "", words);
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(69);
-    run.changed_nothing();
+    world.respond("helm upgrade * --dry-run=server *", 1, "", words);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(69);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: this chart reads its Secret from the cluster, but a dry run of `helm` before 3.13 cannot; nothing was changed
     hint: install helm 3.13 or later

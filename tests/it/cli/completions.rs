@@ -13,28 +13,28 @@ use crate::program;
 #[test]
 fn completes_all_commands_and_flags_in_each_shell() {
     for shell in clap_complete::Shell::value_variants() {
-        let run = World::new().run(&["completions", &shell.to_string()]).ended(0);
-        run.changed_nothing();
+        let run = World::new().run(&["completions", &shell.to_string()]).assert_exit(0);
+        run.assert_unchanged();
         assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
         for verb in Cli::command().get_subcommands() {
             assert!(run.stdout.contains(verb.get_name()), "{shell}: {}", verb.get_name());
         }
         assert!(run.stdout.contains("dry-run"), "{shell}");
     }
-    let run = World::new().run(&["completions", "tcsh"]).ended(64);
+    let run = World::new().run(&["completions", "tcsh"]).assert_exit(64);
     assert!(run.stderr.contains("[possible values: bash, elvish, fish, powershell, zsh]"), "{run}");
 }
 
 /// Returns the completions of bash for the word at this position.
 fn offered(words: &str, last: usize) -> String {
     let world = World::new();
-    world.write("work/mqctl.bash", &world.run(&["completions", "bash"]).ended(0).stdout);
+    world.write("work/mqctl.bash", &world.run(&["completions", "bash"]).assert_exit(0).stdout);
     let ask = format!(
         "source mqctl.bash; COMP_WORDS=({words}); COMP_CWORD={last}; \
          _mqctl mqctl \"${{COMP_WORDS[{last}]}}\" \"${{COMP_WORDS[{last}-1]}}\"; echo \"${{COMPREPLY[*]}}\""
     );
     let bash = format!("exec /bin/bash -c '{ask}'");
-    let run = world.transcribe(&[], &mut world.shell(&bash, &[])).ended(0);
+    let run = world.transcribe(&[], &mut world.shell(&bash, &[])).assert_exit(0);
     assert!(run.stderr.is_empty(), "{run}");
     run.stdout.trim().to_owned()
 }
@@ -49,8 +49,8 @@ fn bash_completes_commands_flags_and_values() {
 
 #[test]
 fn prints_one_manual_page_to_stdout() {
-    let run = World::new().run(&["man"]).ended(0);
-    run.changed_nothing();
+    let run = World::new().run(&["man"]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.contains("\n.TH mqctl 1 "), "{run}");
     assert!(run.stdout.contains("mqctl\\-install(1)") && run.stdout.contains("mqctl plan prodmq"), "{run}");
 }
@@ -58,9 +58,9 @@ fn prints_one_manual_page_to_stdout() {
 #[test]
 fn writes_all_manual_pages_to_a_folder() {
     let world = World::new();
-    let run = world.run(&["man", "share/man1", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    let run = world.run(&["man", "share/man1"]).ended(0);
+    let run = world.run(&["man", "share/man1", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    let run = world.run(&["man", "share/man1"]).assert_exit(0);
     assert!(run.stdout.starts_with(&format!("{} manual pages written to share/man1: mqctl.1, ", run.wrote.len())));
     for verb in Cli::command().get_subcommands() {
         let page =
@@ -69,12 +69,12 @@ fn writes_all_manual_pages_to_a_folder() {
         assert!(page.contains(&format!(".SH NAME\nmqctl\\-{name} \\- ")), "{page}");
     }
     assert!(world.path("work/share/man1/mqctl-credentials-show.1").is_file());
-    world.run(&["man", "share/man1"]).ended(0).changed_nothing();
+    world.run(&["man", "share/man1"]).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn prints_the_list_of_pages_as_json() {
-    let answer = World::new().run(&["man", "man1", "-o", "json"]).ended(0).json();
+    let answer = World::new().run(&["man", "man1", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&answer["kind"], &answer["path"]), (&"Manual".into(), &"man1".into()));
     assert!(answer["written"] == true && answer["pages"][0] == "mqctl.1", "{answer}");
 }
@@ -83,8 +83,8 @@ fn prints_the_list_of_pages_as_json() {
 fn rejects_a_folder_that_cannot_be_written() {
     let world = World::new();
     world.write("work/taken", "");
-    let run = world.run(&["man", "taken"]).ended(1);
-    run.changed_nothing();
+    let run = world.run(&["man", "taken"]).assert_exit(1);
+    run.assert_unchanged();
     assert!(run.stderr.starts_with("error: cannot write manual pages into `taken`: "), "{run}");
 }
 
@@ -97,7 +97,7 @@ fn plugin(args: &[&str]) -> Transcript {
 
 #[test]
 fn plugin_is_called_kubectl_mq() {
-    let page = plugin(&["delete", "--help"]).ended(0).stdout;
+    let page = plugin(&["delete", "--help"]).assert_exit(0).stdout;
     let told = |line: &&str| line.contains("mqctl") || line.contains("kubectl mq");
     assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @r"
     credentials, the Service for external clients and the profile are kept. `kubectl mq install` brings
@@ -109,11 +109,11 @@ fn plugin_is_called_kubectl_mq() {
       kubectl mq delete prodmq --purge                      delete the data; asks for the release name
       kubectl mq delete prodmq --purge --confirm prodmq     delete the data without a prompt
     ");
-    let wrong = plugin(&["instal"]).ended(64);
+    let wrong = plugin(&["instal"]).assert_exit(64);
     assert!(wrong.stderr.contains("Usage: kubectl mq [OPTIONS] <COMMAND>"), "{wrong}");
-    assert!(plugin(&["plan", "prodmq"]).ended(0).stdout.starts_with("test / rabbitmq / prodmq"));
-    assert!(plugin(&["completions", "bash"]).ended(0).stdout.contains("kubectl-mq"));
-    let manual = plugin(&["man"]).ended(0).stdout;
+    assert!(plugin(&["plan", "prodmq"]).assert_exit(0).stdout.starts_with("test / rabbitmq / prodmq"));
+    assert!(plugin(&["completions", "bash"]).assert_exit(0).stdout.contains("kubectl-mq"));
+    let manual = plugin(&["man"]).assert_exit(0).stdout;
     assert!(manual.contains("\n.TH kubectl-mq 1 ") && manual.contains("kubectl mq plan prodmq"), "{manual}");
 }
 
@@ -143,7 +143,7 @@ fn plugin_hints_begin_with_kubectl_mq() {
 #[test]
 fn plugin_help_fits_into_100_columns() {
     for verb in Cli::command().get_subcommands() {
-        let page = plugin(&[verb.get_name(), "--help"]).ended(0).stdout;
+        let page = plugin(&[verb.get_name(), "--help"]).assert_exit(0).stdout;
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{wide:?}");
     }

@@ -23,7 +23,7 @@ fn refused() -> Value {
 fn evil() -> World {
     let world = World::installed();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &refused()));
-    let mut answer = objects::answer("prodmq-0");
+    let mut answer = objects::broker_status("prodmq-0");
     answer["alarms"] = json!([format!("memory {EVIL}")]);
     answer["version"] = json!(format!("4.3.6{EVIL}"));
     world.object("answer.prodmq-0", &answer);
@@ -67,7 +67,7 @@ fn removes_control_characters_from_output() {
 #[test]
 fn removes_control_characters_from_errors() {
     let world = World::installed();
-    world.rule("kubectl * get *", 1, "", &format!("Error from server: denied {EVIL}"));
+    world.respond("kubectl * get *", 1, "", &format!("Error from server: denied {EVIL}"));
     for verb in ["status", "plan", "doctor", "delete"] {
         assert!(at_terminal(&world, &[verb, "prodmq", "-vv"]).contains("denied"));
     }

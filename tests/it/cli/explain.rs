@@ -18,7 +18,7 @@ const INSTALL: [&str; 5] = ["install", "prodmq", "--yes", "--timeout", "1s"];
 
 #[test]
 fn lists_all_codes() {
-    let run = World::new().run(&["explain"]).ended(0);
+    let run = World::new().run(&["explain"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
     assert_snapshot!(run.stdout, @"
     CRED-MISMATCH     profile, Secret and broker have different Erlang cookies or passwords
@@ -85,9 +85,9 @@ fn lists_all_codes() {
 fn explains_one_code() {
     let world = World::new();
     ["bin/helm", "bin/kubectl", "home/kubeconfig"].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["explain", "storage-class"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @r#"
+    let run = world.run(&["explain", "storage-class"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r#"
     $ mqctl explain storage-class   [exit 0]
     STORAGE-CLASS  the cluster has no StorageClass of this name
 
@@ -118,7 +118,7 @@ fn explains_one_code() {
 #[test]
 fn prints_pages_as_json() {
     let world = World::new();
-    assert_snapshot!(world.run(&["explain", "CONTEXT", "-o", "json"]).ended(0).stdout, @r#"
+    assert_snapshot!(world.run(&["explain", "CONTEXT", "-o", "json"]).assert_exit(0).stdout, @r#"
     {
       "apiVersion": "mqctl/v1",
       "code": "CONTEXT",
@@ -133,7 +133,7 @@ fn prints_pages_as_json() {
       "title": "the kube context differs from the profile, or does not exist"
     }
     "#);
-    let list = world.run(&["explain", "-o", "json"]).ended(0).json();
+    let list = world.run(&["explain", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&list["apiVersion"], &list["kind"]), (&"mqctl/v1".into(), &"Codes".into()));
     assert_eq!(list["codes"].as_array().unwrap().len(), ErrorCode::all().len());
     assert_eq!(list["codes"][0]["code"], "CRED-MISMATCH");
@@ -141,10 +141,10 @@ fn prints_pages_as_json() {
 
 #[test]
 fn suggests_a_similar_code() {
-    let run = World::new().run(&["explain", "CRED-MISMACH"]).ended(64);
-    run.changed_nothing();
+    let run = World::new().run(&["explain", "CRED-MISMACH"]).assert_exit(64);
+    run.assert_unchanged();
     assert!(run.stderr.contains("a similar value exists: 'CRED-MISMATCH'"), "{run}");
-    let run = World::new().run(&["explain", "NONSENSE"]).ended(64);
+    let run = World::new().run(&["explain", "NONSENSE"]).assert_exit(64);
     assert!(run.stderr.contains("NOT-READY, IMG, UNSCHEDULABLE"), "{run}");
 }
 
@@ -192,7 +192,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();
             installed.object("statefulset.prodmq", &set);
         }
-        ErrorCode::ScaledToZero => drop(installed.run(&["stop", "prodmq", "--yes"]).ended(0)),
+        ErrorCode::ScaledToZero => drop(installed.run(&["stop", "prodmq", "--yes"]).assert_exit(0)),
         ErrorCode::Migration => return Some(migrate::with_a_client().run(&migrate::MOVE)),
         ErrorCode::Username => changed("credentials: {username: other}"),
         ErrorCode::Context => changed("context: prod-eu1"),
@@ -203,7 +203,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::Volumes => return Some(invalid_input::after_a_delete("16Gi", "standard").run(&INSTALL)),
         ErrorCode::Namespace => return Some(cluster_failures::with_an_ending_namespace(&installed).run(&INSTALL)),
         ErrorCode::Admission => {
-            fresh.rule("helm upgrade *", 1, "", "Error: pods \"prodmq-0\" is forbidden: exceeded quota: small");
+            fresh.respond("helm upgrade *", 1, "", "Error: pods \"prodmq-0\" is forbidden: exceeded quota: small");
             return Some(fresh.run(&INSTALL));
         }
         ErrorCode::ReleaseTaken => {
@@ -212,18 +212,18 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             installed.object("release", &release);
         }
         ErrorCode::Locked => {
-            installed.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+            installed.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
             installed.object("release", &objects::release("pending-upgrade", "2"));
             return Some(installed.run(&["plan", "prodmq"]));
         }
         ErrorCode::HelmPending => {
             let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
-            fresh.rule("helm upgrade *", 1, "", words);
+            fresh.respond("helm upgrade *", 1, "", words);
             return Some(fresh.run(&INSTALL));
         }
         ErrorCode::HelmPasswords => {
             installed.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
-            installed.rule(
+            installed.respond(
                 "helm upgrade * --dry-run*",
                 1,
                 "",
@@ -240,7 +240,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::Img => return Some(with_last_pod(&fresh, &objects::without_image())),
         ErrorCode::Unschedulable => return Some(with_last_pod(&fresh, &objects::unscheduled())),
         ErrorCode::Rights => {
-            installed.rule("kubectl * get *", 1, "", "Error from server (Forbidden): secrets is forbidden");
+            installed.respond("kubectl * get *", 1, "", "Error from server (Forbidden): secrets is forbidden");
         }
         ErrorCode::BootMnesia
         | ErrorCode::KhepriLeader
@@ -272,7 +272,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Generated
         | ErrorCode::NotInstalled => return None,
         ErrorCode::Unreachable => {
-            installed.rule("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
+            installed.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
         }
         ErrorCode::Consent => return Some(fresh.run(&["install", "prodmq"])),
     }
@@ -280,7 +280,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
 }
 
 fn with_an_alarm(world: &World) -> Transcript {
-    let mut answer = objects::answer("prodmq-1");
+    let mut answer = objects::broker_status("prodmq-1");
     answer["alarms"] = serde_json::json!(["memory"]);
     world.object("answer.prodmq-1", &answer);
     world.run(&INSTALL)
@@ -305,11 +305,11 @@ fn json_report_of_a_failure_contains_the_code() {
     let world = World::with_secrets();
     world.chart("statefulset.prodmq", &objects::stateful_set(2, "DIGEST"));
     world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
-    let report = world.run(&[&INSTALL[..], &["-o", "json"]].concat()).ended(75).json();
+    let report = world.run(&[&INSTALL[..], &["-o", "json"]].concat()).assert_exit(75).json();
     assert_eq!(report["failed"]["code"], "IMG");
-    world.rule("helm upgrade *", 1, "", "Error: something else");
+    world.respond("helm upgrade *", 1, "", "Error: something else");
     for made in ["release", "service.prodmq", "service.prodmq-headless", "statefulset.prodmq"] {
         world.remove(&format!("cluster/{made}"));
     }
-    assert!(world.run(&[&INSTALL[..], &["-o", "json"]].concat()).ended(1).json()["failed"]["code"].is_null());
+    assert!(world.run(&[&INSTALL[..], &["-o", "json"]].concat()).assert_exit(1).json()["failed"]["code"].is_null());
 }

@@ -20,7 +20,7 @@ fn is_group(path: &[String]) -> bool {
 fn page(path: &[String], flag: &str) -> String {
     let mut words: Vec<&str> = path.iter().map(String::as_str).collect();
     words.push(flag);
-    let run = World::new().run(&words).ended(0);
+    let run = World::new().run(&words).assert_exit(0);
     assert!(run.stderr.is_empty() && run.calls.is_empty(), "{run}");
     run.stdout
 }

@@ -24,7 +24,7 @@ pub fn to_the_end(mut session: PtySession) -> (String, i32) {
 }
 
 fn changes(world: &World) -> usize {
-    world.calls().iter().filter(|call: &&Recorded| !call.reads() && !call.is_about_the_lease()).count()
+    world.calls().iter().filter(|call: &&Recorded| !call.is_read() && !call.is_lease_call()).count()
 }
 
 /// Answers the confirmation of an install. Returns the output, the exit code, and the number of changes.

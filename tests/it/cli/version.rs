@@ -11,10 +11,10 @@ fn steady(text: &str) -> String {
 
 #[test]
 fn shows_all_versions() {
-    let run = World::new().run(&["version"]).ended(0);
-    run.changed_nothing();
+    let run = World::new().run(&["version"]).assert_exit(0);
+    run.assert_unchanged();
     assert_eq!(run.calls.len(), 2, "{run}");
-    assert_snapshot!(steady(&run.words()), @r"
+    assert_snapshot!(steady(&run.output()), @r"
     $ mqctl version   [exit 0]
     mqctl     VERSION
     chart     1.0.0 (CHART)
@@ -25,7 +25,7 @@ fn shows_all_versions() {
 
 #[test]
 fn prints_all_versions_as_json() {
-    let run = World::new().run(&["version", "-o", "json"]).ended(0);
+    let run = World::new().run(&["version", "-o", "json"]).assert_exit(0);
     assert_snapshot!(steady(&run.stdout), @r#"
     {
       "apiVersion": "mqctl/v1",
@@ -45,7 +45,7 @@ fn prints_all_versions_as_json() {
 fn reports_missing_programs_without_an_error() {
     let world = World::new();
     ["bin/helm", "bin/kubectl"].iter().for_each(|file| world.remove(file));
-    assert_snapshot!(steady(&world.run(&["version"]).ended(0).words()), @r"
+    assert_snapshot!(steady(&world.run(&["version"]).assert_exit(0).output()), @r"
     $ mqctl version   [exit 0]
     mqctl     VERSION
     chart     1.0.0 (CHART)
@@ -56,7 +56,7 @@ fn reports_missing_programs_without_an_error() {
 
 #[test]
 fn version_flag_prints_one_line_without_processes() {
-    let run = World::new().run(&["--version"]).ended(0);
+    let run = World::new().run(&["--version"]).assert_exit(0);
     assert_eq!(run.stdout, concat!("mqctl ", env!("CARGO_PKG_VERSION"), "\n"));
     assert!(run.calls.is_empty(), "{run}");
 }

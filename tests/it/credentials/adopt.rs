@@ -18,7 +18,7 @@ const ASIDE: &str = "work/profiles/old-";
 /// this password.
 pub fn forgotten(started_with: &str) -> World {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, started_with));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, started_with));
     world.remove(SECRET);
     world.remove(SECRETS_FILE);
     world
@@ -34,10 +34,10 @@ pub fn assert_adopted(world: &World, run: &Transcript, cookie: &str, password: &
         assert!(file.contains(&format!(": \"{text}\"\n")) && secret.contains(&objects::base64(text)), "{run}");
     }
     assert!(!secret.contains("next-"), "{secret}");
-    world.run(&["credentials", "verify", "prodmq"]).ended(0);
+    world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
     for again in [&["install", "prodmq"][..], &ADOPT] {
-        let again = world.run(again).ended(0);
-        again.changed_nothing();
+        let again = world.run(again).assert_exit(0);
+        again.assert_unchanged();
         assert!(again.stdout.contains("nothing to "), "{again}");
     }
 }
@@ -51,9 +51,9 @@ fn set_aside(world: &World) -> Vec<String> {
 
 #[track_caller]
 pub fn refused(world: &World, args: &[&str]) -> String {
-    let run = world.run(args).ended(78);
-    run.changed_nothing();
-    run.words()
+    let run = world.run(args).assert_exit(78);
+    run.assert_unchanged();
+    run.output()
 }
 
 #[test]
@@ -61,14 +61,14 @@ fn adopts_credentials_from_the_secret() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", "another-password");
     let before = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
       1  changes   prodmq.secrets.yaml  Erlang cookie and password from the Secret; backup: old-eb8c8e7a7aea.prodmq.secrets.yaml
     ");
-    let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).ended(0);
-    assert!(run.work().is_empty(), "the cluster is right: {run}");
+    let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).assert_exit(0);
+    assert!(run.plan_changes().is_empty(), "the cluster is right: {run}");
     assert_snapshot!(run.wrote.join("\n"), @"
     work/profiles/old-eb8c8e7a7aea.prodmq.secrets.yaml (600)
     work/profiles/prodmq.secrets.yaml (600)
@@ -80,18 +80,18 @@ fn adopts_credentials_from_the_secret() {
 #[test]
 fn restores_a_lost_secrets_file_without_running_brokers() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.remove(SECRETS_FILE);
-    let run = world.run(&ADOPT).ended(0);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&ADOPT).assert_exit(0);
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers
     test/rabbitmq/prodmq: credentials adopt: 1 to change, 0 to destroy
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
        0.0s prodmq.secrets.yaml written
     ");
-    assert_eq!((run.work().len(), set_aside(&world).len()), (0, 0), "{run}");
-    world.run(&["install", "prodmq", "--yes"]).ended(0);
+    assert_eq!((run.plan_changes().len(), set_aside(&world).len()), (0, 0), "{run}");
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_adopted(&world, &run, COOKIE, PASSWORD);
 }
 
@@ -121,14 +121,14 @@ fn install_suggests_adopt_for_missing_credentials() {
 #[test]
 fn adopts_credentials_from_running_brokers() {
     let world = forgotten(PASSWORD);
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
       1  changes   prodmq.secrets.yaml              Erlang cookie and password from prodmq-0
       2  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from prodmq-0
     ");
-    let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).ended(0);
+    let run = world.run(&[&ADOPT[..], &["-vv"]].concat()).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "annotate"], "{run}");
     assert_snapshot!(run.wrote.join("\n"), @"work/profiles/prodmq.secrets.yaml (600)");
     assert_adopted(&world, &run, COOKIE, PASSWORD);
@@ -140,9 +140,9 @@ fn resumes_an_adoption_killed_at_any_call() {
         for moment in ["kill/before", "kill/after"] {
             let world = forgotten(PASSWORD);
             world.run_killed(moment, pattern, &ADOPT);
-            let run = world.run(&ADOPT).ended(0);
+            let run = world.run(&ADOPT).assert_exit(0);
             // What has booted is noted with the Secret, or by the next install.
-            world.run(&["install", "prodmq", "--yes"]).ended(0);
+            world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
             assert_adopted(&world, &run, COOKIE, PASSWORD);
         }
     }
@@ -152,7 +152,7 @@ fn resumes_an_adoption_killed_at_any_call() {
 #[test]
 fn replaces_a_secret_that_differs_from_the_brokers() {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, "another-password"));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, "another-password"));
     world.object("secret.prodmq-mqctl-credentials", &objects::secret("ANOTHERCOOKIE", "another-password"));
     assert_snapshot!(refused(&world, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
@@ -164,7 +164,7 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     hint: change the cluster instead: mqctl credentials rotate prodmq --cookie
     see: mqctl explain CRED-MISMATCH
     ");
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
@@ -175,9 +175,9 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     ");
     // What the Secret has already is not said to change.
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "another-password"));
-    let plan = world.run(&DRY).ended(0);
+    let plan = world.run(&DRY).assert_exit(0);
     assert!(plan.stdout.contains("Secret prodmq-mqctl-credentials  password from the profile\n"), "{plan}");
-    let run = world.run(&ADOPT).ended(0);
+    let run = world.run(&ADOPT).assert_exit(0);
     assert_adopted(&world, &run, COOKIE, PASSWORD);
 }
 
@@ -186,7 +186,7 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     let world = forgotten(PASSWORD);
     world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n"));
     let adopt = |args: &[&str]| world.run_with(("MQ_PASSWORD", "another-password"), args);
-    assert_snapshot!(adopt(&ADOPT).ended(0).words(), @"
+    assert_snapshot!(adopt(&ADOPT).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     adopted.     mqctl credentials verify prodmq
     test/rabbitmq/prodmq: credentials adopt: 2 to change, 0 to destroy
@@ -194,9 +194,9 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
        0.0s prodmq.secrets.yaml written
        0.0s Secret prodmq-mqctl-credentials written
     ");
-    let run = adopt(&ADOPT).ended(78);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = adopt(&ADOPT).assert_exit(78);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the password from $MQ_PASSWORD is wrong, and mqctl cannot change it there: sha256:0cbf130646e2 is right; nothing was changed
     hint: mqctl credentials show prodmq --reveal   # prints the right one from the Secret
@@ -204,16 +204,16 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     ");
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(file.contains("erlangCookie") && !file.contains("\npassword:"), "{file}");
-    world.run_with(("MQ_PASSWORD", PASSWORD), &ADOPT).ended(0).changed_nothing();
+    world.run_with(("MQ_PASSWORD", PASSWORD), &ADOPT).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn prints_plan_and_report_as_json() {
     let world = forgotten(PASSWORD);
-    let plan = world.run(&[&DRY[..], &["-o", "json"]].concat()).ended(0).json();
+    let plan = world.run(&[&DRY[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&plan["kind"], &plan["verb"]), (&"Plan".into(), &"credentials adopt".into()));
     assert_eq!(plan["steps"].as_array().unwrap().len(), 2, "{plan:#}");
-    let report = world.run(&[&ADOPT[..], &["-o", "json"]].concat()).ended(0).json();
+    let report = world.run(&[&ADOPT[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&report["kind"], &report["exitCode"]), (&"Report".into(), &0.into()), "{report:#}");
 }
 
@@ -226,7 +226,7 @@ fn rejects_adoption_without_evidence() {
     ");
 
     let divided = forgotten(PASSWORD);
-    let mut answer = objects::answer("prodmq-1");
+    let mut answer = objects::broker_status("prodmq-1");
     answer["cookie"] = "ab".repeat(32).into();
     divided.object("answer.prodmq-1", &answer);
     assert_snapshot!(refused(&divided, &ADOPT), @"
@@ -238,7 +238,7 @@ fn rejects_adoption_without_evidence() {
 
     let booting = forgotten(PASSWORD);
     for pod in objects::PODS {
-        let mut answer = objects::answer(pod);
+        let mut answer = objects::broker_status(pod);
         answer["running"] = false.into();
         booting.object(&format!("answer.{pod}"), &answer);
     }
@@ -266,9 +266,9 @@ fn rejects_adoption_without_evidence() {
 fn rejects_adoption_if_a_running_broker_does_not_answer() {
     let world = forgotten(PASSWORD);
     objects::PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
-    let run = world.run(&[&ADOPT[..], &["--new-password"]].concat()).ended(69);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&[&ADOPT[..], &["--new-password"]].concat()).assert_exit(69);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes --new-password   [exit 69]
     error: `prodmq-0` runs but did not answer: unable to perform an operation on node 'rabbit@prodmq-0'. Please see diagnostics information; nothing was changed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-0 --container rabbitmq --tail 20

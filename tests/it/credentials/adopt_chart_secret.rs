@@ -20,18 +20,18 @@ fn by_hand(family: &Family) -> World {
 fn adopts_credentials_from_the_secret_of_the_chart() {
     for family in [stable(), bitnami()] {
         let world = by_hand(&family);
-        let dry = world.run(&["credentials", "adopt", "prodmq", "--dry-run"]).ended(0);
+        let dry = world.run(&["credentials", "adopt", "prodmq", "--dry-run"]).assert_exit(0);
         let said = "prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq\n";
         assert!(dry.stdout.contains(said), "{dry}");
-        let run = world.run(&["credentials", "adopt", "prodmq", "--yes", "-vv"]).ended(0);
+        let run = world.run(&["credentials", "adopt", "prodmq", "--yes", "-vv"]).assert_exit(0);
         for secret in [PASSWORD, COOKIE] {
             nowhere(secret, &run);
             assert!(
                 text(&world, SECRETS_FILE).contains(secret) && text(&world, SECRET).contains(&objects::base64(secret))
             );
         }
-        world.run(&["credentials", "verify", "prodmq"]).ended(0);
-        world.run(&["credentials", "adopt", "prodmq", "--yes"]).ended(0).changed_nothing();
+        world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+        world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
     }
 }
 
@@ -43,9 +43,9 @@ fn adopts_the_secret_of_a_deleted_release() {
     world.secrets_file("ANOTHERCOOKIE", "another-password");
     let gone = ["release", "statefulset.prodmq", "pod.prodmq-0", "pod.prodmq-1", "pod.prodmq-2"];
     gone.iter().for_each(|file| world.remove(&format!("cluster/{file}")));
-    let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(0);
     assert!(text(&world, SECRETS_FILE).contains(PASSWORD) && text(&world, SECRETS_FILE).contains(COOKIE), "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers
     test/rabbitmq/prodmq: credentials adopt: 2 to change, 0 to destroy

@@ -35,7 +35,7 @@ fn sets_a_new_password_in_running_brokers() {
     hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
-    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).ended(0).words(), @"
+    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
@@ -46,7 +46,7 @@ fn sets_a_new_password_in_running_brokers() {
       5  changes   Secret prodmq-mqctl-credentials  removes the old password
       6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&ANEW).ended(0);
+    let run = world.run(&ANEW).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "exec", "apply", "annotate"], "{run}");
     assert_eq!(assert_done(&world, &run)[0], COOKIE);
 }
@@ -55,7 +55,7 @@ fn sets_a_new_password_in_running_brokers() {
 #[test]
 fn keeps_a_known_password() {
     let world = forgotten(PASSWORD);
-    let run = world.run(&ANEW).ended(0);
+    let run = world.run(&ANEW).assert_exit(0);
     assert_adopted(&world, &run, COOKIE, PASSWORD);
 }
 
@@ -63,10 +63,10 @@ fn keeps_a_known_password() {
 #[test]
 fn backs_up_a_file_with_a_wrong_password() {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, FORMER));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, FORMER));
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, FORMER));
     world.secrets_file(COOKIE, FORMER);
-    let run = world.run(&ANEW).ended(0);
+    let run = world.run(&ANEW).assert_exit(0);
     assert_snapshot!(run.wrote.join("\n"), @"
     work/profiles/old-99f3841895c3.prodmq.secrets.yaml (600)
     work/profiles/prodmq.secrets.yaml (600)
@@ -77,8 +77,8 @@ fn backs_up_a_file_with_a_wrong_password() {
 /// Only the volumes are left. Their brokers have the only copy of the password.
 fn volumes_only() -> World {
     let world = forgotten(FORMER);
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
-    world.object("runs-with", &objects::runs_with(None, PASSWORD, FORMER));
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    world.object("runs-with", &objects::broker_credentials(None, PASSWORD, FORMER));
     world
 }
 
@@ -99,7 +99,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     hint: or write the old password to prodmq.secrets.yaml (key password; chmod 600)
     see: mqctl explain CRED-UNKNOWN
     ");
-    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).ended(0).words(), @"
+    assert_snapshot!(world.run(&[&DRY[..], &["--new-password"]].concat()).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --dry-run --new-password   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
@@ -110,9 +110,9 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     warning: no broker has booted yet, so mqctl could not test the adopted credentials
     warning: mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` 4.3.6-management
     ");
-    let run = world.run(&ANEW).ended(0);
+    let run = world.run(&ANEW).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply"], "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 0]
     adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers and sets the new password
     test/rabbitmq/prodmq: credentials adopt: 3 to change, 0 to destroy
@@ -122,7 +122,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
        0.0s new password stored in the Secret
        0.0s prodmq.secrets.yaml rewritten
     ");
-    assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).ended(0).words(), @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -133,7 +133,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate"], "{run}");
     assert_ne!(assert_done(&world, &run)[0], COOKIE);
 }
@@ -144,7 +144,7 @@ fn resumes_after_a_kill_with_running_brokers() {
         for moment in ["kill/before", "kill/after"] {
             let world = forgotten(FORMER);
             world.run_killed(moment, pattern, &ANEW);
-            let run = world.run(&ANEW).ended(0);
+            let run = world.run(&ANEW).assert_exit(0);
             assert_done(&world, &run);
         }
     }
@@ -163,13 +163,13 @@ fn resumes_after_a_kill_without_running_brokers() {
         for moment in ["kill/before", "kill/after"] {
             let world = volumes_only();
             if args == INSTALL {
-                world.run(&ANEW).ended(0);
+                world.run(&ANEW).assert_exit(0);
             }
             world.run_killed(moment, pattern, args);
             if args == ANEW {
-                world.run(&ANEW).ended(0);
+                world.run(&ANEW).assert_exit(0);
             }
-            let run = world.run(&INSTALL).ended(0);
+            let run = world.run(&INSTALL).assert_exit(0);
             assert_done(&world, &run);
         }
     }

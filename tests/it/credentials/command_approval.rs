@@ -38,9 +38,9 @@ fn rejects_unapproved_source_commands() {
         &["credentials", "verify", "prodmq"],
         &["credentials", "rotate", "prodmq", "--yes"],
     ] {
-        world.run(args).ended(64).changed_nothing();
+        world.run(args).assert_exit(64).assert_unchanged();
     }
-    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(64).words(), @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(64).output(), @"
     $ mqctl plan prodmq   [exit 64]
     error: the profile runs a command that was not approved on this computer; nothing was changed
       profiles/prodmq.yaml:4  `credentials.password`  ./password.sh 'a b'
@@ -55,10 +55,10 @@ fn rejects_unapproved_source_commands() {
 fn reads_a_release_despite_unapproved_commands() {
     let world = probed(checkout());
     for (args, code) in [(["status", "prodmq"], 0), (["doctor", "prodmq"], 0), (["logs", "prodmq"], 1)] {
-        let run = world.run(&args).ended(code);
+        let run = world.run(&args).assert_exit(code);
         assert!(run.stderr.contains("warning: the password is not compared: its command `./password.sh`"), "{run}");
     }
-    let checked = world.run(&["profile", "check", "prodmq"]).ended(0);
+    let checked = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
     assert!(checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"), "{checked}");
     assert_eq!(runs(&world), 0);
 }
@@ -66,10 +66,10 @@ fn reads_a_release_despite_unapproved_commands() {
 #[test]
 fn runs_source_commands_that_a_pipeline_allows() {
     let world = checkout();
-    world.run(&["plan", "prodmq", "--allow-commands"]).ended(0);
-    world.run_with(("MQCTL_ALLOW_COMMANDS", "1"), &["status", "prodmq"]).ended(0);
+    world.run(&["plan", "prodmq", "--allow-commands"]).assert_exit(0);
+    world.run_with(("MQCTL_ALLOW_COMMANDS", "1"), &["status", "prodmq"]).assert_exit(0);
     assert_eq!(runs(&world), 2);
-    world.run(&["plan", "prodmq"]).ended(64);
+    world.run(&["plan", "prodmq"]).assert_exit(64);
 }
 
 #[test]
@@ -88,10 +88,10 @@ fn asks_for_approval_once_and_after_each_change() {
     assert_eq!(plan(Some("\r")), 0, "Enter is no yes");
     assert_eq!(plan(Some("y\r")), 1);
     assert_eq!(plan(None), 2);
-    world.run(&["status", "prodmq"]).ended(0);
+    world.run(&["status", "prodmq"]).assert_exit(0);
     assert_eq!(runs(&world), 3, "an approval counts without a terminal, too");
     script(&world, &format!("echo other >>runs; echo {PASSWORD}"));
-    world.run(&["plan", "prodmq"]).ended(64);
+    world.run(&["plan", "prodmq"]).assert_exit(64);
     assert_eq!(plan(Some("\r")), 3, "the script has changed");
 }
 
@@ -100,7 +100,7 @@ fn names_the_profile_that_is_read_if_two_exist() {
     let world = World::installed();
     fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/prodmq.yaml", PROFILE);
-    let run = world.run(&["status", "prodmq"]).ended(0);
+    let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert_snapshot!(run.stderr, @"reading profiles/prodmq.yaml, not ~/home/.config/mqctl/profiles/prodmq.yaml");
 }
 
@@ -120,7 +120,7 @@ fn ignores_programs_in_the_git_configuration() {
     fs::remove_file(world.path("work/runs")).ok();
     std::os::unix::fs::symlink("/usr/bin/git", world.path("bin/git")).unwrap();
     for args in [&["plan", "prodmq"][..], &["profile", "check", "prodmq"]] {
-        world.run(args).ended(0);
+        world.run(args).assert_exit(0);
         assert_eq!(runs(&world), 0, "{args:?}");
     }
 }

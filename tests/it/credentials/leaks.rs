@@ -24,7 +24,7 @@ fn live(world: &World, environment: (&str, &str), output: &str, may_hold: &[&str
     let mut applied = 0;
     world.write("balancer", BALANCER);
     for verb in LIFE {
-        let run = world.run_with(environment, &[verb, &["-vv", "-o", output]].concat()).ended(0);
+        let run = world.run_with(environment, &[verb, &["-vv", "-o", output]].concat()).assert_exit(0);
         let secrets = secrets_of(world);
         for secret in &secrets {
             nowhere(secret, &run);
@@ -130,10 +130,10 @@ fn hides_secrets_from_a_command() {
 fn hides_secrets_in_errors() {
     let world = World::installed();
     world.secrets_file("ANOTHERCANARYCOOKIE", PASSWORD);
-    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).ended(78));
+    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78));
     let world = World::with_secrets();
     // A server that repeats what it was sent, as an admission webhook may.
     let echo = format!("error: bad object {}\nError from server: admission denied", base64(PASSWORD));
-    world.rule("kubectl * create * <*Lease*", 1, "", &echo);
-    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).ended(1));
+    world.respond("kubectl * create * <*Lease*", 1, "", &echo);
+    nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(1));
 }

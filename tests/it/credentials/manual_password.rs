@@ -10,15 +10,15 @@ const BY_HAND: &str = "set-by-hand";
 /// Profile, Secret and release match, but the brokers have another password.
 fn changed_by_hand() -> World {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), BY_HAND, PASSWORD));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), BY_HAND, PASSWORD));
     world
 }
 
 fn succeeds(world: &World, line: &str) {
     let args = shell_words::split(line).unwrap();
     let args: Vec<&str> = args.iter().map(String::as_str).skip(1).chain(["--yes"]).collect();
-    world.run(&args).ended(0);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    world.run(&args).assert_exit(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
 }
 
@@ -27,8 +27,8 @@ fn rejects_a_password_that_the_brokers_do_not_accept() {
     let world = changed_by_hand();
     let runs = [&["install", "prodmq", "--yes"][..], &["upgrade", "prodmq", "--yes"], &["plan", "prodmq"]];
     let said = runs.map(|args| {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
         run.stderr
     });
     assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
@@ -59,7 +59,7 @@ fn names_a_source_that_mqctl_cannot_write() {
     let source = format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n");
     let world = changed_by_hand();
     world.profile("prodmq", &source);
-    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).ended(78);
+    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(run.stderr, @"
     error: the password of `prodmq` differs from the brokers'; nothing was changed
                                     cookie      password
@@ -71,14 +71,14 @@ fn names_a_source_that_mqctl_cannot_write() {
     hint: or write the brokers' password to $MQ_PASSWORD, then: mqctl credentials adopt prodmq
     see: mqctl explain CRED-MISMATCH
     ");
-    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"]).ended(78);
+    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("hint: or remove `credentials.password` from the profile, then: mqctl"), "{run}");
     for (password, verb) in [("new-password", "rotate"), (BY_HAND, "adopt")] {
         let world = changed_by_hand();
         world.profile("prodmq", &source);
         let variable = ("MQ_PASSWORD", password);
-        world.run_with(variable, &["credentials", verb, "prodmq", "--yes"]).ended(0);
-        world.run_with(variable, &["install", "prodmq", "--yes"]).ended(0).changed_nothing();
+        world.run_with(variable, &["credentials", verb, "prodmq", "--yes"]).assert_exit(0);
+        world.run_with(variable, &["install", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
     }
     world.profile("prodmq", PROFILE);
     succeeds(&world, "mqctl credentials adopt prodmq --new-password");
@@ -87,10 +87,10 @@ fn names_a_source_that_mqctl_cannot_write() {
 #[test]
 fn restarts_a_broker_with_another_cookie() {
     let world = World::installed();
-    let mut answer = objects::answer("prodmq-1");
+    let mut answer = objects::broker_status("prodmq-1");
     answer["cookie"] = "ab".repeat(32).into();
     world.object("answer.prodmq-1", &answer);
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).ended(78).stderr, @"
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
     error: the Erlang cookie of `prodmq` differs from the brokers'; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -106,8 +106,8 @@ fn restarts_a_broker_with_another_cookie() {
 #[test]
 fn changes_cookie_and_password_with_one_command() {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD));
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).ended(78).stderr, @"
+    world.object("runs-with", &objects::broker_credentials(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD));
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
     error: the Erlang cookie and the password of `prodmq` differ from the brokers'; nothing was changed
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -125,30 +125,30 @@ fn changes_cookie_and_password_with_one_command() {
 fn does_not_report_silent_brokers_as_healthy() {
     let world = World::installed();
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
-    let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+    run.assert_unchanged();
     assert!(run.stderr.contains("login as user: `prodmq-0` did not answer: "), "{run}");
-    let plan = world.run(&["plan", "prodmq"]).ended(0).stdout;
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(plan.contains("login as user") && !plan.contains("nothing to change"), "{plan}");
 }
 
 #[test]
 fn reports_a_split_cluster() {
     let world = World::installed();
-    let mut answer = objects::answer("prodmq-2");
+    let mut answer = objects::broker_status("prodmq-2");
     answer["up"] = serde_json::json!([answer["node"]]);
     world.object("answer.prodmq-2", &answer);
-    let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(1);
+    let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(1);
     assert!(run.stderr.contains("`prodmq-2` sees 1 of 3 members"), "{run}");
 }
 
 #[test]
 fn warns_about_an_alarm_if_nothing_changes() {
     let world = World::installed();
-    let mut answer = objects::answer("prodmq-0");
+    let mut answer = objects::broker_status("prodmq-0");
     answer["alarms"] = serde_json::json!(["{{resource_limit,memory,'rabbit@prodmq-0.prodmq-headless'},[]}"]);
     ["prodmq-0", "prodmq-1"].iter().for_each(|pod| world.object(&format!("answer.{pod}"), &answer));
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).ended(0).words(), @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --yes   [exit 0]
     test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
     warning: memory alarm on prodmq-0: publishers are blocked
@@ -159,12 +159,12 @@ fn warns_about_an_alarm_if_nothing_changes() {
 #[test]
 fn accepts_a_new_password_that_the_brokers_do_not_have_yet() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.remove(SECRETS_FILE);
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    world.object("runs-with", &objects::runs_with(None, BY_HAND, PASSWORD));
-    world.run(&["credentials", "adopt", "prodmq", "--new-password", "--yes"]).ended(0);
+    world.object("runs-with", &objects::broker_credentials(None, BY_HAND, PASSWORD));
+    world.run(&["credentials", "adopt", "prodmq", "--new-password", "--yes"]).assert_exit(0);
     world.write("kill/before", "kubectl * exec *change_password*\n");
-    world.run_to_the_last_child(&["install", "prodmq", "--yes"]);
+    world.run_with_children(&["install", "prodmq", "--yes"]);
     succeeds(&world, "mqctl install prodmq");
 }

@@ -13,9 +13,9 @@ const ROTATE_COOKIE: [&str; 5] = ["credentials", "rotate", "prodmq", "--cookie",
 
 #[test]
 fn verify_asks_all_brokers() {
-    let run = World::installed().run(&VERIFY).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = World::installed().run(&VERIFY).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials verify prodmq   [exit 0]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -25,7 +25,7 @@ fn verify_asks_all_brokers() {
       broker prodmq-2               e79a…46     accepted
     ");
     assert_eq!(run.calls.len(), 2 + PODS.len(), "{run}");
-    let json = World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).ended(0).json();
+    let json = World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!(
         (json["agree"].as_bool(), json["witnesses"].as_array().map(Vec::len)),
         (Some(true), Some(2 + PODS.len()))
@@ -36,7 +36,7 @@ fn verify_asks_all_brokers() {
 fn verify_marks_differences() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", "another-password");
-    assert_snapshot!(world.run(&VERIFY).ended(78).words(), @"
+    assert_snapshot!(world.run(&VERIFY).assert_exit(78).output(), @"
     $ mqctl credentials verify prodmq   [exit 78]
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     5b6c…9c
@@ -45,7 +45,7 @@ fn verify_marks_differences() {
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
     ");
-    assert_snapshot!(World::with_secrets().run(&VERIFY).ended(0).words(), @"
+    assert_snapshot!(World::with_secrets().run(&VERIFY).assert_exit(0).output(), @"
     $ mqctl credentials verify prodmq   [exit 0]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -58,7 +58,7 @@ fn verify_marks_differences() {
 fn names_a_broker_that_does_not_answer() {
     let world = World::installed();
     world.remove("cluster/answer.prodmq-1");
-    assert_snapshot!(world.run(&VERIFY).ended(69).words(), @"
+    assert_snapshot!(world.run(&VERIFY).assert_exit(69).output(), @"
     $ mqctl credentials verify prodmq   [exit 69]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -74,12 +74,12 @@ fn names_a_broker_that_does_not_answer() {
 #[test]
 fn shows_a_cookie_file_that_differs() {
     let world = World::installed();
-    let mut answer = objects::answer("prodmq-2");
+    let mut answer = objects::broker_status("prodmq-2");
     answer["cookieFile"] = "ab".repeat(32).into();
     world.object("answer.prodmq-2", &answer);
-    let run = world.run(&VERIFY).ended(78);
+    let run = world.run(&VERIFY).assert_exit(78);
     assert_eq!(run.calls.len(), 2 + PODS.len(), "asked in the same question: {run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials verify prodmq   [exit 78]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
@@ -90,8 +90,8 @@ fn shows_a_cookie_file_that_differs() {
       cookie file of prodmq-2       abab…ab     -           <- differs
     ");
     world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("cookie file of prodmq-2"), "{run}");
 }
 
@@ -100,15 +100,15 @@ fn shows_a_cookie_file_that_differs() {
 fn rejects_a_rotation_if_a_broker_has_another_password() {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
-    let mut answer = objects::answer("prodmq-1");
+    let mut answer = objects::broker_status("prodmq-1");
     answer["login"] = false.into();
     world.object("answer.prodmq-1", &answer);
     for verb in ["install", "upgrade"] {
-        let run = world.run(&[verb, "prodmq", "--yes"]).ended(78);
-        run.changed_nothing();
+        let run = world.run(&[verb, "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains("broker prodmq-1") && run.stderr.contains("refused"), "{run}");
     }
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).words(), @"
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: the password of `prodmq` differs from the brokers'; nothing was changed
                                     cookie      password
@@ -141,15 +141,15 @@ fn assert_everywhere(world: &World, run: &Transcript) -> Vec<String> {
         assert!(!run.calls.iter().any(|call| call.args.iter().any(|arg| arg.contains(secret.as_str()))), "{run}");
     }
     assert!(!object.contains("next-"), "{object}");
-    world.run(&VERIFY).ended(0);
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+    world.run(&VERIFY).assert_exit(0);
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     secrets
 }
 
 #[test]
 fn changes_the_password_everywhere_in_order() {
     let world = World::installed();
-    assert_snapshot!(world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).ended(0).words(), @"
+    assert_snapshot!(world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password
 
@@ -159,7 +159,7 @@ fn changes_the_password_everywhere_in_order() {
       4  changes   Secret prodmq-mqctl-credentials  removes the old password
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&ROTATE).ended(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "exec", "apply"], "{run}");
     let now = assert_everywhere(&world, &run);
     assert!(now[0] == COOKIE && now[1] != PASSWORD && now[1].len() == 32);
@@ -168,7 +168,7 @@ fn changes_the_password_everywhere_in_order() {
 #[test]
 fn stops_all_brokers_for_a_new_cookie() {
     let world = World::installed();
-    let run = world.run(&ROTATE_COOKIE).ended(0);
+    let run = world.run(&ROTATE_COOKIE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "annotate", "scale", "scale", "scale", "apply", "scale"], "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: credentials rotate: 8 to change, 0 to destroy
@@ -190,7 +190,7 @@ fn stops_all_brokers_for_a_new_cookie() {
 fn uses_the_new_secret_of_the_secrets_file() {
     let world = World::installed();
     world.secrets_file(COOKIE, "chosen-by-hand-0123456789");
-    let run = world.run(&ROTATE).ended(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert_eq!(assert_everywhere(&world, &run)[1], "chosen-by-hand-0123456789");
 }
 
@@ -208,10 +208,10 @@ fn resumes_with_the_same_secret_after_a_kill() {
                 let world = World::installed();
                 world.run_killed(moment, pattern, args);
                 if secret_in_cluster(&world).contains("next-") {
-                    let refused = world.run(&["install", "prodmq", "--yes"]).ended(78);
+                    let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
                     assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
                 }
-                let run = world.run(args).ended(0);
+                let run = world.run(args).assert_exit(0);
                 assert_everywhere(&world, &run);
             }
         }
@@ -224,26 +224,26 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     for moment in ["kill/before", "kill/after"] {
         let world = World::installed();
         world.write(moment, "kubectl * exec *change_password*\n");
-        world.run_to_the_last_child(&ROTATE);
-        world.run(&["delete", "prodmq", "--yes"]).ended(0);
-        let refused = world.run(&["install", "prodmq", "--yes"]).ended(78);
+        world.run_with_children(&ROTATE);
+        world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+        let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
         assert!(refused.stderr.contains("finish it: mqctl credentials rotate prodmq"), "{refused}");
-        let run = world.run(&ROTATE).ended(0);
+        let run = world.run(&ROTATE).assert_exit(0);
         assert!(run.stdout.contains("the brokers get it when they start: mqctl install prodmq"), "{run}");
         assert_eq!(run.changing_verbs(), ["apply"], "{run}");
-        world.run(&["install", "prodmq", "--yes"]).ended(0);
+        world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         let now = assert_everywhere(&world, &run);
         assert!(now[0] == COOKIE && now[1] != PASSWORD, "{run}");
-        world.run(&VERIFY).ended(0);
+        world.run(&VERIFY).assert_exit(0);
     }
 }
 
 #[test]
 fn rejects_secrets_that_cannot_be_rotated() {
     let refused = |world: &World, args: &[&str]| {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
-        run.words()
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
+        run.output()
     };
     assert_snapshot!(refused(&World::with_secrets(), &ROTATE), @"
     $ mqctl credentials rotate prodmq --yes   [exit 78]

@@ -97,7 +97,7 @@ fn assert_all_anew(world: &World) {
 #[test]
 fn restarts_pods_with_a_password_variable_one_by_one() {
     let world = stable();
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
@@ -111,7 +111,7 @@ fn restarts_pods_with_a_password_variable_one_by_one() {
       8  changes   Secret prodmq-mqctl-credentials  removes the old password
       9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&ROTATE).ended(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);
     assert_all_anew(&world);
     assert_snapshot!(run.stderr, @"
@@ -147,7 +147,7 @@ fn restarts_a_single_broker_after_changing_its_password() {
     PODS[1..].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &format!("{profile}replicas: 1\n"));
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
@@ -164,7 +164,7 @@ fn restarts_a_single_broker_after_changing_its_password() {
 fn keeps_pods_with_a_mounted_password_file() {
     let world = runs("bitnami", "16.0.16", "");
     world.object("statefulset.prodmq", &set_with_file());
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods keep running, and their probes read it from a file
 
@@ -175,7 +175,7 @@ fn keeps_pods_with_a_mounted_password_file() {
       5  changes   Secret prodmq-mqctl-credentials  removes the old password
       6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&ROTATE).ended(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);
     assert!(!run.changing_verbs().contains(&"delete"), "{run}");
 }
@@ -186,7 +186,7 @@ fn checks_the_actual_probes_of_the_statefulset() {
     let said = |chart: &str, version: &str, set: &Value| {
         let world = runs(chart, version, "");
         world.object("statefulset.prodmq", set);
-        let run = world.run(&DRY).ended(0).words();
+        let run = world.run(&DRY).assert_exit(0).output();
         ["pods restart one by one", "from a file"].map(|words| run.contains(words))
     };
     let mut by_cli = set_with(SECRET);
@@ -225,11 +225,11 @@ fn resumes_after_a_kill_at_any_call() {
             world.run_killed(moment, pattern, &ROTATE);
             if kept(&world).contains("next-") {
                 for verb in ["install", "upgrade"] {
-                    let refused = world.run(&[verb, "prodmq", "--yes"]).ended(78);
+                    let refused = world.run(&[verb, "prodmq", "--yes"]).assert_exit(78);
                     assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
                 }
             }
-            let run = world.run(&ROTATE).ended(0);
+            let run = world.run(&ROTATE).assert_exit(0);
             assert_rotated(&world, &run);
             assert_all_anew(&world);
         }
@@ -240,8 +240,8 @@ fn resumes_after_a_kill_at_any_call() {
 fn does_not_restart_a_pod_twice() {
     let world = stable();
     world.write("kill/after", "kubectl * delete *pod/prodmq-1\n");
-    world.run_to_the_last_child(&ROTATE);
-    let run = world.run(&ROTATE).ended(0);
+    world.run_with_children(&ROTATE);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert!(run.stderr.contains("prodmq-0 restarted") && !run.stderr.contains("prodmq-1 restarted"), "{run}");
 }
 
@@ -254,7 +254,7 @@ fn changes_the_broker_first_if_no_pod_is_ready() {
         object["metadata"]["uid"] = format!("old-{pod}").into();
         world.object(&format!("pod.{pod}"), &object);
     }
-    assert_snapshot!(world.run(&DRY).ended(0).words(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
@@ -268,7 +268,7 @@ fn changes_the_broker_first_if_no_pod_is_ready() {
       8  changes   Secret prodmq-mqctl-credentials  removes the old password
       9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let run = world.run(&ROTATE).ended(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);
     assert_all_anew(&world);
 }
@@ -277,8 +277,8 @@ fn changes_the_broker_first_if_no_pod_is_ready() {
 fn does_not_restart_brokers_while_one_is_down() {
     let world = stable();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
-    let run = world.run(&ROTATE).ended(78);
-    run.changed_nothing();
+    let run = world.run(&ROTATE).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: `prodmq-1` is not ready: a new password restarts one broker after the other and needs all others; nothing was changed
     hint: mqctl status prodmq
@@ -293,8 +293,8 @@ fn keeps_containers_that_set_the_password_at_startup() {
     let env = &mut set["spec"]["template"]["spec"]["containers"][0]["env"];
     env.as_array_mut().unwrap().push(json!({"name": "RABBITMQ_UPDATE_PASSWORD", "value": "yes"}));
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&ROTATE).ended(78);
-    run.changed_nothing();
+    let run = world.run(&ROTATE).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the containers set the password of the broker when they start: after the first restart, the probes of all other pods would fail; nothing was changed
     hint: values: {auth: {updatePassword: false}}   # in the profile; then: mqctl upgrade prodmq
@@ -304,7 +304,7 @@ fn keeps_containers_that_set_the_password_at_startup() {
     let env = &mut set["spec"]["template"]["spec"]["containers"][0]["env"];
     env.as_array_mut().unwrap().push(json!({"name": "RABBITMQ_UPDATE_PASSWORD", "value": "yes"}));
     world.object("statefulset.prodmq", &set);
-    world.run(&ROTATE).ended(0);
+    world.run(&ROTATE).assert_exit(0);
 }
 
 /// Only the cluster shows whose probes log in, so mqctl checks the permissions in the same request.
@@ -312,14 +312,14 @@ fn keeps_containers_that_set_the_password_at_startup() {
 fn checks_the_permission_to_restart_pods_first() {
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"pods"}},"status":{"allowed":false}}"#;
     let world = stable();
-    world.rule("kubectl * create *", 0, denied, "");
-    let run = world.run(&ROTATE).ended(77);
-    run.changed_nothing();
+    world.respond("kubectl * create *", 0, denied, "");
+    let run = world.run(&ROTATE).assert_exit(77);
+    run.assert_unchanged();
     assert!(run.stderr.contains("not permitted in namespace `rabbitmq`: delete pods; nothing was changed"), "{run}");
     let world = runs("cloudpirates", "0.21.18", "");
     world.object("statefulset.prodmq", &probed_by("rabbitmq-diagnostics -q ping"));
-    world.rule("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
-    world.run(&ROTATE).ended(0);
+    world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
+    world.run(&ROTATE).assert_exit(0);
 }
 
 /// They would start with the old password and never become ready.
@@ -327,8 +327,8 @@ fn checks_the_permission_to_restart_pods_first() {
 fn restarts_pods_that_use_another_secret() {
     let world = stable();
     world.object("statefulset.prodmq", &set_with("prodmq"));
-    let run = world.run(&ROTATE).ended(78);
-    run.changed_nothing();
+    let run = world.run(&ROTATE).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the probes of `prodmq` log in with a password that is not from Secret `prodmq-mqctl-credentials`; nothing was changed
     hint: mqctl upgrade prodmq   # lets the pods use this Secret; then run the same command again
@@ -340,14 +340,14 @@ fn restarts_pods_that_use_another_secret() {
 fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     let world = stable();
     world.write("kill/after", "kubectl * delete *pod/prodmq-1\n");
-    world.run_to_the_last_child(&ROTATE);
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
-    let run = world.run(&ROTATE).ended(0);
+    world.run_with_children(&ROTATE);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&ROTATE).assert_exit(0);
     assert!(run.stdout.contains("the brokers get it when they start: mqctl install prodmq"), "{run}");
     assert!(!kept(&world).contains("mqctl/rotating"), "{run}");
-    let plan = world.run(&["install", "prodmq", "--dry-run"]).ended(0).words();
+    let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output();
     let at = |words: &str| plan.find(words).unwrap_or_else(|| panic!("no {words}: {plan}"));
     assert!(at("password of user") < at("3 brokers booted"), "{plan}");
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_rotated(&world, &run);
 }

@@ -9,9 +9,9 @@ const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];
 
 #[test]
 fn shows_fingerprints_of_the_file_and_the_secret() {
-    let run = World::installed().run(&SHOW).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @r"
+    let run = World::installed().run(&SHOW).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r"
     $ mqctl credentials show prodmq   [exit 0]
     user user                  Erlang cookie   password
     profile and secrets file   e79a…46         0cbf…e2
@@ -21,7 +21,7 @@ fn shows_fingerprints_of_the_file_and_the_secret() {
 
 #[test]
 fn shows_a_dash_for_a_missing_secret() {
-    assert_snapshot!(World::new().run(&SHOW).ended(0).words(), @"
+    assert_snapshot!(World::new().run(&SHOW).assert_exit(0).output(), @"
     $ mqctl credentials show prodmq   [exit 0]
     user user                  Erlang cookie   password
     profile and secrets file   -               -
@@ -32,7 +32,7 @@ fn shows_a_dash_for_a_missing_secret() {
 
 #[test]
 fn prints_fingerprints_as_json() {
-    let run = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).ended(0);
+    let run = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).assert_exit(0);
     assert_snapshot!(run.stdout, @r#"
     {
       "apiVersion": "mqctl/v1",
@@ -65,7 +65,7 @@ fn prints_fingerprints_as_json() {
 #[test]
 fn reveals_no_secret_to_a_pipe() {
     for output in ["text", "json"] {
-        let run = World::installed().run(&[&SHOW[..], &["--reveal", "-o", output]].concat()).ended(64);
+        let run = World::installed().run(&[&SHOW[..], &["--reveal", "-o", output]].concat()).assert_exit(64);
         assert!(run.stdout.is_empty() && run.calls.is_empty(), "{run}");
         let words = "error: stdout is not a terminal, so no secret is printed\nhint: print it anyway: add --force\n";
         assert_eq!(run.stderr, words);
@@ -74,18 +74,18 @@ fn reveals_no_secret_to_a_pipe() {
 
 #[test]
 fn force_reveals_secrets_to_a_pipe() {
-    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force"]].concat()).ended(0);
+    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force"]].concat()).assert_exit(0);
     assert!(run.stdout.contains(COOKIE) && run.stdout.contains(PASSWORD), "{run}");
-    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force", "-o", "json"]].concat()).ended(0);
+    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force", "-o", "json"]].concat()).assert_exit(0);
     assert_eq!(run.json()["cluster"]["password"]["value"], PASSWORD);
-    World::installed().run(&[&SHOW[..], &["--force"]].concat()).ended(64);
+    World::installed().run(&[&SHOW[..], &["--force"]].concat()).assert_exit(64);
 }
 
 #[test]
 fn shows_the_secrets_file_without_a_cluster() {
     let world = World::with_secrets();
-    world.rule("kubectl * get *", 1, "", "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout");
-    assert_snapshot!(world.run(&SHOW).ended(69).words(), @r"
+    world.respond("kubectl * get *", 1, "", "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout");
+    assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @r"
     $ mqctl credentials show prodmq   [exit 69]
     user user                  Erlang cookie   password
     profile and secrets file   e79a…46         0cbf…e2

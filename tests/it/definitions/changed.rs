@@ -33,8 +33,8 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
         "policies": [{"vhost": "/", "name": "limit", "pattern": ".*", "definition": {"max-length": 5}}],
     });
     world.object("definitions.json", &there);
-    let plan = world.run(&["plan", "prodmq"]).ended(0);
-    plan.changed_nothing();
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
+    plan.assert_unchanged();
     assert_snapshot!(plan.stdout, @"
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -49,7 +49,7 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     let mut after = wished.clone();
     after["users"][1] = clerk;
     world.object("definitions.json", &after);
-    assert!(world.run(&["upgrade", "prodmq", "--yes"]).ended(0).stdout.contains("nothing to change"));
+    assert!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).stdout.contains("nothing to change"));
     // The broker has nothing of it before, and all of it after the import.
     world.object("definitions.json", &there);
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
@@ -64,7 +64,7 @@ fn reports_transient_queues_before_an_upgrade_to_4_3() {
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, "4.2.1"));
     for pod in PODS {
-        let mut answer = objects::answer(pod);
+        let mut answer = objects::broker_status(pod);
         let said = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "transient": ["/ control-of-worker-1"]});
         answer.as_object_mut().unwrap().extend(said.as_object().unwrap().clone());
         world.object(&format!("answer.{pod}"), &answer);
@@ -78,5 +78,5 @@ fn reports_transient_queues_before_an_upgrade_to_4_3() {
     "#);
     let permit = "values: {configuration: 'deprecated_features.permit.transient_nonexcl_queues = true'}";
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n{permit}\n"));
-    world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+    world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
 }

@@ -24,7 +24,7 @@ fn defined(definitions: &Value, more: &str) -> World {
 /// Returns the output of `profile check`, and checks that `plan` reports the same errors.
 fn checked(definitions: &Value, more: &str, code: i32) -> String {
     let world = defined(definitions, more);
-    let said = world.run(&["profile", "check", "prodmq"]).ended(code).words();
+    let said = world.run(&["profile", "check", "prodmq"]).assert_exit(code).output();
     if code == 65 {
         let planned = refused(&world.run(&["plan", "prodmq"]), 65);
         let error =
@@ -149,7 +149,7 @@ fn skips_guest_with_the_default_password() {
         "permissions": [{"user": "guest", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
         "queues": [{"vhost": "/", "name": "letters", "durable": true}],
     });
-    let plan = defined(&definitions, "").run(&["install", "prodmq", "--dry-run"]).ended(0);
+    let plan = defined(&definitions, "").run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(plan.stdout.contains("left out: 1 user, 1 permission: the password of `guest` is well known"), "{plan}");
 }
 
@@ -189,5 +189,5 @@ fn refuses_to_migrate_users_with_default_passwords() {
     opened(&world, &["guest", "shop"]);
     assert!(refused(&world.run(&MOVE), 78).contains("as `shop`: "), "guest stays behind anyway");
     opened(&world, &["guest"]);
-    world.run(&MOVE).ended(0);
+    world.run(&MOVE).assert_exit(0);
 }

@@ -53,8 +53,8 @@ pub fn imported(run: &Transcript) -> Vec<String> {
 fn imports_definitions_on_the_first_install_only() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
-    let run = world.run(&INSTALL).ended(0);
-    assert_snapshot!(abbreviate(&run.words()), @"
+    let run = world.run(&INSTALL).assert_exit(0);
+    assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes   [exit 0]
     prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
@@ -68,7 +68,7 @@ fn imports_definitions_on_the_first_install_only() {
     assert_eq!(imported.len(), 1, "{run}");
     assert!(imported[0].contains("orders") && imported[0].contains(HASH), "{}", imported[0]);
     assert!(!imported[0].contains(r#""user""#), "the profile's own user keeps the profile's password: {}", imported[0]);
-    let again = world.run(&INSTALL).ended(0);
+    let again = world.run(&INSTALL).assert_exit(0);
     assert_eq!(self::imported(&again), Vec::<String>::new(), "{again}");
 }
 
@@ -76,7 +76,7 @@ fn imports_definitions_on_the_first_install_only() {
 fn shows_no_password_hashes() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
-    let run = world.run(&[&INSTALL[..], &["-vv"]].concat()).ended(0);
+    let run = world.run(&[&INSTALL[..], &["-vv"]].concat()).assert_exit(0);
     assert!(!format!("{}{}", run.stdout, run.stderr).contains(HASH), "{}", run.stderr);
     assert!(run.stderr.contains("prodmq.definitions.json)"), "named in its place: {}", run.stderr);
 }
@@ -85,10 +85,10 @@ fn shows_no_password_hashes() {
 fn retries_an_incomplete_import() {
     let world = world();
     exports(&world, "");
-    let run = world.run(&INSTALL).ended(1);
+    let run = world.run(&INSTALL).assert_exit(1);
     assert!(run.stderr.contains("not all definitions were imported; missing: queue `/ orders`"), "{run}");
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
-    let again = world.run(&INSTALL).ended(0);
+    let again = world.run(&INSTALL).assert_exit(0);
     assert!(again.stderr.contains("definitions imported and verified: 1 virtual host, 1 user, 1 queue"), "{again}");
 }
 
@@ -113,7 +113,7 @@ fn rejects_an_invalid_file_before_any_change() {
 
 #[test]
 fn profile_check_summarizes_the_definitions() {
-    let run = world().run(&["profile", "check", "prodmq"]).ended(0);
+    let run = world().run(&["profile", "check", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"), "{run}");
 }
 
@@ -122,15 +122,19 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     let said = r#"{"error":"bad_request","reason":"{no_such_exchange,<<\"shop\">>}"}"#;
-    world.fails("kubectl * exec * <*import_raw*", 1, &format!("Error:\n{said}\ncommand terminated with exit code 69"));
-    let run = world.run(&INSTALL).ended(1);
+    world.fail_times(
+        "kubectl * exec * <*import_raw*",
+        1,
+        &format!("Error:\n{said}\ncommand terminated with exit code 69"),
+    );
+    let run = world.run(&INSTALL).assert_exit(1);
     let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
     assert_snapshot!(error.join("\n"), @"
     error: install: import definitions: RabbitMQ refuses to import `profiles/prodmq.definitions.json`: no such exchange: `shop`
     hint: correct this in the file, then run the same command again
     steps not run: login as user
     ");
-    assert_eq!(imported(&world.run(&INSTALL).ended(0)).len(), 1, "the boot was not noted yet");
+    assert_eq!(imported(&world.run(&INSTALL).assert_exit(0)).len(), 1, "the boot was not noted yet");
 }
 
 #[test]
@@ -140,7 +144,7 @@ fn inspect_shows_definitions_and_exposed_ports() {
         "prodmq",
         &format!("{PROFILE}definitions: shop.json\nexpose: {{ip: 10.0.0.9, sourceRanges: [10.0.0.0/8]}}\n"),
     );
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     let fields = page["fields"].as_array().unwrap();
     let passed = |path: &str| {
         fields.iter().find(|f| f["path"] == path).map(|f| (f["value"].to_string(), f["passedAs"]["kind"].to_string()))
@@ -203,7 +207,7 @@ fn skips_exclusive_queues_and_cluster_identity() {
         })
         .to_string(),
     );
-    let plan = world.run(&["install", "prodmq", "--dry-run"]).ended(0);
+    let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     for line in [
         "left out: 4 queues, 4 bindings: clients create",
         "left out: 2 global parameters: ",
@@ -211,7 +215,7 @@ fn skips_exclusive_queues_and_cluster_identity() {
     ] {
         assert!(plan.stdout.contains(line), "{plan}");
     }
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 left out"), "{run}");
     let imported = imported(&run).remove(0);
     for name in
@@ -219,7 +223,7 @@ fn skips_exclusive_queues_and_cluster_identity() {
     {
         assert!(!imported.contains(name), "{name}: {imported}");
     }
-    assert!(world.run(&INSTALL).ended(0).stdout.contains("nothing to change"));
+    assert!(world.run(&INSTALL).assert_exit(0).stdout.contains("nothing to change"));
 }
 
 #[test]
@@ -232,7 +236,7 @@ fn migration_skips_identity_and_exclusive_queues() {
         "bindings": [{"vhost": "/", "source": "amq.fanout", "destination_type": "queue", "destination": "amq.gen-1", "routing_key": ""}],
     });
     world.object("definitions.json", &exported);
-    let run = world.run(&MOVE).ended(0);
+    let run = world.run(&MOVE).assert_exit(0);
     let imported = imported(&run).remove(0);
     assert!(imported.contains("bills") && !imported.contains("old-id") && !imported.contains("amq.gen"), "{imported}");
 }

@@ -96,7 +96,7 @@ fn finds_the_cause_thousands_of_lines_before_the_end() {
     let log: String = std::iter::once(format!("{DENIED}\n")).chain((0..5000).map(state)).collect();
     let log: String = log.lines().flat_map(|line| ["[pod/prodmq-2/rabbitmq] ", line, "\n"]).collect();
     world.write("cluster/log.prodmq-2", &log);
-    let run = world.run(&DOCTOR).ended(4);
+    let run = world.run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}"), "{run}");
 }
 
@@ -235,7 +235,7 @@ fn install_suggests_a_value_after_a_policy_violation() {
     let world = World::with_secrets();
     let words = "Error: INSTALLATION FAILED: statefulsets.apps \"prodmq\" is forbidden: ValidatingAdmissionPolicy 'root' with binding 'root' \
         denied request: containers need a memory limit";
-    world.rule("helm upgrade *", 1, "", words);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    world.respond("helm upgrade *", 1, "", words);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("hint: values: {resources: {limits: {memory: 1Gi}}}   # in the profile"), "{run}");
 }

@@ -117,8 +117,8 @@ fn reads_events_if_a_container_restarts_repeatedly() {
         "startedAt": "2026-11-22T08:50:00Z", "finishedAt": "2026-11-22T08:54:30Z"}});
     world.object("pod.prodmq-2", &pod);
     world.object("event.1", &killed("prodmq-2", "2026-11-22T08:54:25Z"));
-    let run = world.run(&["doctor", "prodmq"]).ended(4);
-    run.changed_nothing();
+    let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout.lines().skip_while(|line| !line.contains("PROBE-KILL")).take(6).collect::<Vec<_>>().join("\n"), @"
     × PROBE-KILL  the livenessProbe restarts prodmq-2 before it has booted
         kubelet: Container rabbitmq failed liveness probe, will be restarted

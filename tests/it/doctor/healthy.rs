@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::doctor::findings::{Change, at, boots, changed, unscheduled, waits, waits_for_tables};
-use crate::harness::objects::lease_elsewhere;
+use crate::harness::objects::foreign_lease;
 
 const HEALTHY: [(&str, &str, Change); 29] = [
     ("three nodes, Mnesia", "healthy-mnesia", |_| ()),
@@ -137,7 +137,7 @@ const HEALTHY: [(&str, &str, Change); 29] = [
         s.pod(2)["metadata"]["deletionTimestamp"] = json!(due);
     }),
     ("another mqctl is at work", "healthy-mnesia", |s| {
-        s.lease = lease_elsewhere(3600);
+        s.lease = foreign_lease(3600);
         s.lease["metadata"]["name"] = json!("rmq-mqctl");
     }),
     ("a broker is slow to answer", "healthy-mnesia", |s| s.probes[1].clear()),

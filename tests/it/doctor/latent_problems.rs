@@ -232,7 +232,7 @@ fn reports_who_manages_the_release() {
 #[test]
 fn reports_another_running_operation() {
     let scenario = changed("healthy-mnesia", |s| {
-        s.lease = objects::lease_elsewhere(3600);
+        s.lease = objects::foreign_lease(3600);
         s.lease["metadata"]["name"] = json!("rmq-mqctl");
     });
     assert_snapshot!(told(&scenario), @"
@@ -248,8 +248,8 @@ fn reports_another_running_operation() {
 #[test]
 fn reports_a_helm_record_with_a_removed_api() {
     let world = probed(helm_records::broken("deployed"));
-    let run = world.run(&DOCTOR).ended(0);
-    run.changed_nothing();
+    let run = world.run(&DOCTOR).assert_exit(0);
+    run.assert_unchanged();
     let warned: Vec<&str> = run.stdout.lines().skip_while(|line| !line.contains("RECORD-API")).take(5).collect();
     assert_snapshot!(warned.join("\n"), @"
     ‼ RECORD-API  Helm's record contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve
@@ -260,17 +260,17 @@ fn reports_a_helm_record_with_a_removed_api() {
     ");
     assert_eq!(run.calls.len(), 3 + 3 + 1, "{run}");
     assert!(!run.calls.iter().any(|call| call.program == "helm"), "{run}");
-    let run = probed(helm_records::broken("uninstalling")).run(&DOCTOR).ended(4);
+    let run = probed(helm_records::broken("uninstalling")).run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("× RECORD-API") && !run.stdout.contains("HELM-PENDING"), "{run}");
 }
 
 #[test]
 fn needs_no_more_requests_for_a_valid_record() {
     let world = probed(helm_records::whole());
-    let run = world.run(&DOCTOR).ended(0);
+    let run = world.run(&DOCTOR).assert_exit(0);
     assert_eq!(run.calls.len(), 3 + 3, "{run}");
     assert!(!run.stdout.contains("RECORD-API") && !run.stdout.contains("OWNERSHIP"), "{run}");
     // Where helm keeps its records elsewhere, it is asked itself.
-    let run = world.run_with(("HELM_DRIVER", "configmap"), &DOCTOR).ended(0);
+    let run = world.run_with(("HELM_DRIVER", "configmap"), &DOCTOR).assert_exit(0);
     assert!(run.calls.len() == 6 && run.calls.iter().any(|call| call.program == "helm"), "{run}");
 }

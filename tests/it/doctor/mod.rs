@@ -19,7 +19,7 @@ pub const DOCTOR: [&str; 2] = ["doctor", "prodmq"];
 /// Returns the output of the probe for a running or waiting broker of version 4.3.
 pub fn probe(pod: &str, running: bool) -> String {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
-    let mut answer = objects::answer(pod);
+    let mut answer = objects::broker_status(pod);
     answer["running"] = running.into();
     answer["login"] = true.into();
     answer["cookie"] = serde_json::Value::Null;
@@ -61,8 +61,8 @@ fn without_image() -> World {
 
 #[test]
 fn needs_three_processes_and_one_per_pod() {
-    let run = healthy().run(&DOCTOR).ended(0);
-    run.changed_nothing();
+    let run = healthy().run(&DOCTOR).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl doctor prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
@@ -99,7 +99,7 @@ fn needs_no_more_processes_after_an_old_restart() {
         world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
         world.run(&DOCTOR)
     };
-    let run = restarted(true).ended(0);
+    let run = restarted(true).assert_exit(0);
     assert_eq!(run.calls.len(), 6, "{run}");
     let run = restarted(false);
     assert_eq!(run.calls.len(), 8, "its log before and the events are read: {run}");
@@ -107,9 +107,9 @@ fn needs_no_more_processes_after_an_old_restart() {
 
 #[test]
 fn shows_the_cause_and_its_consequences() {
-    let run = without_image().run(&DOCTOR).ended(4);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @r#"
+    let run = without_image().run(&DOCTOR).assert_exit(4);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r#"
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
@@ -153,8 +153,8 @@ fn without_names() -> World {
 
 #[test]
 fn reports_a_peer_whose_name_does_not_resolve() {
-    let run = without_names().run(&DOCTOR).ended(4);
-    assert_snapshot!(run.words(), @"
+    let run = without_names().run(&DOCTOR).assert_exit(4);
+    assert_snapshot!(run.output(), @"
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
@@ -179,7 +179,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
 
 #[test]
 fn prints_findings_as_json() {
-    let json = without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).ended(4).json();
+    let json = without_image().run(&[&DOCTOR[..], &["-o", "json"]].concat()).assert_exit(4).json();
     assert_eq!((&json["kind"], &json["healthy"]), (&"Findings".into(), &false.into()));
     assert_snapshot!(serde_json::to_string_pretty(&json["findings"]).unwrap(), @r#"
     [
@@ -220,18 +220,18 @@ fn prints_findings_as_json() {
 
 #[test]
 fn prints_findings_for_a_pipeline() {
-    let run = without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).ended(4);
+    let run = without_image().run_with(("GITHUB_ACTIONS", "true"), &DOCTOR).assert_exit(4);
     assert_snapshot!(run.stderr, @"::error title=IMG::prodmq-2 cannot pull its image rabbitmq:4.3.6-management; fix: correct `image` in the profile, then: mqctl install prodmq");
 }
 
 #[test]
 fn hides_codes_that_were_not_requested() {
     let world = without_image();
-    world.run(&[&DOCTOR[..], &["--only", "SPLIT"]].concat()).ended(0);
-    let run = world.run(&[&DOCTOR[..], &["--suppress", "IMG"]].concat()).ended(4);
+    world.run(&[&DOCTOR[..], &["--only", "SPLIT"]].concat()).assert_exit(0);
+    let run = world.run(&[&DOCTOR[..], &["--suppress", "IMG"]].concat()).assert_exit(4);
     assert!(run.stdout.contains("× QQ-LEADERLESS") && !run.stdout.contains("IMG"), "{run}");
-    let run = world.run(&[&DOCTOR[..], &["--only", "NONSENSE"]].concat()).ended(64);
-    run.changed_nothing();
+    let run = world.run(&[&DOCTOR[..], &["--only", "NONSENSE"]].concat()).assert_exit(64);
+    run.assert_unchanged();
 }
 
 #[test]
@@ -249,16 +249,16 @@ fn warnings_fail_only_with_strict() {
     let world = healthy();
     let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     world.write("cluster/statefulset.prodmq", &text.replace("\"replicas\":3", "\"replicas\":4"));
-    let run = world.run(&DOCTOR).ended(0);
+    let run = world.run(&DOCTOR).assert_exit(0);
     assert!(run.stdout.contains("‼ TWO-NODES"), "{run}");
-    world.run(&[&DOCTOR[..], &["--detailed-exitcode"]].concat()).ended(2);
-    world.run(&[&DOCTOR[..], &["--fail-on", "warning"]].concat()).ended(4);
+    world.run(&[&DOCTOR[..], &["--detailed-exitcode"]].concat()).assert_exit(2);
+    world.run(&[&DOCTOR[..], &["--fail-on", "warning"]].concat()).assert_exit(4);
 }
 
 #[test]
 fn stops_waiting_at_the_timeout_or_when_healthy() {
-    healthy().run(&[&DOCTOR[..], &["--wait"]].concat()).ended(0);
-    let run = without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).ended(4);
+    healthy().run(&[&DOCTOR[..], &["--wait"]].concat()).assert_exit(0);
+    let run = without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).assert_exit(4);
     assert!(run.stdout.contains("× IMG"), "{run}");
 }
 
@@ -279,22 +279,22 @@ fn shows_no_secrets() {
 
 #[test]
 fn reports_a_missing_release() {
-    let run = World::with_secrets().run(&DOCTOR).ended(4);
-    run.changed_nothing();
+    let run = World::with_secrets().run(&DOCTOR).assert_exit(4);
+    run.assert_unchanged();
     assert!(run.stdout.contains("× NOT-INSTALLED  the release is not installed"), "{run}");
 }
 
 #[test]
 fn reports_an_unreachable_cluster() {
     let world = healthy();
-    world.rule("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
-    let run = world.run(&DOCTOR).ended(69);
-    run.changed_nothing();
+    world.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
+    let run = world.run(&DOCTOR).assert_exit(69);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @r"
     error: the state of `prodmq` is unknown: `kubectl get`: Unable to connect to the server: i/o timeout
     hint: kubectl cluster-info   # does the API server answer?
     see: mqctl explain UNREACHABLE
     ");
     world.profile("prodmq", &format!("{PROFILE}context: prod-eu1\n"));
-    world.run(&[&DOCTOR[..], &["--context", "test"]].concat()).ended(78).changed_nothing();
+    world.run(&[&DOCTOR[..], &["--context", "test"]].concat()).assert_exit(78).assert_unchanged();
 }

@@ -59,7 +59,7 @@ fn nodes(world: &World, folder: &str, count: usize) {
     for pod in &PODS[..count] {
         world
             .write(&format!("{folder}/pod.{pod}"), &of(count, &objects::pod(pod, &objects::running(true)).to_string()));
-        world.write(&format!("{folder}/answer.{pod}"), &of(count, &objects::answer(pod).to_string()));
+        world.write(&format!("{folder}/answer.{pod}"), &of(count, &objects::broker_status(pod).to_string()));
         let claim = format!("data-{pod}");
         world.object(&format!("persistentvolumeclaim.{claim}"), &objects::claim(&claim));
     }

@@ -24,11 +24,11 @@ fn pipeline_examples_install_once() {
         symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
         let credentials = "credentials: {password: {env: RABBITMQ_PASSWORD}, erlangCookie: {env: RABBITMQ_COOKIE}}\n";
         world.profile("prodmq", &format!("{PROFILE}{credentials}"));
-        let first = world.transcribe(&[name], &mut runner(&world, name)).ended(0);
+        let first = world.transcribe(&[name], &mut runner(&world, name)).assert_exit(0);
         assert_eq!(first.changing_verbs(), ["create", "upgrade", "annotate"], "{name}: {first}");
         assert!(first.stdout.contains("healthy"), "{name}: {first}");
         assert!(!format!("{}{}", first.stdout, first.stderr).contains(PASSWORD), "{name}: {first}");
-        let again = world.transcribe(&[name], &mut runner(&world, name)).ended(0);
+        let again = world.transcribe(&[name], &mut runner(&world, name)).assert_exit(0);
         assert_eq!(again.changing_verbs(), [""; 0], "{name}: {again}");
     }
 }

@@ -29,7 +29,7 @@ fn world() -> World {
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
     symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     for pod in PODS {
-        let mut answer = objects::answer(pod);
+        let mut answer = objects::broker_status(pod);
         for count in ["queues", "leaders", "ready", "unacked"] {
             answer[count] = json!(0);
         }

@@ -45,7 +45,7 @@ fn rejects_a_terminating_namespace() {
     for verb in refused_too {
         assert!(refused(&world.run(verb), 75).contains("error: namespace `rabbitmq` is being deleted (Some content"));
     }
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
@@ -55,8 +55,8 @@ fn reports_a_namespace_deleted_during_the_install() {
     let world = World::with_secrets();
     let words = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: unable to create new \
         content in namespace rabbitmq because it is being terminated";
-    world.rule("kubectl * create * <*Lease*", 1, "", words);
-    assert_snapshot!(world.run(&INSTALL).ended(75).stderr, @r#"
+    world.respond("kubectl * create * <*Lease*", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).assert_exit(75).stderr, @r#"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
     error: install: Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
     hint: run the same command again when the namespace is gone
@@ -69,7 +69,7 @@ fn reports_a_namespace_deleted_during_the_install() {
 fn init_warns_about_a_terminating_namespace() {
     let world = crate::init::world();
     with_an_ending_namespace(&world);
-    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("warning: namespace `rabbitmq` is being deleted; wait until it is gone"), "{run}");
 }
 
@@ -78,8 +78,8 @@ fn reports_a_quota_that_rejects_chart_objects() {
     let world = World::with_secrets();
     let words = "Error: INSTALLATION FAILED: services \"prodmq\" is forbidden: exceeded quota: small, requested: \
         services=1, used: services=0, limited: services=0";
-    world.rule("helm upgrade *", 1, "", words);
-    assert_snapshot!(world.run(&INSTALL).ended(78).stderr, @r#"
+    world.respond("helm upgrade *", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).assert_exit(78).stderr, @r#"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
@@ -95,8 +95,8 @@ fn reports_all_violations_of_a_policy() {
     let words = "Error: INSTALLATION FAILED: 1 error occurred:\n\t* admission webhook \"validate.kyverno.svc-fail\" denied \
         the request: \n\nresource StatefulSet/rabbitmq/prodmq was blocked due to the following policies \n\nteam-label:\n  \
         check: 'validation error: a label `team` is wanted'";
-    world.rule("helm upgrade *", 1, "", words);
-    assert_snapshot!(world.run(&INSTALL).ended(78).stderr, @r#"
+    world.respond("helm upgrade *", 1, "", words);
+    assert_snapshot!(world.run(&INSTALL).assert_exit(78).stderr, @r#"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: admission webhook "validate.kyverno.svc-fail" denied the request:
@@ -116,8 +116,8 @@ fn masks_secrets_in_policy_messages() {
         "Error from server: admission webhook \"w\" denied the request:\n{{\"password\":\"{}\"}}",
         base64(PASSWORD)
     );
-    world.rule("kubectl * create * <*Lease*", 1, "", &words);
-    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).ended(78);
+    world.respond("kubectl * create * <*Lease*", 1, "", &words);
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78);
     assert!(!run.stderr.contains(&base64(PASSWORD)) && run.stderr.contains("{\"password\":\"(password)=\"}"), "{run}");
 }
 
@@ -132,7 +132,7 @@ fn without_pods(reason: &str) -> Transcript {
     let event =
         json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": "2026-11-22T09:00:00Z", "message": message});
     world.object("event.1", &event);
-    world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(75)
+    world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75)
 }
 
 #[test]
@@ -167,10 +167,14 @@ fn prints_the_whole_policy_message_for_rejected_pods() {
 #[test]
 fn keeps_waiting_during_an_api_server_outage() {
     let world = World::with_secrets();
-    world.fails(LOOK, 2, AWAY);
+    world.fail_times(LOOK, 2, AWAY);
     // Just started, it has not read its rules yet.
-    world.fails(LOOK, 1, "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot list resource \"pods\"");
-    assert_snapshot!(abbreviate(&world.run(&INSTALL).ended(0).stderr), @"
+    world.fail_times(
+        LOOK,
+        1,
+        "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot list resource \"pods\"",
+    );
+    assert_snapshot!(abbreviate(&world.run(&INSTALL).assert_exit(0).stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
@@ -184,8 +188,8 @@ fn keeps_waiting_during_an_api_server_outage() {
 #[test]
 fn stops_at_the_timeout_if_the_api_server_stays_down() {
     let world = World::with_secrets();
-    world.rule(LOOK, 1, "", AWAY);
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).ended(69).stderr, @"
+    world.respond(LOOK, 1, "", AWAY);
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "2s"]).assert_exit(69).stderr, @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
@@ -200,8 +204,8 @@ fn stops_at_the_timeout_if_the_api_server_stays_down() {
 #[test]
 fn handles_an_api_server_outage_while_pods_stop() {
     let world = World::installed();
-    world.fails("kubectl * get --ignore-not-found --output json pod/*", 1, AWAY);
-    let run = world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.fail_times("kubectl * get --ignore-not-found --output json pod/*", 1, AWAY);
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("the API server does not answer; mqctl keeps waiting"), "{run}");
     assert!(run.stderr.contains("the API server answers again"), "{run}");
 }
@@ -224,7 +228,7 @@ fn ignores_differences_between_clocks() {
     {
         let (right, wrong) = (World::installed(), World::installed());
         in_the_future(&wrong);
-        let (right, wrong) = (right.run(args).ended(0), wrong.run(args).ended(0));
+        let (right, wrong) = (right.run(args).assert_exit(0), wrong.run(args).assert_exit(0));
         assert_eq!(right.to_string(), wrong.to_string());
     }
     let world = World::installed();

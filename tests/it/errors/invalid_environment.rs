@@ -46,7 +46,7 @@ fn rejects_invalid_values_in_environment_variables() {
 fn ignores_empty_environment_variables() {
     for name in ["MQCTL_TIMEOUT", "MQCTL_NAMESPACE", "MQCTL_PROFILE", "MQCTL_KUBECONFIG", "MQCTL_CONTEXT", "MQCTL_YES"]
     {
-        let run = World::with_secrets().run_with((name, ""), &["plan", "prodmq"]).ended(0);
+        let run = World::with_secrets().run_with((name, ""), &["plan", "prodmq"]).assert_exit(0);
         assert_eq!(run.stdout, World::with_secrets().run(&["plan", "prodmq"]).stdout, "{name}");
     }
 }
@@ -67,9 +67,9 @@ fn reports_a_missing_kubeconfig() {
     error: no kubeconfig; looked for ~/home/kubeconfig
     hint: pass --kubeconfig PATH, or set KUBECONFIG
     ");
-    let in_a_pod = world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).ended(0);
+    let in_a_pod = world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).assert_exit(0);
     assert!(in_a_pod.stdout.starts_with("in-cluster / rabbitmq / prodmq"), "{in_a_pod}");
-    world.run(&["inspect", "prodmq"]).ended(0);
+    world.run(&["inspect", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn reports_a_kubeconfig_without_a_context() {
     let world = World::with_secrets();
     world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: ''\n");
     let words = "The connection to the server localhost:8080 was refused - did you specify the right host or port?";
-    world.rule("kubectl *", 1, "", words);
+    world.respond("kubectl *", 1, "", words);
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `kubectl get`: The connection to the server localhost:8080 was refused - did you specify the right host or port?
@@ -105,20 +105,20 @@ fn reports_a_kubeconfig_without_a_context() {
 #[test]
 fn rejects_old_versions_of_helm_and_kubectl() {
     let world = World::with_secrets();
-    world.rule("helm list *", 1, "", "Error: unknown flag: --superseded");
+    world.respond("helm list *", 1, "", "Error: unknown flag: --superseded");
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm list`: unknown flag: --superseded
     hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later: mqctl version
     ");
     let world = World::with_secrets();
-    world.rule(
+    world.respond(
         "kubectl * create * <*Lease*",
         1,
         "",
         "Error: unknown flag: --validate\nSee 'kubectl create --help' for usage.",
     );
-    let run = world.run(&INSTALL).ended(69);
+    let run = world.run(&INSTALL).assert_exit(69);
     assert_eq!((run.changing_verbs(), run.wrote.len()), (vec!["create"], 0), "nothing came of it: {run}");
     assert!(run.stderr.contains("hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later"), "{run}");
 }
@@ -127,7 +127,7 @@ fn rejects_old_versions_of_helm_and_kubectl() {
 fn removes_leftovers_of_a_killed_chart_export() {
     let world = World::new();
     std::fs::create_dir_all(world.path("work/.mq.mqctl-new-4194305/templates")).unwrap();
-    let run: Transcript = world.run(&["chart", "export", "mq"]).ended(0);
+    let run: Transcript = world.run(&["chart", "export", "mq"]).assert_exit(0);
     assert!(!world.path("work/.mq.mqctl-new-4194305").exists() && world.path("work/mq/Chart.yaml").exists(), "{run}");
 }
 
@@ -136,10 +136,10 @@ fn removes_leftovers_of_a_killed_chart_export() {
 fn installs_without_a_writable_secrets_file() {
     let world = World::new();
     std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("; the credentials are only in the Secret in the cluster"), "{run}");
     assert_eq!(run.stderr.matches("cannot write `profiles/prodmq.secrets.yaml`").count(), 1, "{run}");
-    world.run(&INSTALL).ended(0);
+    world.run(&INSTALL).assert_exit(0);
 }
 
 /// A new cookie stops all brokers before it is written. If that failed, they would stay down.
@@ -149,8 +149,8 @@ fn refuses_a_rotation_without_a_writable_secrets_file() {
     world.remove(crate::harness::world::SECRETS_FILE);
     std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
     for what in [&["--cookie"][..], &[]] {
-        let run = world.run(&[&["credentials", "rotate", "prodmq", "--yes"], what].concat()).ended(1);
-        run.changed_nothing();
+        let run = world.run(&[&["credentials", "rotate", "prodmq", "--yes"], what].concat()).assert_exit(1);
+        run.assert_unchanged();
         assert_eq!(run.stderr.matches("cannot write").count(), 1, "{run}");
         assert!(run.stderr.contains("nothing was changed"), "{run}");
     }

@@ -15,8 +15,8 @@ const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 #[track_caller]
 pub fn refused(run: &Transcript, code: i32) -> String {
     assert_eq!(run.code, Some(code), "{run}");
-    run.changed_nothing();
-    run.words()
+    run.assert_unchanged();
+    run.output()
 }
 
 /// Like `refused`, and checks that no process was started.
@@ -60,7 +60,7 @@ fn rejects_files_that_are_not_utf8_yaml() {
 fn accepts_json_and_crlf() {
     let crlf = PROFILE.replace('\n', "\r\n");
     for text in [crlf.as_str(), r#"{"format": 1, "namespace": "rabbitmq"}"#, "---\nformat: 1\nnamespace: rabbitmq"] {
-        assert_eq!(read_as(text.as_bytes()).ended(0).stdout, read_as(PROFILE.as_bytes()).stdout, "{text:?}");
+        assert_eq!(read_as(text.as_bytes()).assert_exit(0).stdout, read_as(PROFILE.as_bytes()).stdout, "{text:?}");
     }
 }
 
@@ -108,7 +108,7 @@ fn rejects_names_that_are_too_long_or_invalid() {
 
 #[test]
 fn warns_about_an_even_number_of_brokers() {
-    let run = read_as(format!("{PROFILE}replicas: 2\n").as_bytes()).ended(0);
+    let run = read_as(format!("{PROFILE}replicas: 2\n").as_bytes()).assert_exit(0);
     assert!(
         run.stdout.ends_with("warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n")
     );
@@ -167,13 +167,13 @@ fn ignores_trailing_line_breaks_in_secrets() {
         let world = sourced(source);
         world.write("work/profiles/cookie.txt", &format!("{COOKIE}\r\n"));
         let install = [&INSTALL[..], &["--allow-commands"]].concat();
-        let run = world.run_with(("COOKIE", &format!("{COOKIE}\n")), &install).ended(0);
+        let run = world.run_with(("COOKIE", &format!("{COOKIE}\n")), &install).assert_exit(0);
         let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
         assert!(run.changes()[0].stdin.contains(&applied), "{source}: {run}");
     }
     let world = secrets(&format!("erlangCookie: \"{COOKIE}\\n\"\npassword: \"{PASSWORD}\\r\\n\"\n"));
     let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
-    assert!(world.run(&INSTALL).ended(0).changes()[0].stdin.contains(&applied));
+    assert!(world.run(&INSTALL).assert_exit(0).changes()[0].stdin.contains(&applied));
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn reports_source_commands_that_hang_or_are_killed() {
 /// Only the volumes of an earlier install exist. The profile requests this storage.
 pub fn after_a_delete(size: &str, class: &str) -> World {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     world.profile("prodmq", &format!("{PROFILE}storage: {{size: {size}, class: {class}}}\n"));
     world
@@ -241,7 +241,7 @@ fn rejects_volumes_of_another_storage_class() {
 fn plan_mentions_reused_volumes() {
     // The same size in other words.
     let world = after_a_delete("8192Mi", "standard");
-    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(0).words(), @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).output(), @"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8192Mi standard
 
@@ -250,7 +250,7 @@ fn plan_mentions_reused_volumes() {
       2  waits     3 brokers booted  up to 10m
       3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
     ");
-    world.run(&INSTALL).ended(0);
+    world.run(&INSTALL).assert_exit(0);
 }
 
 #[test]

@@ -13,8 +13,8 @@ const PURGE: [&str; 3] = ["delete", "prodmq", "--purge"];
 #[track_caller]
 fn refused(run: &Transcript, code: i32) -> String {
     assert_eq!(run.code, Some(code), "{run}");
-    run.changed_nothing();
-    run.words()
+    run.assert_unchanged();
+    run.output()
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn reports_missing_helm_and_kubectl() {
 #[test]
 fn rejects_helm_2() {
     let world = World::new();
-    world.rule("helm list *", 1, "", "Error: unknown flag: --filter");
+    world.respond("helm list *", 1, "", "Error: unknown flag: --filter");
     assert_snapshot!(refused(&world.run(&INSTALL), 69), @r"
     $ mqctl install prodmq --yes   [exit 69]
     error: `helm` is Helm 2; mqctl needs Helm 3.8 or later
@@ -52,13 +52,13 @@ fn rejects_helm_2() {
 fn reports_an_unreachable_cluster() {
     let world = World::new();
     let words = "dial tcp 10.0.0.1:6443: connect: connection refused";
-    world.rule(
+    world.respond(
         "helm *",
         1,
         "",
         &format!("Error: Kubernetes cluster unreachable: Get \"https://10.0.0.1:6443/version\": {words}"),
     );
-    world.rule(
+    world.respond(
         "kubectl *",
         1,
         "",
@@ -82,8 +82,8 @@ fn reports_an_unreachable_cluster() {
 #[test]
 fn rejects_an_unknown_context() {
     let world = World::new();
-    world.rule("helm *", 1, "", "Error: Kubernetes cluster unreachable: context \"other\" does not exist");
-    world.rule("kubectl *", 1, "", "error: context \"other\" does not exist");
+    world.respond("helm *", 1, "", "Error: Kubernetes cluster unreachable: context \"other\" does not exist");
+    world.respond("kubectl *", 1, "", "error: context \"other\" does not exist");
     let run = world.run(&["install", "prodmq", "--yes", "--context", "other"]);
     assert_snapshot!(refused(&run, 78), @r#"
     $ mqctl install prodmq --yes --context other   [exit 78]
@@ -107,7 +107,7 @@ fn rejects_a_context_that_the_profile_excludes() {
     ");
     let run = world.run_with(("MQCTL_CONTEXT", "test"), &INSTALL);
     assert!(refused(&run, 78).contains("is for kube context `prod-eu1`, not `test`"));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.calls.iter().all(|call| call.args.contains(&"prod-eu1".to_owned())), "{run}");
 }
 
@@ -119,7 +119,7 @@ fn names_missing_permissions_with_verb_and_resource() {
         format!(r#"{{"spec":{{"resourceAttributes":{attributes}}},"status":{{"allowed":false}}}}"#)
     };
     let answers = [denied("create", "statefulsets", ""), denied("create", "pods", "exec")].join("\n");
-    world.rule("kubectl * create *", 0, &answers, "");
+    world.respond("kubectl * create *", 0, &answers, "");
     assert_snapshot!(refused(&world.run(&INSTALL), 77), @r"
     $ mqctl install prodmq --yes   [exit 77]
     error: not permitted in namespace `rabbitmq`: create statefulsets, create pods/exec; nothing was changed
@@ -134,7 +134,7 @@ fn reports_secrets_without_read_permission() {
     let world = World::new();
     let words = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: User \"ci\" cannot get \
         resource \"secrets\" in API group \"\" in the namespace \"rabbitmq\"";
-    world.rule("kubectl * get *", 1, "", words);
+    world.respond("kubectl * get *", 1, "", words);
     assert_snapshot!(refused(&world.run(&INSTALL), 77), @r#"
     $ mqctl install prodmq --yes   [exit 77]
     error: `kubectl get`: secrets "prodmq-mqctl-credentials" is forbidden: User "ci" cannot get resource "secrets" in API group "" in the namespace "rabbitmq"
@@ -147,9 +147,9 @@ fn reports_secrets_without_read_permission() {
 fn installs_without_permission_to_read_the_namespace() {
     let world = World::with_secrets();
     let words = "Error from server (Forbidden): namespaces \"rabbitmq\" is forbidden: User \"ci\" cannot get resource";
-    world.rule("kubectl * get --ignore-not-found * statefulset/*", 1, "", words);
-    let run = world.run(&INSTALL).ended(0);
-    assert!(!run.work()[0].stdin.contains("Namespace"), "{run}");
+    world.respond("kubectl * get --ignore-not-found * statefulset/*", 1, "", words);
+    let run = world.run(&INSTALL).assert_exit(0);
+    assert!(!run.plan_changes()[0].stdin.contains("Namespace"), "{run}");
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn rejects_contradicting_arguments() {
 fn reads_flags_from_environment_variables() {
     let run = World::new().run_with(("MQCTL_OUTPUT", "yaml"), &["plan", "prodmq"]);
     assert!(refused(&run, 64).contains("invalid value 'yaml'"));
-    World::new().run_with(("MQCTL_YES", "true"), &["install", "prodmq"]).ended(0);
-    let run = World::new().run_with(("MQCTL_DRY_RUN", "true"), &INSTALL).ended(0);
-    run.changed_nothing();
+    World::new().run_with(("MQCTL_YES", "true"), &["install", "prodmq"]).assert_exit(0);
+    let run = World::new().run_with(("MQCTL_DRY_RUN", "true"), &INSTALL).assert_exit(0);
+    run.assert_unchanged();
 }

@@ -42,7 +42,7 @@ fn rejects_pipes_and_devices_as_input_files() {
             let output = world.command(&["install", "prodmq", "--yes"]).output().unwrap();
             let stderr = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(code), "{file}: {stderr}");
-            assert!(world.calls().iter().all(Recorded::reads), "{file}: something was changed");
+            assert!(world.calls().iter().all(Recorded::is_read), "{file}: something was changed");
             assert!(stderr.contains("not a regular file"), "{what}: {stderr}");
             assert!(stderr.contains(file.rsplit('/').next().unwrap()), "the file is named: {stderr}");
         }
@@ -54,7 +54,7 @@ fn rejects_a_password_file_that_is_too_large() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{file: large}}}}\n"));
     world.write("work/profiles/large", &"x".repeat((1 << 20) + 1));
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
     assert!(run.stderr.contains("larger than 1 MiB"), "{run}");
 }
 

@@ -10,10 +10,10 @@ const REFUSED: &str =
 fn credentials_show_does_not_report_an_unread_secret_as_missing() {
     for (words, code) in [(EXPIRED, 77), (REFUSED, 69)] {
         let world = World::new();
-        world.rule("kubectl * get *", 1, "", words);
-        let run = world.run(&["credentials", "show", "prodmq"]).ended(code);
+        world.respond("kubectl * get *", 1, "", words);
+        let run = world.run(&["credentials", "show", "prodmq"]).assert_exit(code);
         assert!(run.stdout.contains("Secret in the cluster      unknown") && !run.stderr.contains("install"), "{run}");
-        let json = world.run(&["credentials", "show", "prodmq", "-o", "json"]).ended(code).json();
+        let json = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(code).json();
         assert!(json["cluster"].is_null() && json["error"].is_string(), "{json:#}");
     }
 }
@@ -21,8 +21,8 @@ fn credentials_show_does_not_report_an_unread_secret_as_missing() {
 #[test]
 fn init_does_not_report_unread_storage_classes_as_missing() {
     let world = crate::init::world();
-    world.rule("kubectl *", 1, r#"{"items":[]}"#, EXPIRED);
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
+    world.respond("kubectl *", 1, r#"{"items":[]}"#, EXPIRED);
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("warning: cannot read the cluster") && !run.stderr.contains("StorageClass"), "{run}");
 }
 
@@ -30,8 +30,8 @@ fn init_does_not_report_unread_storage_classes_as_missing() {
 fn does_not_call_an_unlisted_storage_class_the_only_one() {
     let world = World::new();
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nstorage: {class: fast}\n");
-    world.rule("kubectl * get storageclasses *", 1, "", REFUSED);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    world.respond("kubectl * get storageclasses *", 1, "", REFUSED);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("hint: kubectl get storageclasses") && !run.stderr.contains("none"), "{run}");
 }
 
@@ -40,17 +40,17 @@ fn does_not_call_an_unlisted_storage_class_the_only_one() {
 fn does_not_treat_an_unread_manifest_as_empty() {
     let world = World::installed();
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nvalues: {podLabels: {a: b}}\n");
-    world.rule("helm get manifest *", 1, "", "Error: Kubernetes cluster unreachable: EOF");
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(69).changed_nothing();
+    world.respond("helm get manifest *", 1, "", "Error: Kubernetes cluster unreachable: EOF");
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(69).assert_unchanged();
 }
 
 /// A recovery may be in progress, and an install would undo it.
 #[test]
 fn rejects_an_install_if_the_recovery_note_is_unreadable() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
-    world.rule("kubectl * get * configmap/prodmq-mqctl-evidence", 1, "", REFUSED);
-    world.run(&["install", "prodmq", "--yes"]).ended(69).changed_nothing();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    world.respond("kubectl * get * configmap/prodmq-mqctl-evidence", 1, "", REFUSED);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(69).assert_unchanged();
 }
 
 /// The file may contain the only copy of the cookie.
@@ -59,16 +59,16 @@ fn keeps_an_unreadable_secrets_file() {
     let world = World::installed();
     // The mode stays, which keeps others from reading it.
     std::fs::write(world.path(SECRETS_FILE), b"erlangCookie: \"\xff\"\n").unwrap();
-    let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).ended(65);
-    run.changed_nothing();
+    let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
 }
 
 #[test]
 fn unreadable_definitions_stop_plan_but_not_status() {
     let world = World::installed();
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\ndefinitions: none.json\n");
-    world.run(&["plan", "prodmq"]).ended(65);
-    let run = world.run(&["status", "prodmq"]).ended(0);
+    world.run(&["plan", "prodmq"]).assert_exit(65);
+    let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(run.stderr.contains("file not found; mqctl did not compare the brokers with this file"), "{run}");
 }
 
@@ -88,7 +88,7 @@ fn checks_the_password_without_a_secrets_file() {
 #[test]
 fn does_not_confirm_credentials_without_an_answer() {
     let world = World::installed();
-    world.rule("kubectl * exec *", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden");
-    let run = world.run(&["credentials", "verify", "prodmq", "-o", "json"]).ended(69);
+    world.respond("kubectl * exec *", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden");
+    let run = world.run(&["credentials", "verify", "prodmq", "-o", "json"]).assert_exit(69);
     assert!(run.json()["agree"].is_null(), "{run}");
 }

@@ -54,8 +54,8 @@ fn asks_to_retry_during_another_helm_operation() {
     let world = World::installed();
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nvalues: {podLabels: {a: b}}\n");
     let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
-    world.rule("helm upgrade * --dry-run *", 1, "", words);
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(75);
-    run.changed_nothing();
+    world.respond("helm upgrade * --dry-run *", 1, "", words);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(75);
+    run.assert_unchanged();
     assert!(run.stderr.contains("hint: run the same command again in a minute"), "{run}");
 }

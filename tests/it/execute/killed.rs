@@ -43,15 +43,15 @@ fn secret_in_cluster(world: &World) -> String {
 /// Checks that the second run keeps all existing secrets.
 fn finishes_the_install(world: &World) {
     let before = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
-    let run: Transcript = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run: Transcript = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let after = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(after.starts_with(&before), "the secrets file was rewritten\n{run}");
     for line in after.lines().filter(|line| !line.starts_with('#')) {
         let secret = line.split('"').nth(1).unwrap();
         assert!(secret_in_cluster(world).contains(&crate::harness::objects::base64(secret)), "{run}");
     }
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
-    world.run(&["status", "prodmq"]).ended(0);
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
+    world.run(&["status", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn next_run_completes_a_killed_delete() {
     for pattern in DELETE {
         let purge = ["delete", "prodmq", "--purge", "--confirm", "prodmq"];
         killed_at(pattern, World::installed, &purge, |world| {
-            world.run(&purge).ended(0);
+            world.run(&purge).assert_exit(0);
             let left = world.files_below("cluster");
             for object in ["release", "statefulset.prodmq", "secret.prodmq-mqctl-credentials"] {
                 assert!(!left.contains_key(&format!("cluster/{object}")), "{object} is left");
@@ -74,7 +74,7 @@ fn next_run_completes_a_killed_delete() {
             for pod in PODS {
                 assert!(!left.contains_key(&format!("cluster/persistentvolumeclaim.data-{pod}")), "{pod}'s volume");
             }
-            world.run(&purge).ended(0).changed_nothing();
+            world.run(&purge).assert_exit(0).assert_unchanged();
         });
     }
 }

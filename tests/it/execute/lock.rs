@@ -45,7 +45,7 @@ fn killed() -> World {
     let world = World::with_secrets();
     world.write("kill/after", "helm upgrade *\n");
     let mut shell = world.shell("\"$0\" \"$@\" 9>&1 >/dev/null", &INSTALL);
-    world.transcribe(&INSTALL, shell.env("USER", "ci")).ended(128 + 9);
+    world.transcribe(&INSTALL, shell.env("USER", "ci")).assert_exit(128 + 9);
     world
 }
 
@@ -63,7 +63,7 @@ fn replaces_the_lease_of_a_dead_process_at_once() {
     let mut release = objects::release("pending-install", "1");
     release["updated"] = JUST_NOW.into();
     world.object("release", &release);
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["uninstall", "upgrade", "annotate"], "{run}");
     assert!(run.stderr.contains("took over the lock of ci@") && !run.stderr.contains("is locked by"), "{run}");
     is_given_back(&world);
@@ -77,9 +77,9 @@ fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
     for args in [&INSTALL[..], &["upgrade", "prodmq", "--yes"]] {
         world.write(LEASE, &dead);
         for looks in [&["plan", "prodmq"][..], &["install", "prodmq", "--dry-run"]] {
-            world.run(looks).ended(0).changed_nothing();
+            world.run(looks).assert_exit(0).assert_unchanged();
         }
-        let run = world.run(args).ended(0);
+        let run = world.run(args).assert_exit(0);
         assert!(run.stdout.contains("nothing to change") && run.stderr.contains("removed the lock of ci@"), "{run}");
         is_given_back(&world);
     }
@@ -89,14 +89,14 @@ fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
 fn names_a_running_holder_without_waiting() {
     let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["expose", "prodmq", "--yes"]].map(|args| {
         let world = World::installed();
-        world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+        world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
         let renew = || {
-            let renewed = objects::lease_elsewhere(45).to_string().replace("\"7\"", "\"8\"");
+            let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
             fs::write(world.path("new"), renewed).unwrap();
             fs::rename(world.path("new"), world.path(LEASE)).unwrap();
         };
-        let run = once(&world.path(SECOND_LOOK), renew, || world.run(args)).ended(75);
-        run.changed_nothing();
+        let run = once(&world.path(SECOND_LOOK), renew, || world.run(args)).assert_exit(75);
+        run.assert_unchanged();
         assert!(world.path(LEASE).exists());
         run.stderr
     });
@@ -113,18 +113,18 @@ fn names_a_running_holder_without_waiting() {
 #[test]
 fn reads_the_release_again_after_waiting_for_the_lease() {
     let world = World::installed();
-    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     let leaves = || fs::remove_file(world.path(LEASE)).unwrap();
-    let run = once(&world.path(SECOND_LOOK), leaves, || world.run(&INSTALL)).ended(0);
-    run.changed_nothing();
+    let run = once(&world.path(SECOND_LOOK), leaves, || world.run(&INSTALL)).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.contains("nothing to change") && run.stderr.contains("is locked by ci@runner-1"), "{run}");
 }
 
 #[test]
 fn replaces_an_expired_lease() {
     let world = World::with_secrets();
-    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(1));
-    let run = world.run(&INSTALL).ended(0);
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(1));
+    let run = world.run(&INSTALL).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 1 s
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
@@ -140,15 +140,15 @@ fn replaces_an_expired_lease() {
 #[test]
 fn read_only_commands_do_not_wait_for_the_lease() {
     let world = World::installed();
-    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
-    let dry = world.run(&["delete", "prodmq", "--dry-run"]).ended(0);
-    dry.changed_nothing();
-    let plan = world.run(&["plan", "prodmq"]).ended(0);
-    plan.changed_nothing();
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
+    let dry = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
+    dry.assert_unchanged();
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
+    plan.assert_unchanged();
     let words =
         "another mqctl process is changing this release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC";
     assert!(plan.stdout.contains(words), "{plan}");
-    let status = world.run(&["status", "prodmq"]).ended(0).stdout;
+    let status = world.run(&["status", "prodmq"]).assert_exit(0).stdout;
     assert!(
         status.contains("locked        by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC\n"),
         "{status}"
@@ -157,16 +157,16 @@ fn read_only_commands_do_not_wait_for_the_lease() {
 
 /// mqctl reads an empty cluster and then tries to create objects that exist by now.
 fn nothing_is_seen(world: &World) {
-    world.rule("kubectl * get --ignore-not-found * statefulset/prodmq *", 0, r#"{"items":[]}"#, "");
+    world.respond("kubectl * get --ignore-not-found * statefulset/prodmq *", 0, r#"{"items":[]}"#, "");
 }
 
 #[test]
 fn second_install_names_the_first_and_keeps_nothing() {
     let world = World::new();
     nothing_is_seen(&world);
-    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
-    let run = world.run(&INSTALL).ended(75);
+    let run = world.run(&INSTALL).assert_exit(75);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
     error: install: Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
@@ -187,7 +187,7 @@ fn uses_a_secret_that_another_install_created() {
     nothing_is_seen(&world);
     let secret = objects::secret(COOKIE, PASSWORD).to_string();
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
     let kept = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(kept.contains(COOKIE) && kept.contains(PASSWORD), "{kept}");
@@ -198,7 +198,7 @@ fn uses_a_secret_that_another_install_created() {
     nothing_is_seen(&world);
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
     world.secrets_file(COOKIE, "another-password");
-    let run = world.run(&INSTALL).ended(78);
+    let run = world.run(&INSTALL).assert_exit(78);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
     error: install: Secret prodmq-mqctl-credentials: another mqctl process has just created the Secret `prodmq-mqctl-credentials` with another password
@@ -228,8 +228,8 @@ fn parallel_first_installs_use_the_same_secrets() {
     let said = ended.each_ref().map(|output| String::from_utf8_lossy(&output.stderr));
     let codes = ended.each_ref().map(|output| output.status.code().unwrap());
     assert!(codes.contains(&0) && codes.iter().all(|code| [0, 75].contains(code)), "{codes:?} {said:?}");
-    world.run(&INSTALL).ended(0);
-    world.transcribe(&INSTALL, &mut elsewhere(&INSTALL)).ended(0);
+    world.run(&INSTALL).assert_exit(0);
+    world.transcribe(&INSTALL, &mut elsewhere(&INSTALL)).assert_exit(0);
     let [one, other] =
         [SECRETS_FILE, "home/elsewhere/profiles/prodmq.secrets.yaml"].map(|file| fs::read(world.path(file)).unwrap());
     assert!(one == other, "{said:?}");
@@ -239,8 +239,8 @@ fn parallel_first_installs_use_the_same_secrets() {
 #[test]
 fn releases_the_lease_after_a_failed_step() {
     let world = World::with_secrets();
-    world.rule("helm upgrade *", 1, "", "Error: something else");
-    world.run(&INSTALL).ended(1);
+    world.respond("helm upgrade *", 1, "", "Error: something else");
+    world.run(&INSTALL).assert_exit(1);
     is_given_back(&world);
 }
 
@@ -256,7 +256,7 @@ fn stops_after_losing_the_lease() {
         world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
     };
-    let run = once(&world.path("cluster/statefulset.prodmq"), taken_away, || world.run(&INSTALL)).ended(75);
+    let run = once(&world.path("cluster/statefulset.prodmq"), taken_away, || world.run(&INSTALL)).assert_exit(75);
     assert_eq!(run.changing_verbs(), ["create", "upgrade"], "{run}");
     let lines: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(lines.join("\n"), @"
@@ -272,10 +272,10 @@ fn stops_after_losing_the_lease() {
 fn names_missing_permissions_for_leases() {
     let world = World::with_secrets();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"create","resource":"leases"}},"status":{"allowed":false}}"#;
-    world.rule("kubectl * create *", 0, denied, "");
+    world.respond("kubectl * create *", 0, denied, "");
     for args in [&INSTALL[..], &["delete", "prodmq", "--yes"], &["unlock", "prodmq", "--yes"]] {
-        let run = world.run(args).ended(77);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(77);
+        run.assert_unchanged();
         assert!(run.stderr.contains("not permitted in namespace `rabbitmq`: create leases"), "{run}");
     }
 }
@@ -285,8 +285,8 @@ fn waits_for_a_recent_operation_of_another_helm() {
     let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["plan", "prodmq"]].map(|args| {
         let world = World::installed();
         world.object("release", &pending());
-        let run = world.run(args).ended(75);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(75);
+        run.assert_unchanged();
         run.stderr
     });
     assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
@@ -307,14 +307,14 @@ fn pending() -> serde_json::Value {
 #[test]
 fn unlock_removes_the_lease_and_the_pending_release() {
     let world = World::installed();
-    let run = world.run(&["unlock", "prodmq"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["unlock", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
     assert_eq!(run.stdout, "test / rabbitmq / prodmq     nothing to unlock: no process holds a lock\n");
 
-    world.object("lease.prodmq-mqctl", &objects::lease_elsewhere(45));
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     world.object("release", &pending());
-    let run = world.run(&["unlock", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["unlock", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unlock
 
@@ -324,12 +324,12 @@ fn unlock_removes_the_lease_and_the_pending_release() {
     warning: the process that holds the lock may still run; it stops after its current step
     warning: make sure that no Helm process is running: the release is `pending-upgrade`
     ");
-    world.run(&["unlock", "prodmq"]).ended(64).changed_nothing();
+    world.run(&["unlock", "prodmq"]).assert_exit(64).assert_unchanged();
     // Its holder lives, and has renewed it since mqctl looked.
-    let renewed = objects::lease_elsewhere(45).to_string().replace("\"7\"", "\"8\"");
-    world.rule("kubectl * get * lease/prodmq-mqctl", 0, &renewed, "");
+    let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
+    world.respond("kubectl * get * lease/prodmq-mqctl", 0, &renewed, "");
     world.write(LEASE, &renewed);
-    let run = world.run(&["unlock", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: unlock: 2 to change, 0 to destroy
@@ -340,6 +340,6 @@ fn unlock_removes_the_lease_and_the_pending_release() {
        0.0s release rolled back
     ");
     is_given_back(&world);
-    world.run(&["unlock", "prodmq"]).ended(0).changed_nothing();
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+    world.run(&["unlock", "prodmq"]).assert_exit(0).assert_unchanged();
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
 }

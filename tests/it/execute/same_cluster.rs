@@ -48,12 +48,12 @@ fn servers(world: &World) -> Vec<String> {
 #[test]
 fn uses_one_cluster_if_the_context_changes() {
     let world = on_staging();
-    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(run.changing_verbs().len() > 1, "{run}");
     assert_eq!(servers(&world), ["https://staging"], "{run}");
     let world = on_staging();
     let file = world.path("home/kubeconfig");
-    let run = world.run(&["delete", "prodmq", "--yes", "-v", "--kubeconfig", file.to_str().unwrap()]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--yes", "-v", "--kubeconfig", file.to_str().unwrap()]).assert_exit(0);
     assert_eq!(servers(&world), ["https://staging"], "{run}");
     assert!(run.stderr.contains("+ kubectl --kubeconfig ~/home/kubeconfig "), "printed commands can be pasted: {run}");
 }
@@ -63,14 +63,14 @@ fn rejects_another_cluster_with_the_same_context_name() {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}context: admin@kubernetes\n"));
     world.write("home/kubeconfig", &kubeconfig("staging"));
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.write("home/kubeconfig", &kubeconfig("production"));
-    let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
     let note = fs::read_dir(world.path("home/.local/state/mqctl/.clusters")).unwrap().next().unwrap().unwrap();
-    assert_snapshot!(run.words().replace(note.file_name().to_str().unwrap(), "NOTE"), @"
+    assert_snapshot!(run.output().replace(note.file_name().to_str().unwrap(), "NOTE"), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 78]
     error: kube context `admin@kubernetes` leads to another cluster than when mqctl last changed `prodmq`; nothing was changed
       then: https://staging:6443 (authority 2c7bddafa6f8)

@@ -58,7 +58,7 @@ pub fn with_profile(world: World, expose: &str) -> World {
 fn opens_and_tests_a_node_port() {
     let world = on_this_machine();
     let port = broker(&world);
-    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes"]).ended(0);
+    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes"]).assert_exit(0);
     assert_snapshot!(without(port, &run.to_string()), @r#"
     $ mqctl expose prodmq --type NodePort --yes   [exit 0]
     stdout | external address: amqp://user@127.0.0.1:NODEPORT
@@ -145,9 +145,9 @@ fn opens_and_tests_a_node_port() {
       <   }
       < }
     "#);
-    let again = world.run(&["expose", "prodmq", "--type", "NodePort"]).ended(0);
-    again.changed_nothing();
-    assert_snapshot!(without(port, &again.words()), @"
+    let again = world.run(&["expose", "prodmq", "--type", "NodePort"]).assert_exit(0);
+    again.assert_unchanged();
+    assert_snapshot!(without(port, &again.output()), @"
     $ mqctl expose prodmq --type NodePort   [exit 0]
     test / rabbitmq / prodmq     nothing to change   amqp://user@127.0.0.1:NODEPORT
     warning: `ports`: passwords and messages are sent unencrypted through amqp
@@ -160,7 +160,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     world.write("balancer", BALANCER);
     let flags =
         ["--ip", BALANCER, "--port", "amqp,management", "--source-range", "10.0.0.0/8", "--annotation", "a/b=c"];
-    let run = world.run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat()).ended(0);
+    let run = world.run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat()).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl expose prodmq --yes --timeout 1s --ip 127.83.0.1 --port amqp,management --source-range 10.0.0.0/8 --annotation 'a/b=c'   [exit 0]
     stdout | external address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
@@ -229,8 +229,8 @@ fn warns_if_the_load_balancer_does_not_answer() {
 #[test]
 fn explains_a_missing_external_address() {
     let world = World::installed();
-    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+    assert_snapshot!(run.output(), @"
     $ mqctl expose prodmq --yes --timeout 1s   [exit 75]
     test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
     warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
@@ -240,7 +240,7 @@ fn explains_a_missing_external_address() {
     hint: mqctl expose prodmq --type NodePort   # needs no load balancer
     hint: run the same command again to wait longer
     ");
-    world.rule(
+    world.respond(
         "kubectl * get events *",
         0,
         &events("SyncLoadBalancerFailed", "Error syncing load balancer: quota exceeded"),
@@ -250,9 +250,9 @@ fn explains_a_missing_external_address() {
     service["metadata"]["uid"] = json!("u-1");
     world.object("service.prodmq-external", &service);
     // The Service is there: nothing to change, so nobody is asked, and the wait goes on.
-    let run = world.run(&["expose", "prodmq", "--timeout", "1s"]).ended(75);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["expose", "prodmq", "--timeout", "1s"]).assert_exit(75);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl expose prodmq --timeout 1s   [exit 75]
     test/rabbitmq/prodmq: expose: 0 to change, 0 to destroy
     warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
@@ -280,14 +280,14 @@ pub fn live(world: &World) -> Value {
 fn plan_lists_manual_changes_of_the_service() {
     let world = World::installed();
     world.write("balancer", BALANCER);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     let mut service = live(&world);
     let foreign = json!({"name": "management", "port": 15672, "targetPort": 15672});
     service["spec"]["ports"].as_array_mut().unwrap().push(foreign);
     service["spec"]["loadBalancerSourceRanges"] = json!(["10.0.0.0/8"]);
     world.object("service.prodmq-external", &service);
-    let run = world.run(&["expose", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     expose as LoadBalancer, amqp
 
@@ -297,7 +297,7 @@ fn plan_lists_manual_changes_of_the_service() {
     warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in
     warning: `ports`: passwords and messages are sent unencrypted through amqp
     ");
-    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    let run = world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "patch"], "{run}");
 }
 
@@ -305,7 +305,7 @@ fn plan_lists_manual_changes_of_the_service() {
 fn prints_the_report_as_json() {
     let world = on_this_machine();
     let port = broker(&world);
-    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"]).ended(0);
+    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"]).assert_exit(0);
     let report = run.json();
     assert_snapshot!(without(port, &serde_json::to_string_pretty(&report["exposed"]).unwrap()), @r#"
     {
@@ -325,7 +325,7 @@ fn prints_the_report_as_json() {
       "type": "NodePort"
     }
     "#);
-    let plan = world.run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"]).ended(0).json();
+    let plan = world.run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_snapshot!(serde_json::to_string_pretty(&plan["steps"]).unwrap(), @r#"
     [
       {

@@ -12,9 +12,9 @@ use crate::harness::world::World;
 fn removes_the_service_without_a_release() {
     let world = World::installed();
     world.write("balancer", BALANCER);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
-    let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).ended(0);
+    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl expose prodmq --remove --yes   [exit 0]
     stdout | no longer exposed. To expose it again: mqctl expose prodmq
@@ -30,9 +30,9 @@ fn removes_the_service_without_a_release() {
     6. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
-    let again = world.run(&["expose", "prodmq", "--remove"]).ended(0);
-    again.changed_nothing();
-    assert_snapshot!(again.words(), @"
+    let again = world.run(&["expose", "prodmq", "--remove"]).assert_exit(0);
+    again.assert_unchanged();
+    assert_snapshot!(again.output(), @"
     $ mqctl expose prodmq --remove   [exit 0]
     test / rabbitmq / prodmq     nothing to remove: the release is not exposed
     ");
@@ -46,13 +46,13 @@ fn status_shows_the_external_address() {
     };
     let world = World::installed();
     assert_eq!(line(&world), "");
-    world.run(&["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"]).ended(75);
+    world.run(&["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"]).assert_exit(75);
     assert_eq!(line(&world), "  exposed       LoadBalancer, no address yet  (10.0.0.0/8)");
     let mut service = live(&world);
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.168.1.39"}]}});
     world.object("service.prodmq-external", &service);
     assert_eq!(line(&world), "  exposed       LoadBalancer 192.168.1.39:5672  (10.0.0.0/8)");
-    let exposed = &world.run(&["status", "prodmq", "-o", "json"]).ended(0).json()["exposed"];
+    let exposed = &world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["exposed"];
     assert_eq!(exposed["connections"], json!(["amqp://user@192.168.1.39:5672"]));
     let world = with_profile(World::installed(), "{}");
     assert_eq!(line(&world), "  exposed       not yet: mqctl expose prodmq");
@@ -62,9 +62,9 @@ fn status_shows_the_external_address() {
 fn install_creates_the_service_of_the_profile() {
     let world = with_profile(World::with_secrets(), "{sourceRanges: [10.0.0.0/8]}");
     world.write("balancer", BALANCER);
-    let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "apply", "annotate"]);
-    assert_snapshot!(abbreviate(&run.words()), @"
+    assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes --timeout 1s   [exit 0]
     external address: amqp://user@127.83.0.1:5672
     prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
@@ -78,13 +78,13 @@ fn install_creates_the_service_of_the_profile() {
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
        0.0s external address is ready
     ");
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
-    world.run(&["expose", "prodmq"]).ended(0).changed_nothing();
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
+    world.run(&["expose", "prodmq"]).assert_exit(0).assert_unchanged();
     let mut service = live(&world);
     service["spec"]["publishNotReadyAddresses"] = json!(true);
     world.object("service.prodmq-external", &service);
-    let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).ended(2);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
+    assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -99,15 +99,15 @@ fn install_creates_the_service_of_the_profile() {
 fn delete_keeps_the_service_and_purge_removes_it() {
     let world = World::installed();
     world.write("balancer", BALANCER);
-    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).ended(0);
+    world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     let before = live(&world);
-    let run = world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
     kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, Service prodmq-external, profile
     restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
     ");
     assert_eq!(live(&world), before);
-    assert_snapshot!(world.run(&["status", "prodmq"]).ended(1).words(), @r"
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @r"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.0.0 · RabbitMQ 4.3.6-management · no release
       kept volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
@@ -115,8 +115,8 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       kept Service: prodmq-external
       install it: mqctl install prodmq
     ");
-    let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).ended(0);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     delete release, volumes, Secret, Service prodmq-external
 
@@ -124,7 +124,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       2  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       3  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
     ");
-    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(!world.path("cluster/service.prodmq-external").exists());
 }
 
@@ -141,13 +141,13 @@ fn resumes_after_a_kill_at_any_call() {
             let world = World::installed();
             world.write("balancer", BALANCER);
             if verb == verbs[1] {
-                world.run(verbs[0]).ended(0);
+                world.run(verbs[0]).assert_exit(0);
             }
             world.write(moment, &format!("kubectl {pattern}\n"));
-            let killed = world.run_to_the_last_child(verb);
+            let killed = world.run_with_children(verb);
             assert_eq!(killed.code, Some(KILLED), "{moment} {pattern}: nobody was killed\n{killed}");
-            world.run(verb).ended(0);
-            world.run(&verb[..if verb == verbs[1] { 3 } else { 2 }]).ended(0).changed_nothing();
+            world.run(verb).assert_exit(0);
+            world.run(&verb[..if verb == verbs[1] { 3 } else { 2 }]).assert_exit(0).assert_unchanged();
         }
     }
 }
@@ -158,8 +158,8 @@ fn rejected_requests_change_nothing() {
     let world = World::installed();
     world.object("service.prodmq-external", &foreign);
     for args in [&["expose", "prodmq", "--yes"][..], &["expose", "prodmq", "--remove", "--yes"]] {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
         assert!(
             run.stderr.contains(
                 "the Service `prodmq-external` already exists, and mqctl did not create it; nothing was changed"
@@ -169,20 +169,20 @@ fn rejected_requests_change_nothing() {
     }
     let world = with_profile(World::with_secrets(), "{type: NodePort}");
     world.object("service.prodmq-external", &foreign);
-    world.run(&["install", "prodmq", "--yes"]).ended(78).changed_nothing();
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
     // A purge leaves it where it is.
     let world = World::installed();
     world.object("service.prodmq-external", &foreign);
-    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(world.path("cluster/service.prodmq-external").exists());
 }
 
 #[test]
 fn explains_each_rejection() {
     let refused = |world: World, args: &[&str], code: i32| {
-        let run = world.run(&[&["expose", "prodmq"], args].concat()).ended(code);
-        run.changed_nothing();
-        run.words()
+        let run = world.run(&[&["expose", "prodmq"], args].concat()).assert_exit(code);
+        run.assert_unchanged();
+        run.output()
     };
     assert_snapshot!(refused(World::with_secrets(), &["--yes"], 78), @r"
     $ mqctl expose prodmq --yes   [exit 78]
@@ -225,7 +225,7 @@ fn explains_each_rejection() {
     ");
     let world = World::installed();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"patch","resource":"services"}},"status":{"allowed":false}}"#;
-    world.rule("kubectl * create *", 0, denied, "");
+    world.respond("kubectl * create *", 0, denied, "");
     assert_snapshot!(refused(world, &["--yes"], 77), @"
     $ mqctl expose prodmq --yes   [exit 77]
     error: not permitted in namespace `rabbitmq`: patch services; nothing was changed

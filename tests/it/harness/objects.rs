@@ -63,7 +63,7 @@ pub fn named(kind: &str, name: &str) -> Value {
 }
 
 /// Returns the Lease of an mqctl process on another computer, valid for this many seconds.
-pub fn lease_elsewhere(seconds: u64) -> Value {
+pub fn foreign_lease(seconds: u64) -> Value {
     json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": {
@@ -89,7 +89,7 @@ pub fn secret(cookie: &str, password: &str) -> Value {
 
 /// Sets the credentials of the brokers if they differ from the Secret. Without a cookie, the brokers use that of the
 /// Secret.
-pub fn runs_with(cookie: Option<&str>, password: &str, started_with: &str) -> Value {
+pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &str) -> Value {
     let mut runs = json!({"password": base64(password), "started-with": base64(started_with)});
     if let Some(cookie) = cookie {
         runs["erlang-cookie"] = base64(cookie).into();
@@ -98,7 +98,7 @@ pub fn runs_with(cookie: Option<&str>, password: &str, started_with: &str) -> Va
 }
 
 /// Returns the answer of a healthy broker. The fake kubectl adds the hash of the cookie and the result of the login.
-pub fn answer(pod: &str) -> Value {
+pub fn broker_status(pod: &str) -> Value {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
     json!({
         "node": node(pod), "running": true, "version": "4.3.6", "khepri": true,

@@ -122,9 +122,9 @@ pub fn history(revisions: &[(&str, &str)]) -> String {
 
 /// Sets the answers of Helm for this release, after existing ones.
 pub fn answers(world: &World, family: &Family, history: &str) {
-    world.rule("helm history prodmq *", 0, history, "");
-    world.rule("helm get values * --all *", 0, &family.all().to_string(), "");
-    world.rule("helm get values *", 0, &family.given.to_string(), "");
+    world.respond("helm history prodmq *", 0, history, "");
+    world.respond("helm get values * --all *", 0, &family.all().to_string(), "");
+    world.respond("helm get values *", 0, &family.given.to_string(), "");
     world.write("cluster/manifest", &family.manifest("prodmq"));
 }
 
@@ -135,7 +135,7 @@ pub fn bare(family: &Family) -> World {
     symlink(CHARTS, world.path("work/charts")).unwrap();
     world.object("release", &release(family.version));
     world.object("secret.prodmq", &Family::own_secret());
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, PASSWORD));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
     let mut set = family.stateful_set("prodmq");
     set["metadata"]["generation"] = 1.into();
     set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});

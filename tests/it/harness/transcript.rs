@@ -48,21 +48,23 @@ impl Recorded {
         }
     }
 
-    pub fn reads(&self) -> bool {
+    pub fn is_read(&self) -> bool {
         let tells = ["change_password", "import_raw", "src-uri", "parameters:clear"]
             .iter()
             .any(|word| self.stdin.contains(word));
         if tells || self.args.iter().any(|arg| arg == "enable_feature_flag") {
             return false;
         }
-        if self.acts_on_a_node() {
+        if self.changes_a_broker() {
             return false;
         }
-        READS.contains(&self.verb()) || self.reviews() || self.args.iter().any(|arg| arg.starts_with("--dry-run"))
+        READS.contains(&self.verb())
+            || self.is_access_review()
+            || self.args.iter().any(|arg| arg.starts_with("--dry-run"))
     }
 
     /// Returns whether a recovery changes something inside a container.
-    fn acts_on_a_node(&self) -> bool {
+    fn changes_a_broker(&self) -> bool {
         let fed = [
             "rabbit_table:force_load",
             "touch \"$dir/force_load\"",
@@ -77,12 +79,12 @@ impl Recorded {
     }
 
     /// Returns whether the command is a permission check. It uses `create`, but stores nothing.
-    fn reviews(&self) -> bool {
+    fn is_access_review(&self) -> bool {
         self.stdin.contains("\"kind\":\"SelfSubjectAccessReview\"")
     }
 
     /// Returns whether the command changes only the Lease.
-    pub fn is_about_the_lease(&self) -> bool {
+    pub fn is_lease_call(&self) -> bool {
         let removes = self.verb() == "delete" && self.args.iter().any(|arg| arg == "--raw");
         let renews = self.verb() == "patch" && self.args.iter().any(|arg| arg == "lease");
         let creates = self.stdin.contains("\"kind\":\"Lease\"") && !self.stdin.contains("\"kind\":\"Secret\"");
@@ -90,7 +92,7 @@ impl Recorded {
     }
 
     /// Returns the standard input, or a description if it is long.
-    fn fed(&self) -> String {
+    fn describe_stdin(&self) -> String {
         if self.stdin.starts_with("T = fun") {
             return "(the question to a broker)".to_owned();
         }
@@ -131,7 +133,7 @@ impl Recorded {
         }
         match json["items"].as_array() {
             Some(items) if self.stdin.contains("mqctl/reader") => format!("({} pods that read volumes)", items.len()),
-            Some(items) if self.reviews() => format!("({} access reviews)", items.len()),
+            Some(items) if self.is_access_review() => format!("({} access reviews)", items.len()),
             _ => serde_json::to_string_pretty(&json).unwrap(),
         }
     }
@@ -140,7 +142,7 @@ impl Recorded {
 impl fmt::Display for Recorded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.program, shell_words::join(&self.args))?;
-        for line in self.fed().lines() {
+        for line in self.describe_stdin().lines() {
             write!(f, "\n  < {line}")?;
         }
         Ok(())
@@ -148,42 +150,42 @@ impl fmt::Display for Recorded {
 }
 
 /// Sorts adjacent reads. Changes stay in their position.
-pub fn in_order(mut calls: Vec<Recorded>) -> Vec<Recorded> {
-    calls.chunk_by_mut(|a, b| a.reads() && b.reads()).for_each(<[Recorded]>::sort);
+pub fn sort_reads(mut calls: Vec<Recorded>) -> Vec<Recorded> {
+    calls.chunk_by_mut(|a, b| a.is_read() && b.is_read()).for_each(<[Recorded]>::sort);
     calls
 }
 
 impl Transcript {
     pub fn changes(&self) -> Vec<&Recorded> {
-        self.calls.iter().filter(|call| !call.reads()).collect()
+        self.calls.iter().filter(|call| !call.is_read()).collect()
     }
 
     /// Returns the commands of the plan, without those for the Lease.
-    pub fn work(&self) -> Vec<&Recorded> {
-        self.calls.iter().filter(|call| !call.reads() && !call.is_about_the_lease()).collect()
+    pub fn plan_changes(&self) -> Vec<&Recorded> {
+        self.calls.iter().filter(|call| !call.is_read() && !call.is_lease_call()).collect()
     }
 
     /// Returns the subcommands that change something, in order.
     pub fn changing_verbs(&self) -> Vec<&str> {
-        self.work().iter().map(|call| call.verb()).collect()
+        self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
     /// Checks that no command changed the cluster and no file was written.
     #[track_caller]
-    pub fn changed_nothing(&self) {
+    pub fn assert_unchanged(&self) {
         // The built-in chart in the cache is there for helm to read.
         let wrote = self.wrote.iter().any(|file| !file.starts_with("home/.cache/"));
         assert!(self.changes().is_empty() && !wrote, "something was changed:\n{self}");
     }
 
     #[track_caller]
-    pub fn ended(self, code: i32) -> Self {
+    pub fn assert_exit(self, code: i32) -> Self {
         assert_eq!(self.code, Some(code), "{self}");
         self
     }
 
     /// Returns only the output, for errors.
-    pub fn words(&self) -> String {
+    pub fn output(&self) -> String {
         let mut text = format!("$ {}   [exit {}]\n", self.line, self.code.unwrap());
         text.push_str(&self.stdout);
         text.push_str(&self.stderr);
@@ -205,7 +207,7 @@ impl fmt::Display for Transcript {
             text.lines().try_for_each(|line| writeln!(f, "{name} | {line}").map(drop))?;
         }
         for (number, call) in self.calls.iter().enumerate() {
-            writeln!(f, "{}. {} {call}", number + 1, if call.reads() { "reads" } else { "CHANGES" })?;
+            writeln!(f, "{}. {} {call}", number + 1, if call.is_read() { "reads" } else { "CHANGES" })?;
         }
         self.wrote.iter().try_for_each(|file| writeln!(f, "wrote {file}"))
     }

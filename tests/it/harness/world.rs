@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::objects;
-use crate::harness::transcript::{Recorded, Transcript, in_order};
+use crate::harness::transcript::{Recorded, Transcript, sort_reads};
 use crate::program;
 
 pub struct World {
@@ -62,7 +62,7 @@ impl World {
 
     fn chart_pod(&self, pod: &str) {
         self.chart(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
-        self.chart(&format!("answer.{pod}"), &objects::answer(pod));
+        self.chart(&format!("answer.{pod}"), &objects::broker_status(pod));
         let claim = format!("data-{pod}");
         self.chart(&format!("persistentvolumeclaim.{claim}"), &objects::claim(&claim));
     }
@@ -131,28 +131,28 @@ impl World {
     }
 
     /// Makes the next matching commands fail, this many times.
-    pub fn fails(&self, pattern: &str, times: usize, stderr: &str) {
+    pub fn fail_times(&self, pattern: &str, times: usize, stderr: &str) {
         let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.rule(pattern, 1, "", stderr);
+        self.respond(pattern, 1, "", stderr);
         self.write(&format!("rules/{number}/times"), &format!("{times}\n"));
     }
 
     /// Sets the output of the next matching command only.
-    pub fn once(&self, pattern: &str, stdout: &str) {
+    pub fn respond_once(&self, pattern: &str, stdout: &str) {
         let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.rule(pattern, 0, stdout, "");
+        self.respond(pattern, 0, stdout, "");
         self.write(&format!("rules/{number}/times"), "1\n");
     }
 
     /// Truncates the output of matching commands.
-    pub fn cuts(&self, pattern: &str) {
+    pub fn truncate_output(&self, pattern: &str) {
         let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.rule(pattern, 0, "", "");
+        self.respond(pattern, 0, "", "");
         self.write(&format!("rules/{number}/half"), "");
     }
 
     /// Sets the result of all matching commands.
-    pub fn rule(&self, pattern: &str, code: i32, stdout: &str, stderr: &str) {
+    pub fn respond(&self, pattern: &str, code: i32, stdout: &str, stderr: &str) {
         let number = fs::read_dir(self.path("rules")).unwrap().count();
         let rule = format!("rules/{number}");
         fs::create_dir(self.path(&rule)).unwrap();
@@ -169,17 +169,17 @@ pub const SECRETS_FILE: &str = "work/profiles/prodmq.secrets.yaml";
 impl World {
     /// Returns a command with only this environment, and without a terminal.
     pub fn command(&self, args: &[&str]) -> Command {
-        self.surround(Command::new(program::mqctl()), args)
+        self.isolate(Command::new(program::mqctl()), args)
     }
 
     /// Returns a shell in this environment. `$0` is mqctl, and `$@` are its arguments.
     pub fn shell(&self, script: &str, args: &[&str]) -> Command {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", script]).arg(program::mqctl());
-        self.surround(shell, args)
+        self.isolate(shell, args)
     }
 
-    fn surround(&self, mut command: Command, args: &[&str]) -> Command {
+    fn isolate(&self, mut command: Command, args: &[&str]) -> Command {
         command.args(args).env_clear().current_dir(self.path("work"));
         command.env("PATH", self.path("bin")).env("HOME", self.path("home"));
         command.env("KUBECONFIG", self.path("home/kubeconfig")).env("TERM", "xterm");
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Waits until mqctl and all its child processes have ended, because all of them keep the pipe open.
-    pub fn run_to_the_last_child(&self, args: &[&str]) -> Transcript {
+    pub fn run_with_children(&self, args: &[&str]) -> Transcript {
         self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null", args))
     }
 
@@ -204,7 +204,7 @@ impl World {
     #[track_caller]
     pub fn run_killed(&self, moment: &str, pattern: &str, args: &[&str]) -> Transcript {
         self.write(moment, &format!("{pattern}\n"));
-        let run = self.run_to_the_last_child(args);
+        let run = self.run_with_children(args);
         assert_eq!(run.code, Some(128 + 9), "{moment} {pattern}: mqctl was not killed\n{run}");
         run
     }
@@ -216,10 +216,10 @@ impl World {
         let transcript = Transcript {
             line: format!("mqctl {}", shell_words::join(args)),
             code: output.status.code(),
-            stdout: self.steady(&output.stdout),
-            stderr: self.steady(&output.stderr),
+            stdout: self.normalize(&output.stdout),
+            stderr: self.normalize(&output.stderr),
             calls: self.calls(),
-            wrote: self.wrote_since(&before),
+            wrote: self.written_since(&before),
         };
         let unforeseen = fs::read_to_string(self.path("unforeseen")).unwrap_or_default();
         assert!(unforeseen.is_empty(), "the stand-in did not foresee {unforeseen}\n{transcript}");
@@ -233,29 +233,29 @@ impl World {
         // A child that was killed with its mqctl may have left a call half recorded.
         let whole =
             (1..=count).map(|number| folder.join(number.to_string())).filter(|call| call.join("stdin").exists());
-        let calls = whole.map(|call| self.steady_call(Recorded::read(&call))).collect();
+        let calls = whole.map(|call| self.normalize_call(Recorded::read(&call))).collect();
         fs::remove_dir_all(&folder).unwrap();
         fs::create_dir(&folder).unwrap();
-        in_order(calls)
+        sort_reads(calls)
     }
 
-    fn steady_call(&self, call: Recorded) -> Recorded {
-        let steady = |text: &String| self.steady(text.as_bytes());
-        Recorded { args: call.args.iter().map(steady).collect(), stdin: steady(&call.stdin), ..call }
+    fn normalize_call(&self, call: Recorded) -> Recorded {
+        let normalize = |text: &String| self.normalize(text.as_bytes());
+        Recorded { args: call.args.iter().map(normalize).collect(), stdin: normalize(&call.stdin), ..call }
     }
 
     /// Removes everything that differs between runs and builds.
-    fn steady(&self, bytes: &[u8]) -> String {
+    fn normalize(&self, bytes: &[u8]) -> String {
         let text = String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
         let text = text.replace(&*CHART_DIGEST, "CHART");
-        let steady = |line| without_date(&without_unsteady(&without_time(line)));
-        let lines: Vec<String> = text.split('\n').map(steady).collect();
+        let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
+        let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")
     }
 }
 
 /// JSON fields that differ between runs: digests, and the holder of the Lease.
-const UNSTEADY: [(&str, &str); 7] = [
+const VARYING_FIELDS: [(&str, &str); 7] = [
     ("mqctl/values", "VALUES"),
     ("mqctl/machine", "MACHINE"),
     ("mqctl/pid", "PID"),
@@ -265,8 +265,8 @@ const UNSTEADY: [(&str, &str); 7] = [
     ("renewTime", "NOW"),
 ];
 
-fn without_unsteady(line: &str) -> String {
-    UNSTEADY.iter().fold(line.to_owned(), |line, (key, word)| {
+fn without_varying_fields(line: &str) -> String {
+    VARYING_FIELDS.iter().fold(line.to_owned(), |line, (key, word)| {
         let before = format!("\"{key}\":\"");
         match line.split_once(&before).and_then(|(head, tail)| Some((head, tail.split_once('"')?.1))) {
             Some((head, tail)) => format!("{head}{before}{word}\"{tail}"),
@@ -307,14 +307,14 @@ impl World {
     }
 
     /// Lists new and changed files with their mode. The files of the chart are one entry.
-    fn wrote_since(&self, before: &BTreeMap<String, Vec<u8>>) -> Vec<String> {
+    fn written_since(&self, before: &BTreeMap<String, Vec<u8>>) -> Vec<String> {
         let new = self.files().into_iter().filter(|(file, bytes)| before.get(file) != Some(bytes));
-        let mut wrote: Vec<String> = new.map(|(file, _)| self.in_words(&file)).collect();
+        let mut wrote: Vec<String> = new.map(|(file, _)| self.describe_file(&file)).collect();
         wrote.dedup();
         wrote
     }
 
-    fn in_words(&self, file: &str) -> String {
+    fn describe_file(&self, file: &str) -> String {
         if file.contains(".cache/mqctl/charts/builtin-") {
             return "home/.cache/mqctl/charts (the built-in chart)".to_owned();
         }

@@ -10,8 +10,8 @@ use crate::init::world;
 fn reports_an_unreachable_cluster() {
     let world = world();
     let words = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
-    world.rule("kubectl *", 1, "", words);
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
+    world.respond("kubectl *", 1, "", words);
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r"
     $ mqctl init prodmq --yes   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
@@ -33,8 +33,8 @@ fn reports_an_unreachable_cluster() {
 fn reports_missing_programs() {
     let world = world();
     ["bin/kubectl", "bin/helm"].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -53,7 +53,7 @@ fn reports_a_profile_of_the_same_name_elsewhere() {
     std::fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/prodmq.yaml", crate::harness::world::PROFILE);
     let warning = |args: &[&str]| {
-        let run = world.run(&[&["init", "prodmq", "--dry-run"], args].concat()).ended(0);
+        let run = world.run(&[&["init", "prodmq", "--dry-run"], args].concat()).assert_exit(0);
         run.stdout
             .lines()
             .filter(|line| line.starts_with("warning: "))
@@ -69,8 +69,8 @@ fn reports_a_profile_of_the_same_name_elsewhere() {
 /// Returns the output of `init` if the cluster answers like this.
 fn told(pattern: &str, code: i32, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
     let world = world();
-    world.rule(pattern, code, stdout, stderr);
-    world.run(&[&["init", "prodmq", "--dry-run"], flags].concat()).ended(0)
+    world.respond(pattern, code, stdout, stderr);
+    world.run(&[&["init", "prodmq", "--dry-run"], flags].concat()).assert_exit(0)
 }
 
 #[test]
@@ -79,10 +79,10 @@ fn reports_what_an_install_would_need() {
     assert!(old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"), "{old}");
     let none = told("kubectl * namespaces,storageclasses *", 0, r#"{"items":[]}"#, "", &[]);
     assert!(none.stdout.contains("the cluster has no default StorageClass; available: none"), "{none}");
-    let class = world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).ended(0);
+    let class = world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).assert_exit(0);
     let said = "warning: `storage.class`: the cluster has no StorageClass `quick`; available: fast, standard";
     assert!(class.stdout.contains(said), "{class}");
-    let even = world().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).ended(0);
+    let even = world().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).assert_exit(0);
     assert!(even.stdout.contains("warning: `replicas`: 2 brokers tolerate no more"), "{even}");
 }
 
@@ -95,7 +95,7 @@ fn reports_missing_permissions() {
     };
     let answers = [denied("create", "statefulsets"), denied("create", "namespaces")].join("\n");
     let run = told("kubectl * create *", 0, &answers, "", &[]);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -110,10 +110,11 @@ fn reports_missing_permissions() {
 
 #[test]
 fn reports_all_invalid_flags() {
-    let run = world().run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"]).ended(64);
-    run.changed_nothing();
+    let run =
+        world().run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"]).assert_exit(64);
+    run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes --replicas 12 --size 8GB -n A_b   [exit 64]
     error: these options are invalid; nothing was changed
       `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends, found `A_b`
@@ -126,12 +127,12 @@ fn reports_all_invalid_flags() {
 #[test]
 fn rejects_invalid_names() {
     for name in ["Prod", "../prodmq", "prodmq.yaml", "", "a/b"] {
-        let run = world().run(&["init", name, "--yes"]).ended(64);
-        run.changed_nothing();
+        let run = world().run(&["init", name, "--yes"]).assert_exit(64);
+        run.assert_unchanged();
         assert!(run.stderr.contains("cannot be the name of a profile: expected 1 to 40 of a-z"), "{run}");
     }
-    let run = world().run(&["init", "--yes"]).ended(64);
-    assert_snapshot!(run.words(), @r"
+    let run = world().run(&["init", "--yes"]).assert_exit(64);
+    assert_snapshot!(run.output(), @r"
     $ mqctl init --yes   [exit 64]
     error: no profile name given, and mqctl runs non-interactively
     hint: mqctl init prodmq --yes
@@ -140,13 +141,13 @@ fn rejects_invalid_names() {
 
 #[test]
 fn requires_yes_without_a_terminal() {
-    let run = world().run(&["init", "prodmq"]).ended(64);
-    run.changed_nothing();
+    let run = world().run(&["init", "prodmq"]).assert_exit(64);
+    run.assert_unchanged();
     assert!(run.stderr.contains("init needs confirmation, but mqctl runs non-interactively"), "{run}");
 }
 
 #[test]
 fn rejects_a_context_that_contradicts_the_flag() {
-    let run = world().run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"]).ended(78);
-    run.changed_nothing();
+    let run = world().run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"]).assert_exit(78);
+    run.assert_unchanged();
 }

@@ -26,7 +26,7 @@ fn whole_file(chart: &str, changes: &Value) -> Value {
 fn keeps_only_the_changed_lines_of_a_whole_values_file() {
     let values = |family: &Family, init: &[&str]| {
         let world = plain(family);
-        let run = world.run(init).ended(0);
+        let run = world.run(init).assert_exit(0);
         assert!(!run.stderr.contains("is left out"), "{run}");
         fields(&world).split_once("values:").unwrap().1.to_owned()
     };

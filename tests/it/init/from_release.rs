@@ -33,7 +33,7 @@ fn canaries(world: &World, run: &Transcript) {
 #[test]
 fn creates_a_profile_from_a_stable_release() {
     let world = plain(&stable());
-    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).ended(0);
+    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).assert_exit(0);
     canaries(&world, &run);
     assert_snapshot!(fields(&world), @"
     format: 1
@@ -58,7 +58,7 @@ fn creates_a_profile_from_a_stable_release() {
       service:
         type: LoadBalancer
     ");
-    let run = plain(&stable()).run(&STABLE).ended(0);
+    let run = plain(&stable()).run(&STABLE).assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl upgrade prodmq
@@ -159,9 +159,9 @@ fn creates_a_profile_from_a_stable_release() {
 fn creates_a_profile_from_a_bitnami_release() {
     let world = plain(&bitnami());
     let init = ["init", "prodmq", "--from-release", "prodmq", "-n", "rabbitmq", "--chart", "./charts/bitnami-like"];
-    let dry = world.run(&[&init[..], &["--dry-run"]].concat()).ended(0);
-    dry.changed_nothing();
-    assert_snapshot!(dry.words(), @"
+    let dry = world.run(&[&init[..], &["--dry-run"]].concat()).assert_exit(0);
+    dry.assert_unchanged();
+    assert_snapshot!(dry.output(), @"
     $ mqctl init prodmq --from-release prodmq -n rabbitmq --chart ./charts/bitnami-like --dry-run   [exit 0]
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
@@ -170,7 +170,7 @@ fn creates_a_profile_from_a_bitnami_release() {
       3  changes   prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
       4  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     ");
-    let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).ended(0);
+    let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);
     canaries(&world, &run);
     assert_snapshot!(fields(&world), @"
     format: 1
@@ -200,10 +200,10 @@ fn creates_a_profile_from_a_bitnami_release() {
 #[test]
 fn second_run_changes_nothing() {
     let world = plain(&stable());
-    world.run(&STABLE).ended(0);
-    let run = world.run(&STABLE).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    world.run(&STABLE).assert_exit(0);
+    let run = world.run(&STABLE).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --from-release prodmq --chart ./charts/stable-like --yes   [exit 0]
     test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml matches the release, and its credentials are stored in the secrets file and the Secret
     ");
@@ -215,9 +215,9 @@ fn resumes_after_a_kill_at_any_call() {
         for moment in ["kill/before", "kill/after"] {
             let world = plain(&stable());
             world.run_killed(moment, pattern, &STABLE);
-            let run = world.run(&STABLE).ended(0);
+            let run = world.run(&STABLE).assert_exit(0);
             canaries(&world, &run);
-            world.run(&["credentials", "verify", "prodmq"]).ended(0);
+            world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
         }
     }
 }
@@ -234,7 +234,7 @@ fn ignores_values_of_a_failed_revision() {
     });
     let chart = "rabbitmq-6.18.2";
     answers(&world, &stable(), &history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]));
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     let revision =
         |call: &&crate::harness::transcript::Recorded| call.args.windows(2).any(|two| two == ["--revision", "2"]);
     let gets: Vec<_> = run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
@@ -249,7 +249,7 @@ fn brokers_decide_between_two_passwords() {
     let mut family = stable();
     family.given["rabbitmq"]["password"] = "never-was-true".into();
     let world = plain(&family);
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
     nowhere("never-was-true", &run);
 }
@@ -259,9 +259,9 @@ fn brokers_decide_between_two_passwords() {
 fn confirms_credentials_from_values() {
     let world = plain(&stable());
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&[&STABLE[..], &["--dry-run"]].concat()).ended(0);
+    let run = world.run(&[&STABLE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(run.stdout.contains("Erlang cookie and password from the release's values"), "{run}");
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
 }
 
@@ -273,7 +273,7 @@ fn removes_and_lists_other_secrets_in_values() {
     family.given["rabbitmq"]["env"] = json!({"API_TOKEN": "other-canary", "LANG": "C"});
     family.given["note"] = format!("it is {PASSWORD}").into();
     let world = plain(&family);
-    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).ended(0);
+    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).assert_exit(0);
     canaries(&world, &run);
     nowhere("other-canary", &run);
     assert!(!text(&world, FILE).contains("other-canary") && text(&world, FILE).contains("LANG: C"), "{run}");
@@ -291,12 +291,12 @@ fn removes_and_lists_other_secrets_in_values() {
 fn reports_credentials_that_no_broker_can_confirm() {
     let world = plain(&stable());
     ["prodmq-1", "prodmq-2"].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
-    let mut waiting = objects::answer("prodmq-0");
+    let mut waiting = objects::broker_status("prodmq-0");
     waiting["running"] = false.into();
     waiting["login"] = Value::Null;
     world.object("answer.prodmq-0", &waiting);
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(
         run.stderr.contains("warning: no broker has booted yet, so mqctl could not test the adopted credentials\n"),
@@ -310,17 +310,17 @@ fn reports_credentials_that_no_broker_can_confirm() {
 fn creates_the_profile_folder() {
     let world = plain(&stable());
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(fields(&world).contains("ref: ../charts/stable-like\n"), "{run}");
-    world.run(&["credentials", "verify", "prodmq"]).ended(0);
+    world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
 }
 
 /// Shells complete the name of a folder this way, and Helm accepts it.
 #[test]
 fn accepts_a_chart_folder_without_a_leading_dot() {
     let world = plain(&stable());
-    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", "charts/stable-like", "--yes"]).ended(0);
+    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", "charts/stable-like", "--yes"]).assert_exit(0);
     assert!(fields(&world).contains("ref: ../charts/stable-like\n"), "{}", fields(&world));
 }
 
@@ -331,7 +331,7 @@ fn detects_the_family_of_a_packed_chart_from_release_values() {
     world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.16\n");
     world.write("shown.values", "");
     let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./rabbitmq-16.0.16.tgz", "--yes"];
-    world.run(&init).ended(0);
+    world.run(&init).assert_exit(0);
     assert!(
         fields(&world).contains("chart:\n  ref: ../rabbitmq-16.0.16.tgz\n  version: 16.0.16\n  dialect: bitnami\n")
     );
@@ -343,7 +343,7 @@ fn keeps_parallel_pod_management() {
     let world = plain(&stable());
     let set = text(&world, "cluster/statefulset.prodmq").replace("OrderedReady", "Parallel");
     world.write("cluster/statefulset.prodmq", &set);
-    world.run(&STABLE).ended(0);
+    world.run(&STABLE).assert_exit(0);
     assert!(fields(&world).contains("\n  podManagementPolicy: Parallel"), "{}", fields(&world));
 }
 
@@ -351,11 +351,11 @@ fn keeps_parallel_pod_management() {
 fn accepts_a_profile_name_other_than_the_release() {
     let world = plain(&stable());
     let init = ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
-    let run = world.run(&init).ended(0);
+    let run = world.run(&init).assert_exit(0);
     assert!(text(&world, "work/profiles/shop.yaml").contains("\nrelease: prodmq "), "{run}");
     assert_eq!(
         run.stdout.lines().next().unwrap(),
         "profiles/shop.yaml is written.   mqctl plan shop     mqctl upgrade shop"
     );
-    world.run(&["credentials", "verify", "shop"]).ended(0);
+    world.run(&["credentials", "verify", "shop"]).assert_exit(0);
 }

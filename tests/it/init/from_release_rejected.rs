@@ -11,8 +11,8 @@ use crate::harness::world::{SECRETS_FILE, World};
 
 #[track_caller]
 fn refused(world: &World, args: &[&str], code: i32) -> String {
-    let run = world.run(args).ended(code);
-    run.changed_nothing();
+    let run = world.run(args).assert_exit(code);
+    run.assert_unchanged();
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
     run.stderr
 }
@@ -21,7 +21,7 @@ fn refused(world: &World, args: &[&str], code: i32) -> String {
 fn rejects_a_missing_release() {
     let world = plain(&stable());
     let init = ["init", "prodmq", "--from-release", "rabbit", "--chart", "./charts/stable-like", "--yes"];
-    world.rule("helm history rabbit *", 1, "", "Error: release: not found");
+    world.respond("helm history rabbit *", 1, "", "Error: release: not found");
     assert_snapshot!(refused(&world, &init, 78), @"
     error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: prodmq; nothing was changed
     hint: helm list --all-namespaces   # then add --namespace NAME
@@ -49,7 +49,7 @@ fn rejects_a_release_without_rabbitmq() {
 #[test]
 fn rejects_a_cluster_of_the_operator() {
     let world = World::new();
-    world.rule("helm history *", 1, "", "Error: release: not found");
+    world.respond("helm history *", 1, "", "Error: release: not found");
     let owner = json!([{"kind": "RabbitmqCluster", "name": "prodmq"}]);
     world.object(
         "statefulset.prodmq-server",
@@ -136,7 +136,7 @@ fn rejects_a_missing_or_different_chart() {
 #[test]
 fn quotes_helm_if_the_chart_is_unknown() {
     let world = bare(&stable());
-    world.rule("helm show *", 1, "", "Error: repo stable not found");
+    world.respond("helm show *", 1, "", "Error: repo stable not found");
     answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
     let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
     assert_snapshot!(refused(&world, &init, 69), @"
@@ -147,9 +147,9 @@ fn quotes_helm_if_the_chart_is_unknown() {
 
 #[test]
 fn rejects_flags_that_the_release_determines() {
-    let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).ended(64);
+    let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");
-    let run = plain(&stable()).run(&["init", "prodmq", "--chart", "./charts/stable-like"]).ended(64);
+    let run = plain(&stable()).run(&["init", "prodmq", "--chart", "./charts/stable-like"]).assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("--from-release"), "{run}");
     assert!(
         refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64).contains("--from-release")
@@ -201,7 +201,7 @@ fn keeps_an_existing_profile_with_other_content() {
     );
     assert!(said.contains("add --force to replace it"), "{said}");
     assert_eq!(text(&world, FILE), before);
-    world.run(&[&STABLE[..], &["--force"]].concat()).ended(0);
+    world.run(&[&STABLE[..], &["--force"]].concat()).assert_exit(0);
     assert!(text(&world, FILE).contains("stable-like"));
 }
 
@@ -216,7 +216,7 @@ fn rejects_a_statefulset_with_an_unexpected_name() {
 #[test]
 fn rejects_unconfirmed_passwords() {
     let world = plain(&stable());
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), "changed-by-hand", PASSWORD));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), "changed-by-hand", PASSWORD));
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
     hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
@@ -251,7 +251,7 @@ fn rejects_unknown_credentials_without_running_brokers() {
 fn replaces_and_backs_up_an_old_secrets_file() {
     let world = plain(&stable());
     world.secrets_file("ANOTHERCOOKIE", "another-password");
-    let run = world.run(&STABLE).ended(0);
+    let run = world.run(&STABLE).assert_exit(0);
     assert!(text(&world, SECRETS_FILE).contains(PASSWORD), "{run}");
     assert!(run.wrote.iter().any(|file| file.starts_with("work/profiles/old-")), "{run}");
 }
@@ -259,7 +259,7 @@ fn replaces_and_backs_up_an_old_secrets_file() {
 #[test]
 fn names_missing_permissions() {
     let world = plain(&stable());
-    world.rule(
+    world.respond(
         "kubectl * get statefulsets *",
         1,
         "",
@@ -272,7 +272,7 @@ fn names_missing_permissions() {
 #[test]
 fn never_quotes_values_from_helm_output() {
     let world = bare(&stable());
-    world.rule("helm get values *", 0, &Value::from(PASSWORD).to_string(), "");
+    world.respond("helm get values *", 0, &Value::from(PASSWORD).to_string(), "");
     answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
     let said = refused(&world, &STABLE, 1);
     assert!(said.contains("`helm get values` printed no valid JSON"), "{said}");

@@ -100,22 +100,22 @@ fn creates_a_profile_from_flags() {
 #[test]
 fn install_accepts_the_new_profile() {
     let world = world();
-    world.run(&["init", "prodmq", "--yes"]).ended(0);
+    world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     let secrets = read(&world, SECRETS_FILE);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
     assert_eq!(read(&world, SECRETS_FILE), secrets);
-    world.run(&["status", "prodmq"]).ended(0);
+    world.run(&["status", "prodmq"]).assert_exit(0);
 }
 
 #[test]
 fn second_run_changes_nothing() {
     let world = world();
     let flags = ["init", "prodmq", "--yes", "--size", "20Gi"];
-    world.run(&flags).ended(0);
-    let run = world.run(&flags).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    world.run(&flags).assert_exit(0);
+    let run = world.run(&flags).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes --size 20Gi   [exit 0]
     test / rabbitmq / prodmq     nothing to write: profiles/prodmq.yaml is up to date
     ");
@@ -123,9 +123,9 @@ fn second_run_changes_nothing() {
 
 #[test]
 fn dry_run_prints_the_plan() {
-    let run = world().run(&["init", "prodmq", "--dry-run", "-n", "shop"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world().run(&["init", "prodmq", "--dry-run", "-n", "shop"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
     test / shop / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -134,13 +134,13 @@ fn dry_run_prints_the_plan() {
       3  changes   prodmq.secrets.yaml   Erlang cookie and password: generated, 32 characters, mode 0600
       4  changes   namespace shop        new
     ");
-    let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).ended(0).json();
+    let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&json["kind"], &json["verb"], &json["changes"]), (&json!("Plan"), &json!("init"), &json!(true)));
 }
 
 #[test]
 fn prints_the_report_as_json() {
-    let report = world().run(&["init", "prodmq", "--yes", "-o", "json"]).ended(0).json();
+    let report = world().run(&["init", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
     let done: Vec<&str> =
         report["done"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap()).collect();
     let files = ["profiles/prodmq.yaml written", "profiles/.gitignore written", "prodmq.secrets.yaml written"];
@@ -158,9 +158,9 @@ fn with_other() -> World {
 #[test]
 fn keeps_an_existing_profile_with_other_content() {
     let world = with_other();
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(64);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and differs; nothing was changed
     --- profiles/prodmq.yaml
@@ -173,9 +173,9 @@ fn keeps_an_existing_profile_with_other_content() {
     hint: add --force to replace it
     hint: mqctl inspect prodmq   # shows its settings
     ");
-    let run = world.run(&["init", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -197,11 +197,11 @@ fn keeps_an_existing_profile_with_other_content() {
 #[test]
 fn force_replaces_the_profile_after_consent() {
     let world = with_other();
-    let run = world.run(&["init", "prodmq", "--force"]).ended(64);
-    run.changed_nothing();
+    let run = world.run(&["init", "prodmq", "--force"]).assert_exit(64);
+    run.assert_unchanged();
     assert!(run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"), "{run}");
-    let run = world.run(&["init", "prodmq", "--force", "--yes"]).ended(0);
-    assert_snapshot!(run.words(), @r"
+    let run = world.run(&["init", "prodmq", "--force", "--yes"]).assert_exit(0);
+    assert_snapshot!(run.output(), @r"
     $ mqctl init prodmq --force --yes   [exit 0]
     profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
@@ -225,7 +225,7 @@ fn keeps_an_equivalent_profile_unchanged() {
     let world = world();
     let own = "# by hand\nnamespace: rabbitmq\nformat: 1\nreplicas: 3\n";
     world.profile("prodmq", own);
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.wrote, ["work/profiles/.gitignore (644)", "work/profiles/prodmq.secrets.yaml (600)"]);
     assert_eq!(read(&world, FILE), own);
 }
@@ -234,15 +234,15 @@ fn keeps_an_equivalent_profile_unchanged() {
 fn does_not_print_an_invalid_profile() {
     let world = world();
     world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {}}}\n", objects::PASSWORD));
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(64);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(64);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
     hint: add --force to replace it
     hint: mqctl inspect prodmq   # shows its errors
     ");
-    let run = world.run(&["init", "prodmq", "--yes", "--force", "-vv"]).ended(0);
+    let run = world.run(&["init", "prodmq", "--yes", "--force", "-vv"]).assert_exit(0);
     assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
 }
 
@@ -251,7 +251,7 @@ fn never_replaces_existing_secrets() {
     let world = world();
     world.secrets_file(objects::COOKIE, objects::PASSWORD);
     let before = read(&world, SECRETS_FILE);
-    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).ended(0);
+    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert_eq!(read(&world, SECRETS_FILE), before);
     assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
 }
@@ -261,18 +261,18 @@ fn never_replaces_existing_secrets() {
 fn takes_secrets_from_the_cluster() {
     let world = World::installed();
     [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).ended(0);
+    let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
     assert!(!run.stdout.contains(objects::PASSWORD) && !run.stderr.contains(objects::PASSWORD), "{run}");
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn reports_volumes_with_unknown_credentials() {
     let world = World::installed();
     [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["init", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("the Erlang cookie and the password for the existing volumes"), "{run}");
 }
 
@@ -280,7 +280,7 @@ fn reports_volumes_with_unknown_credentials() {
 fn adds_the_rule_to_an_existing_gitignore() {
     let world = world();
     world.write("work/profiles/.gitignore", "*.bak");
-    world.run(&["init", "prodmq", "--yes"]).ended(0);
+    world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(read(&world, "work/profiles/.gitignore"), "*.bak\n*.secrets.yaml\n");
 }
 
@@ -288,8 +288,8 @@ fn adds_the_rule_to_an_existing_gitignore() {
 fn creates_the_namespace_only_if_missing_and_requested() {
     let there = world();
     there.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
-    let left = there.run(&["init", "prodmq", "--yes"]).ended(0);
-    let unwanted = world().run(&["init", "prodmq", "--yes", "--files-only"]).ended(0);
+    let left = there.run(&["init", "prodmq", "--yes"]).assert_exit(0);
+    let unwanted = world().run(&["init", "prodmq", "--yes", "--files-only"]).assert_exit(0);
     for run in [left, unwanted] {
         assert!(run.changes().is_empty() && run.wrote.len() == 3, "{run}");
     }
@@ -298,8 +298,8 @@ fn creates_the_namespace_only_if_missing_and_requested() {
 #[test]
 fn writes_the_profile_to_a_custom_path() {
     let world = world();
-    let run = world.run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"]).ended(0);
-    assert_snapshot!(run.words(), @r"
+    let run = world.run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"]).assert_exit(0);
+    assert_snapshot!(run.output(), @r"
     $ mqctl init --profile mq/shop.yaml --yes --kube-context test   [exit 0]
     mq/shop.yaml is written.   mqctl plan --profile mq/shop.yaml     mqctl install --profile mq/shop.yaml
     test/rabbitmq/shop: init: 4 to change, 0 to destroy
@@ -309,14 +309,14 @@ fn writes_the_profile_to_a_custom_path() {
        0.0s namespace rabbitmq created
     ");
     assert!(read(&world, "work/mq/shop.yaml").contains("\ncontext: test "), "{run}");
-    world.run(&["plan", "--profile", "mq/shop.yaml"]).ended(0);
+    world.run(&["plan", "--profile", "mq/shop.yaml"]).assert_exit(0);
 }
 
 #[test]
 fn writes_generated_secrets_only_to_the_secrets_file() {
     for output in ["text", "json"] {
         let world = world();
-        let run = world.run(&["init", "prodmq", "--yes", "-vv", "-o", output]).ended(0);
+        let run = world.run(&["init", "prodmq", "--yes", "-vv", "-o", output]).assert_exit(0);
         let kept = read(&world, SECRETS_FILE);
         let secrets: Vec<&str> = kept.lines().filter_map(|line| line.split('"').nth(1)).collect();
         assert_eq!(secrets.iter().map(|secret| secret.len()).collect::<Vec<_>>(), [32, 32], "{run}");
@@ -335,11 +335,11 @@ fn resumes_after_a_kill_at_any_call() {
             let world = world();
             world.write(moment, &format!("{pattern}\n"));
             let init = ["init", "prodmq", "--yes"];
-            assert_eq!(world.run_to_the_last_child(&init).code, Some(128 + 9));
+            assert_eq!(world.run_with_children(&init).code, Some(128 + 9));
             let secrets = fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
-            world.run(&init).ended(0);
+            world.run(&init).assert_exit(0);
             assert!(read(&world, SECRETS_FILE).starts_with(&secrets));
-            world.run(&init).ended(0).changed_nothing();
+            world.run(&init).assert_exit(0).assert_unchanged();
         }
     }
 }

@@ -81,7 +81,7 @@ fn writes_each_answer_to_the_profile() {
     let text = read(&world, FILE);
     let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nimage:\n  tag: 4.0.5-management\nreplicas: 5\nstorage:\n  class: fast\n  size: 20Gi\ncredentials:\n  username: shop";
     assert_eq!(fields(&text).join("\n"), expected, "{heard}");
-    world.run(&["plan", "prodmq"]).ended(0);
+    world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn ctrl_c_at_any_question_changes_nothing() {
         assert_eq!(code, 130, "{heard}");
         assert!(heard.contains("interrupted; nothing was changed") && heard.contains("\x1b[?25h"), "{heard:?}");
         assert!(
-            world.files() == before && world.calls().iter().all(crate::harness::transcript::Recorded::reads),
+            world.files() == before && world.calls().iter().all(crate::harness::transcript::Recorded::is_read),
             "{heard}"
         );
     }
@@ -204,7 +204,7 @@ fn shows_the_difference_to_an_existing_profile() {
 #[test]
 fn asks_questions_without_a_cluster() {
     let world = with_contexts();
-    world.rule(
+    world.respond(
         "kubectl *",
         1,
         "",

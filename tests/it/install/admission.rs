@@ -7,9 +7,9 @@ use crate::plan::lint::rendered;
 
 /// Sets the answer of the API server to a dry run of the first install.
 fn refused(world: &World, words: &str) -> Transcript {
-    world.rule("kubectl * apply --server-side --dry-run=server *", 1, "", words);
-    let run = world.run(&["plan", "prodmq"]).ended(65);
-    run.changed_nothing();
+    world.respond("kubectl * apply --server-side --dry-run=server *", 1, "", words);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(65);
+    run.assert_unchanged();
     run
 }
 
@@ -43,7 +43,7 @@ fn rejects_invalid_objects_before_any_change() {
     let invalid = "The Service \"prodmq\" is invalid: spec.ports[1].name: Duplicate value: \"amqp\"\n";
     let run = refused(&world, invalid);
     assert!(run.stderr.contains("spec.ports[1].name: Duplicate value: \"amqp\"; nothing was changed"), "{run}");
-    world.run(&["install", "prodmq", "--yes"]).ended(65).changed_nothing();
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(65).assert_unchanged();
 }
 
 /// The API server checks the range of node ports only when it creates the Service.
@@ -52,7 +52,7 @@ fn rejects_node_ports_outside_the_allowed_range() {
     let world = World::with_secrets();
     speak(&world, "bitnami", ", service: {type: NodePort, nodePorts: {amqp: '35600'}}");
     for command in [&["profile", "check", "prodmq"][..], &["plan", "prodmq"]] {
-        let run = world.run(command).ended(0);
+        let run = world.run(command).assert_exit(0);
         assert!(run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"), "{run}");
     }
 }
@@ -64,15 +64,15 @@ fn ignores_policies_of_another_namespace() {
     world.object("next", &rendered("builtin"));
     let policy =
         "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: no\n";
-    world.rule("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", policy);
-    world.run(&["plan", "prodmq"]).ended(0);
+    world.respond("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", policy);
+    world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
 #[test]
 fn checks_the_values_schema_without_helm() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 3.13.7-management-alpine}}\nvalues: {{users: [{{secret: orders, passwordKey: AMQP_PASSWORD}}]}}\n"));
-    let run = world.run(&["profile", "check", "prodmq"]).ended(65);
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(
         run.stderr.contains("`values.users`   unknown key; ") && run.stderr.contains("rabbitmqctl add_user USER"),
@@ -94,7 +94,7 @@ fn with_values(values: &str) -> World {
 
 #[test]
 fn rejects_a_listener_without_a_service_port() {
-    let run = with_tls().run(&["profile", "check", "prodmq"]).ended(0);
+    let run = with_tls().run(&["profile", "check", "prodmq"]).assert_exit(0);
     assert!(run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"), "{run}");
     assert!(run.stderr.contains("extraPorts: [{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"), "{run}");
 }
@@ -108,15 +108,15 @@ fn prints_the_address_of_the_enabled_listener() {
         for object in ["release", "statefulset.prodmq", "service.prodmq", "service.prodmq-headless"] {
             world.remove(&format!("cluster/{object}"));
         }
-        let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+        let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         assert!(run.stdout.contains(address), "{run}");
     }
 }
 
 #[test]
 fn rejects_moving_tls_listeners_to_the_built_in_chart() {
-    let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(
         run.stderr.contains("has listeners with TLS, which the built-in chart does not support; nothing was changed"),
         "{run}"

@@ -134,7 +134,7 @@ fn first_install_uses_existing_secrets() {
 #[test]
 fn generates_and_saves_missing_secrets_first() {
     let world = World::new();
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.wrote, ["home/.cache/mqctl/charts (the built-in chart)", "work/profiles/prodmq.secrets.yaml (600)"]);
     assert_snapshot!(run.stderr, @r"
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
@@ -159,7 +159,7 @@ fn generates_and_saves_missing_secrets_first() {
 
 /// Returns an entry of the applied Secret.
 fn applied(run: &Transcript, key: &str) -> String {
-    let apply = run.work()[0];
+    let apply = run.plan_changes()[0];
     let list: serde_json::Value = serde_json::from_str(&apply.stdin).unwrap();
     let secret = list["items"].as_array().unwrap().iter().find(|o| o["kind"] == "Secret").unwrap();
     secret["data"][key].as_str().unwrap().to_owned()
@@ -178,7 +178,7 @@ fn starts_at_most_five_processes_before_waiting() {
 
 #[test]
 fn prints_the_report_as_json() {
-    let run = World::with_secrets().run(&["install", "prodmq", "--yes", "-o", "json"]).ended(0);
+    let run = World::with_secrets().run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
     let mut report = run.json();
     report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
@@ -219,9 +219,9 @@ fn prints_the_report_as_json() {
 
 #[test]
 fn dry_run_changes_nothing() {
-    let run = World::new().run(&["install", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = World::new().run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -231,15 +231,15 @@ fn dry_run_changes_nothing() {
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
-    let json = World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).ended(0);
-    json.changed_nothing();
+    let json = World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
+    json.assert_unchanged();
     assert_eq!((&json.json()["kind"], &json.json()["changes"]), (&"Plan".into(), &true.into()));
 }
 
 #[test]
 fn reports_that_nothing_changes() {
-    let run = World::installed().run(&["install", "prodmq"]).ended(0);
-    run.changed_nothing();
+    let run = World::installed().run(&["install", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @"test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)");
     assert_eq!(run.calls.len(), 3 + objects::PODS.len(), "each broker is asked whether it accepts the password: {run}");
 }
@@ -248,18 +248,18 @@ fn reports_that_nothing_changes() {
 fn applies_a_changed_profile_with_one_helm_upgrade() {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}values: {{erlangArguments: \"+S 2:2\"}}\n"));
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade"]);
-    assert!(run.work()[0].stdin.contains(r#""erlangArguments":"+S 2:2""#), "{run}");
-    world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+    assert!(run.plan_changes()[0].stdin.contains(r#""erlangArguments":"+S 2:2""#), "{run}");
+    world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn keeps_an_existing_namespace() {
     let world = World::with_secrets();
     world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
-    assert!(!run.work()[0].stdin.contains("Namespace"), "{run}");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    assert!(!run.plan_changes()[0].stdin.contains("Namespace"), "{run}");
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn passes_the_target_to_each_process() {
     let world = World::with_secrets();
     let kubeconfig = world.path("home/kubeconfig");
     let given = ["--kubeconfig", kubeconfig.to_str().unwrap(), "--context", "other", "-n", "elsewhere"];
-    let run = world.run(&[&["install", "prodmq", "--yes"], &given[..]].concat()).ended(0);
+    let run = world.run(&[&["install", "prodmq", "--yes"], &given[..]].concat()).assert_exit(0);
     for call in &run.calls {
         let line = call.args.join(" ");
         let context = if call.program == "helm" { "--kube-context other" } else { "--context other" };
@@ -279,16 +279,16 @@ fn passes_the_target_to_each_process() {
 #[test]
 fn stops_and_reports_at_a_failed_step() {
     let world = World::with_secrets();
-    world.rule("helm upgrade *", 1, "", "Error: INSTALLATION FAILED: no such luck");
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(1);
-    assert_snapshot!(run.words(), @"
+    world.respond("helm upgrade *", 1, "", "Error: INSTALLATION FAILED: no such luck");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(1);
+    assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 1]
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: no such luck
     steps not run: 3 brokers booted, login as user
     ");
-    let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).ended(1).json();
+    let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(1).json();
     assert_eq!(json["failed"]["title"], "helm install");
     assert_eq!(json["notReached"], serde_json::json!(["3 brokers booted", "login as user"]));
 }
@@ -297,8 +297,8 @@ fn stops_and_reports_at_a_failed_step() {
 fn reports_another_helm_operation_as_temporary() {
     let world = World::with_secrets();
     let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
-    world.rule("helm upgrade *", 1, "", words);
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).ended(75).words(), @"
+    world.respond("helm upgrade *", 1, "", words);
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(75).output(), @"
     $ mqctl install prodmq --yes   [exit 75]
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
@@ -319,7 +319,7 @@ fn timeout_report_shows_the_state_of_each_pod() {
     let log = "[pod/prodmq-0/rabbitmq] Starting RabbitMQ 4.0.5\n\
         [pod/prodmq-0/rabbitmq] Waiting for Mnesia tables for 30000 ms, 7 retries left\n";
     world.write("cluster/log.prodmq-0", log);
-    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).ended(75).words(), @r#"
+    assert_snapshot!(world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75).output(), @r#"
     $ mqctl install prodmq --yes --timeout 1s   [exit 75]
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
@@ -343,10 +343,10 @@ fn timeout_report_shows_the_state_of_each_pod() {
 #[test]
 fn checks_brokers_after_the_pods_are_ready() {
     let world = World::with_secrets();
-    let mut foreign = objects::answer("prodmq-2");
+    let mut foreign = objects::broker_status("prodmq-2");
     foreign["cookie"] = "00".repeat(32).into();
     world.chart("answer.prodmq-2", &foreign);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written

@@ -34,7 +34,7 @@ fn by_hand() -> World {
 #[track_caller]
 fn refused(run: &Transcript) -> String {
     assert_eq!(run.code, Some(78), "{run}");
-    run.changed_nothing();
+    run.assert_unchanged();
     run.stderr.clone()
 }
 
@@ -53,8 +53,8 @@ fn finds_existing_objects_before_running_helm() {
 
 #[test]
 fn adopts_existing_objects_on_request() {
-    let plan = by_hand().run(&["install", "prodmq", "--adopt-objects", "--dry-run"]).ended(0);
-    plan.changed_nothing();
+    let plan = by_hand().run(&["install", "prodmq", "--adopt-objects", "--dry-run"]).assert_exit(0);
+    plan.assert_unchanged();
     assert_snapshot!(plan.stdout, @"
     test / rabbitmq / prodmq     adopt existing objects; the change itself is planned after that
 
@@ -62,12 +62,12 @@ fn adopts_existing_objects_on_request() {
                    Service/prodmq is not managed by Helm
     ");
     let world = by_hand();
-    let run = world.run(&ADOPT).ended(0);
+    let run = world.run(&ADOPT).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "create", "upgrade", "annotate"], "{run}");
-    let list: Value = serde_json::from_str(&run.work()[0].stdin).unwrap();
+    let list: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     assert_eq!(list["items"].as_array().unwrap().len(), 1, "this object alone: {list:#}");
     assert_eq!(list["items"][0]["metadata"]["annotations"]["meta.helm.sh/release-name"], "prodmq");
-    assert!(run.work()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
+    assert!(run.plan_changes()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
     assert!(run.stdout.contains("prodmq is ready."), "the install goes on: {run}");
 }
 
@@ -75,8 +75,8 @@ fn adopts_existing_objects_on_request() {
 fn resumes_after_a_kill() {
     let world = by_hand();
     world.write("kill/after", "kubectl * apply --server-side --force-conflicts --field-manager helm *\n");
-    world.run_to_the_last_child(&ADOPT).ended(128 + 9);
-    let run = world.run(&ADOPT).ended(0);
+    world.run_with_children(&ADOPT).assert_exit(128 + 9);
+    let run = world.run(&ADOPT).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
 }
 
@@ -85,11 +85,11 @@ fn resumes_after_a_kill() {
 fn adopts_only_objects_whose_release_is_gone() {
     let left = with_object("service.prodmq", &of_release("Service", "prodmq", "old", "rabbitmq"));
     assert!(refused(&left.run(&["install", "prodmq"])).contains("belongs to the deleted release `old`"));
-    assert_eq!(left.run(&ADOPT).ended(0).changing_verbs()[0], "apply");
+    assert_eq!(left.run(&ADOPT).assert_exit(0).changing_verbs()[0], "apply");
     let lives = with_object("service.prodmq", &of_release("Service", "prodmq", "old", "rabbitmq"));
     let mut old = objects::release("deployed", "3");
     old["name"] = "old".into();
-    lives.rule("helm list --filter ^old$ *", 0, &json!([old]).to_string(), "");
+    lives.respond("helm list --filter ^old$ *", 0, &json!([old]).to_string(), "");
     assert_snapshot!(refused(&lives.run(&ADOPT)), @"
     error: `Service/prodmq` already exists and belongs to the release `old`; nothing was changed
     hint: set another `release` in the profile, or `fullnameOverride` under its `values`
@@ -103,7 +103,7 @@ fn adopts_only_objects_whose_release_is_gone() {
 fn rejects_objects_that_the_chart_cannot_update() {
     let world = by_hand();
     let words = "The Service \"prodmq\" is invalid: spec.clusterIPs[0]: Invalid value: []string{\"None\"}: may not change once set";
-    world.rule("kubectl * apply * --dry-run=server *", 1, "", words);
+    world.respond("kubectl * apply * --dry-run=server *", 1, "", words);
     assert_snapshot!(refused(&world.run(&ADOPT)), @r#"
     error: `Service/prodmq` already exists and is not managed by Helm; the chart cannot replace it: The Service "prodmq" is invalid: spec.clusterIPs[0]: Invalid value: []string{"None"}: may not change once set; nothing was changed
     hint: set another `release` in the profile, or `fullnameOverride` under its `values`
@@ -114,7 +114,7 @@ fn rejects_objects_that_the_chart_cannot_update() {
 #[test]
 fn ignores_objects_of_the_same_release() {
     let world = with_object("service.prodmq", &of_release("Service", "prodmq", "prodmq", "rabbitmq"));
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(!run.changing_verbs().contains(&"apply"), "{run}");
 }
 
@@ -143,7 +143,7 @@ fn lists_all_objects_that_would_block_an_upgrade() {
         world.object(object, &live);
     }
     let words = "Error: UPGRADE FAILED: Unable to continue with update: ServiceAccount \"prodmq\" in namespace \"rabbitmq\" exists and cannot be imported into the current release: invalid ownership metadata; label validation error";
-    world.fails("helm upgrade * --dry-run *", 1, words);
+    world.fail_times("helm upgrade * --dry-run *", 1, words);
     let stderr = refused(&world.run(&["upgrade", "prodmq", "--yes"]));
     assert!(stderr.contains("(and 1 more)") && stderr.contains("mqctl upgrade prodmq --adopt-objects"), "{stderr}");
 }
@@ -154,7 +154,7 @@ fn checks_objects_that_a_new_revision_adds() {
         "{}---\nkind: Service\nmetadata: {{name: prodmq-new}}\n",
         crate::upgrade::DEPLOYED
     ));
-    world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0).changed_nothing();
+    world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
     world.object("service.prodmq-new", &objects::named("Service", "prodmq-new"));
     assert!(refused(&world.run(&["upgrade", "prodmq", "--yes"])).contains("`Service/prodmq-new`"));
 }

@@ -15,7 +15,7 @@ fn put_secret(world: &World) {
 
 #[test]
 fn recreates_the_secret_from_the_secrets_file() {
-    let run = World::with_secrets().run(&AGAIN).ended(0);
+    let run = World::with_secrets().run(&AGAIN).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"]);
     assert!(!run.wrote.iter().any(|file| file.contains("secrets.yaml")), "{run}");
 }
@@ -24,7 +24,7 @@ fn recreates_the_secret_from_the_secrets_file() {
 fn continues_with_helm_if_the_secret_exists() {
     let world = World::with_secrets();
     put_secret(&world);
-    assert_eq!(world.run(&AGAIN).ended(0).changing_verbs(), ["upgrade"]);
+    assert_eq!(world.run(&AGAIN).assert_exit(0).changing_verbs(), ["upgrade"]);
 }
 
 #[test]
@@ -37,10 +37,10 @@ fn clears_a_pending_release_first() {
     ] {
         let world = World::installed();
         world.object("release", &objects::release(status, "1"));
-        let run = world.run(&AGAIN).ended(0);
+        let run = world.run(&AGAIN).assert_exit(0);
         assert_eq!(run.changing_verbs(), [clears, "upgrade"], "{status}");
         assert!(run.stderr.contains(says), "{run}");
-        world.run(&["install", "prodmq"]).ended(0).changed_nothing();
+        world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     }
 }
 
@@ -48,7 +48,7 @@ fn clears_a_pending_release_first() {
 fn upgrades_a_failed_release() {
     let world = World::installed();
     world.object("release", &objects::release("failed", "1"));
-    assert_eq!(world.run(&AGAIN).ended(0).changing_verbs(), ["upgrade"]);
+    assert_eq!(world.run(&AGAIN).assert_exit(0).changing_verbs(), ["upgrade"]);
 }
 
 /// The StatefulSet controller waits for the first new pod, which waits for the second pod, which is still an old one.
@@ -58,9 +58,9 @@ fn replaces_pods_that_cannot_start_after_a_change() {
     world.object("statefulset.prodmq", &objects::stateful_set(1, "of other values"));
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::without_image()));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
-    let run = world.run(&AGAIN).ended(0);
+    let run = world.run(&AGAIN).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "delete"]);
-    let delete = &run.work()[1].args;
+    let delete = &run.plan_changes()[1].args;
     assert!(delete.ends_with(&["pod/prodmq-1".to_owned(), "pod/prodmq-2".to_owned()]), "{run}");
     // The controller may have replaced one already: its successor has just started, and does not react to SIGTERM.
     assert!(delete.windows(2).any(|words| words == ["--grace-period", "10"]), "{run}");
@@ -74,8 +74,8 @@ fn only_waits_if_pods_are_starting() {
     world.write("cluster/statefulset.prodmq", &noted.replace("not yet known", &world.digest()));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
     world.write("cluster/log.prodmq-2", "[pod/prodmq-2/rabbitmq] Recovering 3 queues of type rabbit_classic_queue\n");
-    let run = world.run(&["install", "prodmq", "--timeout", "1s"]).ended(75);
-    run.changed_nothing();
+    let run = world.run(&["install", "prodmq", "--timeout", "1s"]).assert_exit(75);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: install: 0 to change, 0 to destroy
        0.0s prodmq-0 ready
@@ -97,7 +97,7 @@ fn only_waits_if_pods_are_starting() {
 fn restores_a_lost_secrets_file_from_the_cluster() {
     let world = World::installed();
     world.remove(SECRETS_FILE);
-    let run = world.run(&AGAIN).ended(0);
+    let run = world.run(&AGAIN).assert_exit(0);
     assert_eq!(run.wrote.last().unwrap(), "work/profiles/prodmq.secrets.yaml (600)");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")), "{kept}");
@@ -117,9 +117,9 @@ fn generates_no_new_secrets_for_existing_volumes() {
     ["secret.prodmq-mqctl-credentials", "release", "statefulset.prodmq"]
         .iter()
         .for_each(|file| world.remove(&format!("cluster/{file}")));
-    let run = world.run(&AGAIN).ended(78);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&AGAIN).assert_exit(78);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie and the password for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) were not found; nothing was changed
     hint: read them from the brokers: mqctl credentials adopt prodmq
@@ -131,9 +131,9 @@ fn generates_no_new_secrets_for_existing_volumes() {
 #[test]
 fn restores_a_lost_secret_from_the_secrets_file() {
     let world = World::installed();
-    world.object("runs-with", &objects::runs_with(Some(COOKIE), PASSWORD, PASSWORD));
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    assert_eq!(world.run(&AGAIN).ended(0).changing_verbs(), ["create", "upgrade", "annotate"]);
+    assert_eq!(world.run(&AGAIN).assert_exit(0).changing_verbs(), ["create", "upgrade", "annotate"]);
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn rejects_contradicting_secrets() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", PASSWORD);
     for args in [&["install", "prodmq", "--yes"][..], &["plan", "prodmq"]] {
-        world.run(args).ended(78).changed_nothing();
+        world.run(args).assert_exit(78).assert_unchanged();
     }
-    assert_snapshot!(world.run(&AGAIN).words(), @"
+    assert_snapshot!(world.run(&AGAIN).output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie is not what `prodmq` was installed with; nothing was changed
                                     cookie      password
@@ -154,7 +154,7 @@ fn rejects_contradicting_secrets() {
     see: mqctl explain CRED-MISMATCH
     ");
     world.secrets_file("ANOTHERCOOKIE", "another-password");
-    assert_snapshot!(world.run(&AGAIN).words(), @"
+    assert_snapshot!(world.run(&AGAIN).output(), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie and the password are not what `prodmq` was installed with; nothing was changed
                                     cookie      password
@@ -170,10 +170,10 @@ fn rejects_contradicting_secrets() {
 fn reports_a_password_that_differs_from_the_volumes() {
     let world = World::installed();
     world.object("release", &objects::release("failed", "1"));
-    let mut refusing = objects::answer("prodmq-0");
+    let mut refusing = objects::broker_status("prodmq-0");
     refusing["login"] = false.into();
     world.chart("answer.prodmq-0", &refusing);
-    assert_snapshot!(abbreviate(&world.run(&AGAIN).ended(78).stderr), @"
+    assert_snapshot!(abbreviate(&world.run(&AGAIN).assert_exit(78).stderr), @"
     test/rabbitmq/prodmq: install: 1 to change, 0 to destroy
        0.0s helm release upgraded
        0.0s (3 brokers become ready)

@@ -52,9 +52,9 @@ fn stops_brokers_in_order_and_keeps_the_data() {
 #[test]
 fn purge_deletes_volumes_and_secret() {
     let world = World::installed();
-    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     purged. Profile and secrets file are kept: mqctl install prodmq creates an empty cluster with the same credentials.
     test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
@@ -71,9 +71,9 @@ fn purge_deletes_volumes_and_secret() {
 
 #[test]
 fn dry_run_lists_what_a_purge_deletes() {
-    let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     delete release, volumes, Secret
 
@@ -90,16 +90,16 @@ fn dry_run_lists_what_a_purge_deletes() {
 #[test]
 fn reports_that_there_is_nothing_to_delete() {
     let world = World::with_secrets();
-    let run = world.run(&["delete", "prodmq"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @r"
+    let run = world.run(&["delete", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq   [exit 0]
     test / rabbitmq / prodmq     nothing to delete
     ");
     world.object("persistentvolumeclaim.data-prodmq-0", &objects::claim("data-prodmq-0"));
-    let run = world.run(&["delete", "prodmq"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["delete", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq   [exit 0]
     test / rabbitmq / prodmq     nothing to delete without --purge (1 volume kept)
     ");
@@ -108,10 +108,10 @@ fn reports_that_there_is_nothing_to_delete() {
 #[test]
 fn install_restores_a_deleted_release_without_the_secrets_file() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let secret = world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials");
     world.remove(SECRETS_FILE);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade"]);
     assert_eq!(world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"), secret);
 }
@@ -119,8 +119,8 @@ fn install_restores_a_deleted_release_without_the_secrets_file() {
 #[test]
 fn a_failed_step_stops_the_delete() {
     let world = World::installed();
-    world.rule("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
-    let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).ended(75);
+    world.respond("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).assert_exit(75);
     assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale"]);
     let mut report = run.json();
     report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
@@ -162,8 +162,8 @@ fn a_failed_step_stops_the_delete() {
 #[test]
 fn continues_if_the_stop_annotation_fails() {
     let world = World::installed();
-    world.rule("kubectl * annotate *", 1, "", "error: pods is forbidden");
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.respond("kubectl * annotate *", 1, "", "error: pods is forbidden");
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
 #[test]
@@ -173,8 +173,8 @@ fn refuses_to_delete_volumes_that_should_be_kept() {
         let mut set = objects::stateful_set(3, &world.digest());
         set["spec"]["persistentVolumeClaimRetentionPolicy"] = serde_json::json!({ event: "Delete" });
         world.object("statefulset.prodmq", &set);
-        let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
-        run.changed_nothing();
+        let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
         assert!(
             run.stderr.contains(&format!("`{event}: Delete`")) && run.stderr.contains("patch statefulset"),
             "{run}"
@@ -191,9 +191,9 @@ fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
         let hook = serde_json::json!({"preStop": {"exec": {"command": ["sh", hook]}}});
         set["spec"]["template"]["spec"]["containers"] = serde_json::json!([{"name": "rabbitmq", "lifecycle": hook}]);
         world.object("statefulset.prodmq", &set);
-        world.rule("kubectl * delete * --wait=false pod/*", 0, "", "");
-        world.rule("kubectl * exec * rabbitmqctl stop", 137, "", "command terminated with exit code 137");
-        let run = world.run(&["delete", "prodmq", "--yes"]).ended(0);
+        world.respond("kubectl * delete * --wait=false pod/*", 0, "", "");
+        world.respond("kubectl * exec * rabbitmqctl stop", 137, "", "command terminated with exit code 137");
+        let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
         let stops = run.calls.iter().filter(|call| call.to_string().ends_with(" rabbitmqctl stop")).count();
         assert_eq!(stops, ends, "{run}");
     }

@@ -22,7 +22,7 @@ fn note(world: &World) -> Option<String> {
 /// A user on another computer stopped the cluster.
 fn stopped() -> World {
     let world = World::installed();
-    world.run(&STOP).ended(0);
+    world.run(&STOP).assert_exit(0);
     let mut set = set(&world);
     set["metadata"]["annotations"]["mqctl/stopped"] = "3 4 2026-03-02T20:00:00Z alice@laptop".into();
     world.object("statefulset.prodmq", &set);
@@ -33,9 +33,9 @@ fn stopped() -> World {
 fn stops_brokers_in_order_and_keeps_the_release() {
     let world = World::installed();
     let before = world.files_below("cluster");
-    let run = world.run(&STOP).ended(0);
+    let run = world.run(&STOP).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale", "scale"]);
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl stop prodmq --yes   [exit 0]
     prodmq is stopped and keeps its data.   mqctl start prodmq
     test/rabbitmq/prodmq: stop: 5 to change, 0 to destroy
@@ -51,8 +51,8 @@ fn stops_brokers_in_order_and_keeps_the_release() {
     let after = world.files_below("cluster");
     let gone: Vec<&String> = before.keys().filter(|file| !after.contains_key(*file)).collect();
     assert_eq!(gone, ["cluster/pod.prodmq-0", "cluster/pod.prodmq-1", "cluster/pod.prodmq-2"]);
-    let again = world.run(&["stop", "prodmq"]).ended(0);
-    again.changed_nothing();
+    let again = world.run(&["stop", "prodmq"]).assert_exit(0);
+    again.assert_unchanged();
     assert!(again.stdout.contains("nothing to change"), "{again}");
 }
 
@@ -61,9 +61,9 @@ fn starts_the_previous_number_of_brokers() {
     let world = stopped();
     // For an upgrade, when the cluster runs again.
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
-    let run = world.run(&START).ended(0);
+    let run = world.run(&START).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["scale", "annotate"]);
-    assert_snapshot!(abbreviate(&run.words()), @"
+    assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl start prodmq --yes   [exit 0]
     prodmq is ready.   mqctl status prodmq
     test/rabbitmq/prodmq: start: 1 to change, 0 to destroy
@@ -72,17 +72,17 @@ fn starts_the_previous_number_of_brokers() {
        0.0s one cluster, no alarm, logged in as user
     ");
     assert_eq!((note(&world), &set(&world)["spec"]["replicas"]), (None, &json!(3)));
-    let again = world.run(&["start", "prodmq"]).ended(0);
-    again.changed_nothing();
+    let again = world.run(&["start", "prodmq"]).assert_exit(0);
+    again.assert_unchanged();
     assert!(again.stdout.contains("nothing to change (3 brokers ready)"), "{again}");
 }
 
 #[test]
 fn shows_the_plan_and_asks_for_confirmation() {
     let world = World::installed();
-    let run = world.run(&["stop", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl stop prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     stop all brokers; keeps release, volumes, Secrets and Services
 
@@ -92,11 +92,11 @@ fn shows_the_plan_and_asks_for_confirmation() {
       4  changes   stop prodmq-1
       5  changes   stop prodmq-0          last, so that it has the newest metadata
     ");
-    world.run(&["stop", "prodmq"]).ended(64).changed_nothing();
+    world.run(&["stop", "prodmq"]).assert_exit(64).assert_unchanged();
     let world = stopped();
-    let run = world.run(&["start", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl start prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     start; stopped by alice@laptop since 2026-03-02T20:00:00Z
 
@@ -104,7 +104,7 @@ fn shows_the_plan_and_asks_for_confirmation() {
       2  waits     3 brokers booted  up to 10m
       3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
     ");
-    world.run(&["start", "prodmq"]).ended(64).changed_nothing();
+    world.run(&["start", "prodmq"]).assert_exit(64).assert_unchanged();
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn all_commands_handle_a_stopped_cluster() {
     const WHO: &str = "stopped by alice@laptop since 2026-03-02T20:00:00Z";
     let world = stopped();
     for (verb, code) in [("status", 1), ("doctor", 4)] {
-        let run = world.run(&[verb, "prodmq"]).ended(code);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
         assert!(run.stdout.contains(WHO) && run.stdout.contains("mqctl start prodmq"), "{run}");
         assert!(!run.stdout.contains("drift") && !run.stdout.contains("kubectl"), "{run}");
     }
@@ -129,11 +129,11 @@ fn all_commands_handle_a_stopped_cluster() {
         &["migrate", "prodmq", "--to-chart", "groundhog2k", "--yes"],
     ];
     for args in others {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains(WHO) && run.stderr.contains("hint: mqctl start prodmq"), "{run}");
     }
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
 /// The cluster was stopped without mqctl, so no note exists.
@@ -155,8 +155,8 @@ fn rejects_commands_that_need_a_running_broker() {
         &["credentials", "rotate", "prodmq", "--yes"],
     ];
     for args in commands {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains("`prodmq` has zero replicas, so no broker runs"), "{run}");
         assert!(run.stderr.contains("hint: mqctl start prodmq"), "{run}");
     }
@@ -165,11 +165,11 @@ fn rejects_commands_that_need_a_running_broker() {
 #[test]
 fn starts_a_cluster_that_kubectl_stopped() {
     let world = scaled_to_zero();
-    world.run(&["stop", "prodmq"]).ended(0).changed_nothing();
-    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    world.run(&["stop", "prodmq"]).assert_exit(0).assert_unchanged();
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(plan.stdout.contains("this plan starts its brokers"), "{plan}");
-    assert_eq!(world.run(&START).ended(0).changing_verbs(), ["scale"]);
-    world.run(&["status", "prodmq"]).ended(0);
+    assert_eq!(world.run(&START).assert_exit(0).changing_verbs(), ["scale"]);
+    world.run(&["status", "prodmq"]).assert_exit(0);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn stop_and_start_resume_after_a_kill() {
         killed_at(pattern, World::installed, &STOP, |world| {
             // Taken back, stopped, and back again.
             for args in [START, STOP, START] {
-                world.run(&args).ended(0);
+                world.run(&args).assert_exit(0);
                 let (all, left) = if args == STOP { (0, 0) } else { (3, 3) };
                 let pods = world.files_below("cluster").keys().filter(|file| file.starts_with("cluster/pod.")).count();
                 assert_eq!((&set(world)["spec"]["replicas"], pods), (&json!(all), left), "{pattern}");
@@ -193,15 +193,15 @@ fn stop_and_start_resume_after_a_kill() {
             assert!(!text.contains("mqctl/stopping"), "{text}");
         });
         killed_at(pattern, World::installed, &STOP, |world| {
-            world.run(&STOP).ended(0);
+            world.run(&STOP).assert_exit(0);
             assert!(note(world).unwrap().starts_with("3 "), "{pattern}");
         });
     }
     for pattern in ["kubectl * --replicas 3", "kubectl * annotate *", "kubectl * exec *"] {
         killed_at(pattern, stopped, &START, |world| {
-            world.run(&START).ended(0);
-            world.run(&["status", "prodmq"]).ended(0);
-            world.run(&["plan", "prodmq"]).ended(0);
+            world.run(&START).assert_exit(0);
+            world.run(&["status", "prodmq"]).assert_exit(0);
+            world.run(&["plan", "prodmq"]).assert_exit(0);
         });
     }
 }
@@ -210,9 +210,9 @@ fn stop_and_start_resume_after_a_kill() {
 fn starts_all_brokers_after_an_interrupted_delete() {
     for then in [&[START][..], &[STOP, START]] {
         killed_at("kubectl * --replicas 1", World::installed, &["delete", "prodmq", "--yes"], |world| {
-            then.iter().for_each(|args| drop(world.run(args).ended(0)));
+            then.iter().for_each(|args| drop(world.run(args).assert_exit(0)));
             assert_eq!(set(world)["spec"]["replicas"], 3);
-            world.run(&["status", "prodmq"]).ended(0);
+            world.run(&["status", "prodmq"]).assert_exit(0);
         });
     }
 }
@@ -220,10 +220,10 @@ fn starts_all_brokers_after_an_interrupted_delete() {
 #[test]
 fn reports_an_interrupted_stop() {
     let world = World::installed();
-    world.rule("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
-    world.run(&STOP).ended(75);
+    world.respond("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    world.run(&STOP).assert_exit(75);
     for (verb, code) in [("status", 1), ("doctor", 4)] {
-        let run = world.run(&[verb, "prodmq"]).ended(code);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
         assert!(run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl start prodmq"), "{run}");
     }
 }
@@ -248,8 +248,8 @@ fn rejects_a_stop_that_loses_data() {
             set["spec"][key] = value.clone();
         }
         world.object("statefulset.prodmq", &set);
-        let run = world.run(&STOP).ended(78);
-        run.changed_nothing();
+        let run = world.run(&STOP).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains(&format!("see: mqctl explain {code}")), "{run}");
     }
 }
@@ -266,7 +266,7 @@ fn warns_before_a_stop_that_needs_a_recovery() {
         set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         world.object("statefulset.prodmq", &set);
-        let run = world.run(&["stop", "prodmq", "--dry-run"]).ended(0);
+        let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
         let warning = run.stdout.contains("KHEPRI-LEADER") && run.stdout.contains("--recreate-statefulset");
         assert_eq!(warning, warns, "{run}");
     }
@@ -280,8 +280,8 @@ fn refers_to_the_command_that_must_run_first() {
     recovery.object("statefulset.prodmq", &set);
     for (world, hint) in [(recovery, "mqctl recover prodmq"), (World::with_secrets(), "mqctl install prodmq")] {
         for args in [STOP, START] {
-            let run = world.run(&args).ended(78);
-            run.changed_nothing();
+            let run = world.run(&args).assert_exit(78);
+            run.assert_unchanged();
             assert!(run.stderr.contains(hint), "{run}");
         }
     }
@@ -294,8 +294,8 @@ fn rejects_a_stop_during_a_rotation() {
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
     let unfinished = secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");
     world.write("cluster/secret.prodmq-mqctl-credentials", &unfinished);
-    let run = world.run(&STOP).ended(78);
-    run.changed_nothing();
+    let run = world.run(&STOP).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("mqctl credentials rotate prodmq"), "{run}");
 }
 
@@ -307,26 +307,26 @@ fn suggests_a_fix_if_the_brokers_do_not_start() {
     world.object("statefulset.prodmq", &set);
     world.chart("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
     world.write("cluster/log.prodmq-2", "");
-    let run = world.run(&["start", "prodmq", "--yes", "--timeout", "1s"]).ended(75);
+    let run = world.run(&["start", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
     assert!(run.stderr.contains("mqctl recover prodmq"), "{run}");
 }
 
 #[test]
 fn reports_a_stopped_cluster_as_stopped() {
     let world = stopped();
-    let status = world.run(&["status", "prodmq"]).ended(1);
+    let status = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(status.stdout.contains("prodmq-0   stopped"), "{status}");
-    world.rule("kubectl * logs *", 1, "", "Error from server (NotFound): pods \"prodmq-0\" not found");
-    let logs = world.run(&["logs", "prodmq"]).ended(1);
+    world.respond("kubectl * logs *", 1, "", "Error from server (NotFound): pods \"prodmq-0\" not found");
+    let logs = world.run(&["logs", "prodmq"]).assert_exit(1);
     assert!(logs.stderr.contains("`prodmq` is stopped") && logs.stderr.contains("mqctl start prodmq"), "{logs}");
 }
 
 #[test]
 fn names_a_broker_without_its_volume() {
     let world = stopped();
-    assert!(!world.run(&["start", "prodmq", "--dry-run"]).ended(0).stdout.contains("without data"));
+    assert!(!world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0).stdout.contains("without data"));
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
-    let run = world.run(&["start", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("warning: prodmq-2 starts without data: it is new, or its volume is lost"), "{run}");
 }
 
@@ -344,8 +344,8 @@ fn rejects_a_start_without_volumes_or_secret() {
         world.object("statefulset.prodmq", &set);
         let files = world.files_below("cluster");
         files.keys().filter(|file| file.contains(lost)).for_each(|file| world.remove(file));
-        let run = world.run(&["start", "prodmq", "--yes"]).ended(78);
-        run.changed_nothing();
+        let run = world.run(&["start", "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
         assert!(run.stderr.contains(words) && run.stderr.contains("mqctl install prodmq"), "{run}");
     }
 }

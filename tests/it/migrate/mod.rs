@@ -60,7 +60,7 @@ fn next(world: &World) {
     }
     for pod in NEW_PODS {
         put(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
-        put(&format!("answer.{pod}"), &objects::answer(pod));
+        put(&format!("answer.{pod}"), &objects::broker_status(pod));
         put(&format!("persistentvolumeclaim.data-{pod}"), &objects::claim(&format!("data-{pod}")));
     }
 }
@@ -99,7 +99,7 @@ pub fn with_a_client() -> World {
 /// The migration is complete.
 pub fn moved() -> World {
     let world = leaving();
-    world.run(&MOVE).ended(0);
+    world.run(&MOVE).assert_exit(0);
     world
 }
 
@@ -114,19 +114,19 @@ pub fn without_secrets(run: &Transcript) {
         }
     }
     for secret in [PASSWORD, COOKIE, &base64(PASSWORD), &hex] {
-        assert!(!run.words().contains(secret), "{run}");
+        assert!(!run.output().contains(secret), "{run}");
     }
 }
 
 fn said(run: &Transcript) -> String {
-    run.words().replace("~/home/.local/state", "~/.local/state")
+    run.output().replace("~/home/.local/state", "~/.local/state")
 }
 
 #[test]
 fn plan_explains_the_reason_and_the_message_transfer() {
     let world = leaving();
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
@@ -156,7 +156,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
 #[test]
 fn moves_and_counts_all_messages() {
     let world = leaving();
-    let run = world.run(&MOVE).ended(0);
+    let run = world.run(&MOVE).assert_exit(0);
     without_secrets(&run);
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
@@ -193,7 +193,8 @@ fn moves_and_counts_all_messages() {
     work/profiles/prodmq-next.secrets.yaml (600)
     work/profiles/prodmq-next.yaml (644)
     ");
-    let done: Vec<String> = run.work().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
+    let done: Vec<String> =
+        run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
     assert_snapshot!(done.join("\n"), @"
     kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
     helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
@@ -211,8 +212,8 @@ fn moves_and_counts_all_messages() {
     }
     let secrets = std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
     assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD), "the same secrets as before");
-    let again = world.run(&MOVE).ended(0);
-    again.changed_nothing();
+    let again = world.run(&MOVE).assert_exit(0);
+    again.assert_unchanged();
     assert_snapshot!(said(&again), @"
     $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
     test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages and no clients.   mqctl migrate prodmq --retire
@@ -243,13 +244,13 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
       - rabbitmq_prometheus
       - rabbitmq_shovel
     ");
-    world.run(&["status", "prodmq-next"]).ended(0);
-    world.run(&["plan", "prodmq-next", "--detailed-exitcode"]).ended(0);
+    world.run(&["status", "prodmq-next"]).assert_exit(0);
+    world.run(&["plan", "prodmq-next", "--detailed-exitcode"]).assert_exit(0);
 }
 
 #[test]
 fn report_covers_both_clusters() {
-    let report = leaving().run(&[&MOVE[..], &["-o", "json"]].concat()).ended(0).json();
+    let report = leaving().run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
     let side = |queues: u64, messages: u64| json!({"queues": queues, "messages": messages});
     assert_eq!(report["moved"]["before"], json!({"old": side(2, 10_000), "new": side(0, 0)}));
     assert_eq!(report["moved"]["after"], json!({"old": side(2, 0), "new": side(2, 10_000)}));
@@ -260,7 +261,7 @@ fn enables_the_shovel_plugin_in_each_supported_chart() {
     for chart in ["cloudpirates", "groundhog2k"] {
         let world = leaving();
         let to = format!("./charts/{chart}-like");
-        let run = world.run(&["migrate", "prodmq", "--to-chart", &to, "--dry-run"]).ended(0);
+        let run = world.run(&["migrate", "prodmq", "--to-chart", &to, "--dry-run"]).assert_exit(0);
         assert!(
             run.stdout.contains("2 shovels") && run.stdout.contains(&format!("migrate from prodmq: {chart} ")),
             "{run}"
@@ -275,7 +276,7 @@ fn enables_the_shovel_plugin_in_each_supported_chart() {
 fn reports_queues_missing_in_the_new_cluster() {
     let world = leaving();
     world.object("prodmq-next.moved", &with_shovels(census(&QUEUES[..1], &[6000])));
-    let run = world.run(&MOVE).ended(3);
+    let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
        0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
@@ -302,11 +303,11 @@ fn reports_queues_missing_in_the_new_cluster() {
     ");
     let world = leaving();
     world.object("prodmq-next.moved", &with_shovels(census(&QUEUES, &[6000, 3999])));
-    let run = world.run(&MOVE).ended(3);
+    let run = world.run(&MOVE).assert_exit(3);
     assert!(run.stderr.contains("warning: 10000 messages before, 9999 now"), "{run}");
     let served = leaving();
     served.object("prodmq-next.moved", &with_clients(with_shovels(census(&QUEUES, &[6000, 3999])), 1));
-    served.run(&MOVE).ended(0);
+    served.run(&MOVE).assert_exit(0);
 }
 
 #[test]
@@ -315,7 +316,7 @@ fn warns_about_streams_and_transient_messages() {
     let mut old = census(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
     (old["passing"], old["links"]) = (json!(12), json!(1));
     world.object("census.prodmq", &old);
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).ended(0);
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
     let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
     assert_snapshot!(warnings.join("\n"), @"
     warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
@@ -328,7 +329,7 @@ fn warns_about_streams_and_transient_messages() {
 #[test]
 fn keeps_the_shovels_while_clients_are_connected() {
     let world = with_a_client();
-    let run = world.run(&MOVE).ended(75);
+    let run = world.run(&MOVE).assert_exit(75);
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
@@ -337,9 +338,9 @@ fn keeps_the_shovels_while_clients_are_connected() {
     hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
     see: mqctl explain MIGRATION
     ");
-    let refused = world.run(&RETIRE).ended(78);
-    refused.changed_nothing();
-    assert_snapshot!(refused.words(), @"
+    let refused = world.run(&RETIRE).assert_exit(78);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.output(), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: cannot retire `prodmq`: 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; nothing was changed
     hint: mqctl migrate prodmq   # moves what is left
@@ -348,7 +349,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
     ");
     // They have gone over.
     world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
-    let run = world.run(&MOVE).ended(0);
+    let run = world.run(&MOVE).assert_exit(0);
     assert_eq!(run.stdout.matches("has all messages of prodmq").count(), 1, "{run}");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("src-uri")), "those that are there stay: {run}");
 }
@@ -357,7 +358,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
 fn stops_waiting_for_messages_at_the_timeout() {
     let world = leaving();
     world.object("prodmq.moved", &census(&QUEUES, &[0, 17]));
-    let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).ended(75);
+    let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
        0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages

@@ -11,9 +11,9 @@ use crate::migrate::{MOVE, QUEUES, RETIRE, census, emptied, leaving, moved, with
 #[test]
 fn rejects_retiring_without_a_completed_migration() {
     let refused = |world: &World| {
-        let run = world.run(&RETIRE).ended(78);
-        run.changed_nothing();
-        run.words()
+        let run = world.run(&RETIRE).assert_exit(78);
+        run.assert_unchanged();
+        run.output()
     };
     assert_snapshot!(refused(&leaving()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
@@ -37,11 +37,11 @@ fn rejects_retiring_without_a_completed_migration() {
 #[test]
 fn refuses_to_delete_a_cluster_with_remaining_messages() {
     let world = with_a_client();
-    world.run(&MOVE).ended(75);
+    world.run(&MOVE).assert_exit(75);
     world.object("census.prodmq", &census(&QUEUES, &[0, 3]));
-    let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --yes   [exit 78]
     error: `prodmq` is being migrated to `prodmq-next`, and still has 3 messages; nothing was changed
     hint: mqctl migrate prodmq            # move the remaining messages and delete the shovels
@@ -49,10 +49,10 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
     see: mqctl explain MIGRATION
     ");
     world.object("census.prodmq", &emptied());
-    let run = world.run(&["delete", "prodmq", "--yes"]).ended(78);
+    let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("and its shovels still exist; nothing was changed"), "{run}");
     world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
 /// The migration began with no messages left, so a remaining broker does not know about the others.
@@ -60,7 +60,7 @@ fn refuses_to_delete_a_cluster_with_remaining_messages() {
 fn needs_consent_to_delete_uncounted_messages() {
     let stopped = || {
         let world = with_a_client();
-        world.run(&MOVE).ended(75);
+        world.run(&MOVE).assert_exit(75);
         objects::PODS
             .iter()
             .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
@@ -68,8 +68,8 @@ fn needs_consent_to_delete_uncounted_messages() {
     };
     let world = stopped();
     let refused = |args: &[&str]| {
-        let run = world.run(args).ended(78);
-        run.changed_nothing();
+        let run = world.run(args).assert_exit(78);
+        run.assert_unchanged();
         run.stderr
     };
     let plain = refused(&["delete", "prodmq", "--yes"]);
@@ -80,13 +80,13 @@ fn needs_consent_to_delete_uncounted_messages() {
     see: mqctl explain MIGRATION
     ");
     assert_eq!(refused(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]), plain, "its volumes stay in any case");
-    world.run(&["delete", "prodmq", "--confirm", "prodmq"]).ended(0);
+    world.run(&["delete", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
     assert!(world.files_below("cluster").contains_key("cluster/persistentvolumeclaim.data-prodmq-0"));
     let world = moved();
     world.write("kill/after", "kubectl * --replicas 1\n");
-    world.run_to_the_last_child(&["delete", "prodmq", "--yes"]);
+    world.run_with_children(&["delete", "prodmq", "--yes"]);
     world.object("census.prodmq", &Value::Null);
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
 
 #[test]
@@ -95,8 +95,8 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     std::fs::remove_file(world.path("work/charts")).unwrap();
     speak(&world, "cloudpirates", "");
     world.object("release", &release("0.21.18"));
-    let run = world.run(&MOVE).ended(0);
-    run.changed_nothing();
+    let run = world.run(&MOVE).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
     builtin 1.0.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
       √ node                 rabbit@prodmq-0.prodmq-headless
@@ -112,11 +112,11 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps
     to migrate without downtime, run the same command with --as prodmq-next
     "#);
-    let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).ended(0).json();
+    let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)));
     assert_eq!(fit["profile"], json!({"chart": {"ref": "builtin"}, "values": {}}));
     let beside =
-        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"]).ended(0);
+        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"]).assert_exit(0);
     assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");
 }
 
@@ -128,8 +128,8 @@ fn sets_the_old_object_names_in_the_new_chart() {
     old["plugins"] = json!(["rabbitmq_management", "rabbitmq_mqtt"]);
     world.object("census.prodmq", &old);
     std::os::unix::fs::symlink(crate::charts::external::CHARTS, world.path("work/charts")).unwrap();
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "./charts/cloudpirates-like", "--yes"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["migrate", "prodmq", "--to-chart", "./charts/cloudpirates-like", "--yes"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
     cloudpirates rabbitmq-0.21.18 can use the volumes of prodmq (builtin 1.0.0); nothing was changed
       √ node                 rabbit@prodmq-0.prodmq-headless
@@ -151,8 +151,8 @@ fn sets_the_old_object_names_in_the_new_chart() {
 fn rejects_impossible_migrations() {
     let world = leaving();
     let refused = |code: i32, args: &[&str]| {
-        let run = world.run(&[&["migrate", "prodmq"], args, &["--yes"]].concat()).ended(code);
-        run.changed_nothing();
+        let run = world.run(&[&["migrate", "prodmq"], args, &["--yes"]].concat()).assert_exit(code);
+        run.assert_unchanged();
         run.stderr
     };
     assert_snapshot!(refused(64, &["--to-chart", "./charts/bitnami-like"]), @"
@@ -202,8 +202,8 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
     let refused = |code: i32, old: &Value| {
         let world = leaving();
         world.object("census.prodmq", old);
-        let run = world.run(&MOVE).ended(code);
-        run.changed_nothing();
+        let run = world.run(&MOVE).assert_exit(code);
+        run.assert_unchanged();
         run.stderr
     };
     let mut silent = census(&QUEUES, &[1, 2]);
@@ -219,6 +219,6 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
     objects::PODS
         .iter()
         .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
-    let run = world.run(&MOVE).ended(78);
+    let run = world.run(&MOVE).assert_exit(78);
     assert!(run.stderr.contains("no broker of `prodmq` is ready"), "{run}");
 }

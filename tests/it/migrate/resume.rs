@@ -25,12 +25,12 @@ fn next_run_completes_a_killed_migration() {
         for moment in ["kill/before", "kill/after"] {
             let world = leaving();
             let killed = world.run_killed(moment, pattern, &MOVE);
-            let run = world.run(&MOVE).ended(0);
+            let run = world.run(&MOVE).assert_exit(0);
             without_secrets(&run);
             let twice =
                 |word: &str| [&killed, &run].map(|run| run.calls.iter().filter(|c| c.stdin.contains(word)).count());
             assert!(moment == "kill/before" || twice("src-uri").iter().sum::<usize>() == 1, "{pattern}: {run}");
-            world.run(&MOVE).ended(0).changed_nothing();
+            world.run(&MOVE).assert_exit(0).assert_unchanged();
             let now = std::fs::read_to_string(world.path("cluster/census.prodmq-next")).unwrap();
             assert_eq!(serde_json::from_str::<Value>(&now).unwrap(), census(&QUEUES, &[6000, 4000]), "{pattern}");
         }
@@ -41,21 +41,21 @@ fn next_run_completes_a_killed_migration() {
 fn holds_both_leases_after_a_kill() {
     let world = leaving();
     world.write("kill/after", "kubectl * exec * <*src-uri*\n");
-    world.run_to_the_last_child(&MOVE);
+    world.run_with_children(&MOVE);
     let left = world.files_below("cluster");
     for release in ["prodmq", "prodmq-next"] {
         let lease = left.get(&format!("cluster/lease.{release}-mqctl"));
         assert!(lease.is_some_and(|lease| String::from_utf8_lossy(lease).contains(" migrate\"")), "{release}");
     }
-    world.run(&MOVE).ended(0);
+    world.run(&MOVE).assert_exit(0);
     assert!(!world.files_below("cluster").keys().any(|file| file.contains("lease.")), "both are given back");
 }
 
 #[test]
 fn releases_the_old_lease_if_the_new_one_is_held() {
     let world = leaving();
-    world.rule("kubectl * create * <*prodmq-next-mqctl*", 1, "", "Error from server (AlreadyExists): error when creating \"STDIN\": leases.coordination.k8s.io \"prodmq-next-mqctl\" already exists");
-    let run = world.run(&MOVE).ended(75);
+    world.respond("kubectl * create * <*prodmq-next-mqctl*", 1, "", "Error from server (AlreadyExists): error when creating \"STDIN\": leases.coordination.k8s.io \"prodmq-next-mqctl\" already exists");
+    let run = world.run(&MOVE).assert_exit(75);
     assert!(run.stderr.contains("another mqctl process has just changed `prodmq-next`"), "{run}");
     assert!(!world.files_below("cluster").contains_key("cluster/lease.prodmq-mqctl"), "{run}");
 }
@@ -64,20 +64,20 @@ fn releases_the_old_lease_if_the_new_one_is_held() {
 #[test]
 fn continues_without_the_chart_argument() {
     let world = with_a_client();
-    world.run(&MOVE).ended(75);
+    world.run(&MOVE).assert_exit(75);
     world.object("census.prodmq", &emptied());
-    let run = world.run(&["migrate", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stdout.contains("prodmq-next has all messages of prodmq"), "{run}");
-    world.run(&["migrate", "prodmq", "--yes"]).ended(0).changed_nothing();
+    world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
 }
 
 /// The existing shovels stay and can log in again.
 #[test]
 fn recreates_a_deleted_shovel_user() {
     let world = with_a_client();
-    world.run(&MOVE).ended(75);
+    world.run(&MOVE).assert_exit(75);
     world.object("census.prodmq", &with_clients(census(&QUEUES, &[0, 0]), 1));
-    let run = world.run(&["migrate", "prodmq", "--yes"]).ended(75);
+    let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(75);
     assert!(run.stderr.contains("user of the shovels created"), "{run}");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("src-uri")), "{run}");
     let left = world.files_below("cluster");
@@ -87,9 +87,9 @@ fn recreates_a_deleted_shovel_user() {
 #[test]
 fn retire_deletes_remaining_shovels() {
     let world = with_a_client();
-    world.run(&MOVE).ended(75);
+    world.run(&MOVE).assert_exit(75);
     world.object("census.prodmq", &emptied());
-    let run = world.run(&RETIRE).ended(0);
+    let run = world.run(&RETIRE).assert_exit(0);
     let of =
         |word: &str| run.calls.iter().position(|call| call.to_string().contains(word) || call.stdin.contains(word));
     let order = ["parameters:clear", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"].map(of);
@@ -99,8 +99,8 @@ fn retire_deletes_remaining_shovels() {
 #[test]
 fn retires_the_old_cluster_when_it_is_empty() {
     let world = moved();
-    let plan = world.run(&[&RETIRE[..3], &["--dry-run"]].concat()).ended(0);
-    assert_snapshot!(plan.words(), @"
+    let plan = world.run(&[&RETIRE[..3], &["--dry-run"]].concat()).assert_exit(0);
+    assert_snapshot!(plan.output(), @"
     $ mqctl migrate prodmq --retire --dry-run   [exit 0]
     test / rabbitmq / prodmq     retire; keeps volumes, Secret and profile
 
@@ -112,7 +112,7 @@ fn retires_the_old_cluster_when_it_is_empty() {
       6  changes   stop prodmq-0          last, so that it has the newest metadata
       7  changes   helm uninstall         deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
     ");
-    let run = world.run(&RETIRE).ended(0);
+    let run = world.run(&RETIRE).assert_exit(0);
     assert_snapshot!(run.stdout, @"
     kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
     prodmq is retired.   delete all data: mqctl delete prodmq --purge
@@ -122,7 +122,7 @@ fn retires_the_old_cluster_when_it_is_empty() {
     for file in ["secret.prodmq-mqctl-credentials", "persistentvolumeclaim.data-prodmq-0", "pod.prodmq-next-0"] {
         assert!(left.contains_key(&format!("cluster/{file}")), "{file}");
     }
-    world.run(&RETIRE).ended(0).changed_nothing();
+    world.run(&RETIRE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn resumes_a_killed_retirement() {
     {
         let world = moved();
         world.write("kill/after", &format!("{pattern}\n"));
-        assert_eq!(world.run_to_the_last_child(&RETIRE).code, Some(128 + 9), "{pattern}");
-        world.run(&RETIRE).ended(0);
+        assert_eq!(world.run_with_children(&RETIRE).code, Some(128 + 9), "{pattern}");
+        world.run(&RETIRE).assert_exit(0);
         assert!(!world.files_below("cluster").contains_key("cluster/statefulset.prodmq"), "{pattern}");
     }
 }
@@ -141,7 +141,7 @@ fn resumes_a_killed_retirement() {
 #[test]
 fn json_plan_contains_reason_and_impact() {
     let plan =
-        leaving().run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run", "-o", "json"]).ended(0).json();
+        leaving().run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run", "-o", "json"]).assert_exit(0).json();
     let told = plan["told"].as_array().unwrap();
     let about: Vec<&str> = told.iter().map(|one| one["about"].as_str().unwrap()).collect();
     assert_eq!(about, ["side by side", "costs", "clients", "rollback"]);

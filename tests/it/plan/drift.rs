@@ -50,7 +50,7 @@ pub fn with_answers(says: &Value) -> World {
 
 pub fn answers(world: &World, says: &Value) {
     for pod in PODS {
-        let mut answer = objects::answer(pod);
+        let mut answer = objects::broker_status(pod);
         answer.as_object_mut().unwrap().extend(says.as_object().unwrap().clone());
         world.object(&format!("answer.{pod}"), &answer);
     }
@@ -75,7 +75,7 @@ pub fn told(world: &World) -> String {
     let mut told = String::new();
     for verb in ["status", "plan"] {
         let run = world.run(&[verb, "prodmq"]);
-        run.changed_nothing();
+        run.assert_unchanged();
         writeln!(told, "{verb} [exit {}]", run.code.unwrap()).unwrap();
         rows(&run).iter().chain(&refusal(&run)).for_each(|line| writeln!(told, "{line}").unwrap());
         let json = world.run(&[verb, "prodmq", "-o", "json"]);
@@ -111,7 +111,7 @@ fn reports_no_difference_for_a_matching_release() {
 #[test]
 fn plan_asks_the_brokers_even_without_changes() {
     for verb in ["plan", "install", "upgrade"] {
-        let run = installed().run(&[verb, "prodmq"]).ended(0);
+        let run = installed().run(&[verb, "prodmq"]).assert_exit(0);
         assert_eq!(run.calls.len(), 3 + PODS.len(), "{run}");
     }
 }
@@ -156,7 +156,7 @@ fn reverts_an_image_changed_outside_helm() {
     plan [exit 0]
     json: objects field: - / -
     ");
-    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(plan.stdout.contains("image  (changed by kubectl-set)"), "named once, below its step: {plan}");
 }
 
@@ -176,7 +176,7 @@ fn reports_another_number_of_brokers() {
     plan [exit 0]
     json: objects replicas: 3 / 2
     ");
-    let plan = with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).ended(0);
+    let plan = with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).assert_exit(0);
     assert!(plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"), "below its step: {plan}");
     let recovered = with_set(|set| {
         set["spec"]["replicas"] = json!(2);
@@ -208,10 +208,10 @@ fn reports_another_volume_size_or_class() {
     live["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] = json!("standard");
     world.object("statefulset.prodmq", &live);
     wish("fast");
-    let status = world.run(&["status", "prodmq", "-o", "json"]).ended(0).json();
+    let status = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(in_json(&status["drift"]), "objects storageClass: fast / standard");
     world.profile("prodmq", PROFILE);
-    let status = world.run(&["status", "prodmq"]).ended(0);
+    let status = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(rows(&status)[0].contains("have class standard, the profile wants the cluster's default"), "{status}");
 }
 
@@ -256,17 +256,18 @@ fn recreates_a_missing_service() {
     plan [exit 0]
     json: objects service: - / -
     ");
-    let plan = world.run(&["plan", "prodmq"]).ended(0);
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(plan.stdout.contains("~ Service prodmq is missing\n"), "named once, below its step: {plan}");
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
-    assert!(!world.run(&["status", "prodmq"]).ended(0).stdout.contains("drift"));
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    assert!(!world.run(&["status", "prodmq"]).assert_exit(0).stdout.contains("drift"));
 }
 
 #[test]
 fn reports_a_changed_credentials_secret() {
     let world = installed();
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    world.object("runs-with", &objects::runs_with(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD));
+    world
+        .object("runs-with", &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD));
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         Secret prodmq-mqctl-credentials is missing: mqctl upgrade prodmq
@@ -285,7 +286,7 @@ fn reports_a_changed_external_service() {
     plan [exit 0]
     json:
     ");
-    let status = world.run(&["status", "prodmq"]).ended(0);
+    let status = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(status.stdout.contains("exposed       not yet: mqctl expose prodmq"), "named once: {status}");
     world.run(&["expose", "prodmq", "--type", "LoadBalancer", "--yes", "--timeout", "1s"]);
     assert_snapshot!(told(&world), @"

@@ -11,7 +11,7 @@ use crate::plan::drift::{answers, installed, told, with_answers};
 #[test]
 fn reports_brokers_of_different_versions() {
     let world = with_answers(&json!({"flagsOff": ["of_the_newer"]}));
-    let mut answer = objects::answer("prodmq-2");
+    let mut answer = objects::broker_status("prodmq-2");
     answer["version"] = json!("4.3.7");
     world.object("answer.prodmq-2", &answer);
     assert_snapshot!(told(&world), @"
@@ -82,7 +82,8 @@ fn reports_disabled_feature_flags() {
                fix: mqctl upgrade prodmq --enable-feature-flags
     json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
     ");
-    let plan = world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"]).ended(0).json();
+    let plan =
+        world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_eq!(plan["drift"], json!([]), "the plan's own step ends it");
 }
 
@@ -119,7 +120,7 @@ fn reports_definitions_that_the_brokers_lack() {
 #[test]
 fn prints_all_differences_as_json() {
     let world = with_answers(&json!({"users": [{"name": "user", "tags": []}, {"name": "guest", "tags": []}]}));
-    let page = world.run(&["status", "prodmq", "-o", "json"]).ended(0).json();
+    let page = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_snapshot!(serde_json::to_string_pretty(&page["drift"]).unwrap(), @r#"
     [
       {
@@ -142,7 +143,7 @@ fn prints_all_differences_as_json() {
       }
     ]
     "#);
-    let plan = world.run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
+    let plan = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(plan["drift"], page["drift"]);
     assert!(page["nodes"][0]["broker"]["users"].is_null(), "{page:#}");
 }

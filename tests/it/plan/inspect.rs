@@ -27,9 +27,9 @@ fn steady(world: &World, text: &str) -> String {
 fn shows_a_complete_profile() {
     let world = World::with_secrets();
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\nstorage:\n  class: fast\nvalues:\n  service: {{type: NodePort}}\n  configuration: |\n    vm_memory_high_watermark.relative = 0.5\n"));
-    let run = world.run(&["inspect", "prodmq", "-vv"]).ended(0);
+    let run = world.run(&["inspect", "prodmq", "-vv"]).assert_exit(0);
     looked_only(&run);
-    let run = world.run(&["inspect", "prodmq"]).ended(0);
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
     assert_snapshot!(abbreviate(&steady(&world, &run.to_string())), @r#"
     $ mqctl inspect prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq
@@ -99,9 +99,9 @@ fn shows_a_complete_profile() {
 fn shows_a_minimal_profile_without_helm_and_kubectl() {
     let world = World::new();
     ["bin/kubectl", "bin/helm"].iter().for_each(|file| world.remove(file));
-    let run = world.run(&["inspect", "prodmq", "-n", "shop", "--context", "other"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(steady(&world, &run.words()), @"
+    let run = world.run(&["inspect", "prodmq", "-n", "shop", "--context", "other"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(steady(&world, &run.output()), @"
     $ mqctl inspect prodmq -n shop --context other   [exit 0]
     other / shop / prodmq
 
@@ -145,9 +145,9 @@ fn shows_a_minimal_profile_without_helm_and_kubectl() {
 #[test]
 fn object_names_match_the_rendered_chart() {
     let world = World::new();
-    let rendered = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    let rendered = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     world.remove("bin/helm");
-    let named = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    let named = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&rendered["rendered"], &named["rendered"]), (&json!(true), &json!(false)));
     assert_eq!(rendered["objects"], named["objects"]);
 }
@@ -155,7 +155,7 @@ fn object_names_match_the_rendered_chart() {
 #[test]
 fn prints_the_profile_as_json() {
     let world = World::with_secrets();
-    let run = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0);
+    let run = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0);
     looked_only(&run);
     let page = run.json();
     assert_eq!((&page["apiVersion"], &page["kind"]), (&json!("mqctl/v1"), &json!("Inspection")));
@@ -174,7 +174,7 @@ fn names_sources_without_reading_them() {
     let world = World::new();
     let sources = "{password: {env: PASSWORD}, erlangCookie: {command: [no-such-program]}}";
     world.profile("prodmq", &format!("{PROFILE}credentials: {sources}\n"));
-    let run = world.run_with(("PASSWORD", objects::PASSWORD), &["inspect", "prodmq"]).ended(0);
+    let run = world.run_with(("PASSWORD", objects::PASSWORD), &["inspect", "prodmq"]).assert_exit(0);
     looked_only(&run);
     assert!(run.stdout.contains("$PASSWORD") && run.stdout.contains("command `no-such-program`"), "{run}");
 }
@@ -184,8 +184,8 @@ fn reports_values_that_helm_rejects() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}values: {{terminationGracePeriodSeconds: 10}}\n"));
     let words = "Error: values don't meet the specifications of the schema(s) in the following chart(s):\nmqctl-rabbitmq:\n- at '/terminationGracePeriodSeconds': minimum: got 10, want 90\n";
-    world.rule("helm template *", 1, "", words);
-    let run = world.run(&["inspect", "prodmq"]).ended(65);
+    world.respond("helm template *", 1, "", words);
+    let run = world.run(&["inspect", "prodmq"]).assert_exit(65);
     looked_only(&run);
     assert_snapshot!(run.stderr, @"
     error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
@@ -197,12 +197,12 @@ fn reports_values_that_helm_rejects() {
 #[test]
 fn shows_the_values_of_the_chart() {
     let world = World::new();
-    let run = world.run(&["inspect", "--chart"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["inspect", "--chart"]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
     let values = include_str!("../../../src/chart/builtin/values.yaml");
     assert_eq!(run.stdout, format!("# builtin 1.0.0, digest CHART\n{values}"));
-    let json = world.run(&["inspect", "--chart", "-o", "json"]).ended(0).json();
+    let json = world.run(&["inspect", "--chart", "-o", "json"]).assert_exit(0).json();
     assert_eq!(json["chart"], json!({"ref": "builtin", "version": "1.0.0", "digest": "CHART"}));
     assert_eq!(json["valuesYaml"], values);
 }
@@ -210,9 +210,9 @@ fn shows_the_values_of_the_chart() {
 #[test]
 fn rejects_what_cannot_be_inspected() {
     let world = World::new();
-    let run = world.run(&["inspect", "prodmp"]).ended(65);
+    let run = world.run(&["inspect", "prodmp"]).assert_exit(65);
     assert!(run.stderr.contains("hint: did you mean `prodmq`?"), "{run}");
-    world.run(&["inspect"]).ended(64).changed_nothing();
+    world.run(&["inspect"]).assert_exit(64).assert_unchanged();
     world.profile("prodmq", "format: 1\n");
-    world.run(&["inspect", "prodmq"]).ended(65).changed_nothing();
+    world.run(&["inspect", "prodmq"]).assert_exit(65).assert_unchanged();
 }

@@ -65,10 +65,10 @@ pub fn broker(set: &mut Value) -> &mut Value {
 fn built_in_chart_has_no_risks() {
     assert_eq!(told("builtin", "/var/lib/rabbitmq/mnesia", &objects("builtin")), []);
     let world = World::new();
-    world.rule("helm template *", 0, &manifest("builtin"), "");
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    world.respond("helm template *", 0, &manifest("builtin"), "");
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&page["rendered"], &page["forecast"]), (&json!(true), &json!([])));
-    assert!(!world.run(&["inspect", "prodmq"]).ended(0).stdout.contains("forecast"));
+    assert!(!world.run(&["inspect", "prodmq"]).assert_exit(0).stdout.contains("forecast"));
 }
 
 #[test]
@@ -211,7 +211,7 @@ pub fn section(run: &Transcript) -> String {
 pub fn wished(family: &str) -> World {
     let world = World::new();
     speak(&world, family, "");
-    world.rule("helm template *", 0, &manifest(family), "");
+    world.respond("helm template *", 0, &manifest(family), "");
     world.object("next", &rendered(family));
     world
 }
@@ -219,9 +219,9 @@ pub fn wished(family: &str) -> World {
 #[test]
 fn warns_before_a_first_install_of_stable() {
     let world = wished("stable");
-    let run = world.run(&["plan", "prodmq"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @r#"
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r#"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -245,13 +245,13 @@ fn warns_before_a_first_install_of_stable() {
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
     "#);
     assert_eq!(run.calls.len(), 5, "its objects are rendered, and the API server is asked about them\n{run}");
-    assert_eq!(section(&world.run(&["inspect", "prodmq"]).ended(0)), section(&run));
+    assert_eq!(section(&world.run(&["inspect", "prodmq"]).assert_exit(0)), section(&run));
 }
 
 #[test]
 fn prints_risks_of_bitnami_as_json() {
     let world = wished("bitnami");
-    let plan = world.run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
+    let plan = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_snapshot!(serde_json::to_string_pretty(&plan["forecast"]).unwrap(), @r#"
     [
       {
@@ -280,7 +280,7 @@ fn prints_risks_of_bitnami_as_json() {
       }
     ]
     "#);
-    let page = world.run(&["inspect", "prodmq", "-o", "json"]).ended(0).json();
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["forecast"], plan["forecast"]);
 }
 
@@ -291,14 +291,14 @@ fn reports_risks_of_an_installed_release() {
     world.object("release", &release("16.0.16"));
     world.write("cluster/manifest", &manifest("bitnami"));
     world.object("next", &rendered("bitnami"));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
     assert!(section(&run).contains("BOOT-MNESIA"), "{run}");
 }
 
 #[test]
 fn prints_risks_before_an_install_in_a_pipeline() {
-    let run = wished("bitnami").run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = wished("bitnami").run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let first = run.stderr.lines().position(|line| line.starts_with("forecast: BOOT-MNESIA: the brokers cannot start"));
     let helm = run.stderr.lines().position(|line| line.contains("helm release installed"));
     assert!(first.is_some() && first < helm, "{run}");
@@ -309,12 +309,12 @@ fn warns_about_the_number_of_brokers_once() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\nvalues: {{podLabels: {{a: b}}}}\n"));
     let two = manifest("builtin").replace("\n  replicas: 3", "\n  replicas: 2");
-    world.rule("helm template *", 0, &two, "");
+    world.respond("helm template *", 0, &two, "");
     world.object("next", &json!({"manifest": two}));
     for verb in ["plan", "inspect"] {
-        let run = world.run(&[verb, "prodmq"]).ended(0);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(0);
         assert!(section(&run).contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
-        let json = world.run(&[verb, "prodmq", "-o", "json"]).ended(0).json();
+        let json = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(0).json();
         assert_eq!((&json["forecast"][0]["code"], &json["warnings"]), (&json!("TWO-NODES"), &json!([])), "{json:#}");
     }
 }
@@ -323,8 +323,8 @@ fn warns_about_the_number_of_brokers_once() {
 fn rejects_a_chart_that_does_not_render() {
     let world = World::with_secrets();
     speak(&world, "bitnami", "");
-    world.rule("helm upgrade * --dry-run *", 1, "", "Error: execution error at (rabbitmq/templates/x.yaml:1:1): no");
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(65);
-    run.changed_nothing();
+    world.respond("helm upgrade * --dry-run *", 1, "", "Error: execution error at (rabbitmq/templates/x.yaml:1:1): no");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
     assert!(run.stderr.contains("nothing was changed"), "{run}");
 }

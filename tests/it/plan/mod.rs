@@ -14,9 +14,9 @@ use crate::harness::world::{PROFILE, World};
 
 #[test]
 fn plans_a_first_install() {
-    let run = World::new().run(&["plan", "prodmq"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = World::new().run(&["plan", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -30,8 +30,8 @@ fn plans_a_first_install() {
 
 #[test]
 fn json_plan_contains_commands_and_no_secrets() {
-    let run = World::with_secrets().run(&["plan", "prodmq", "-o", "json"]).ended(0);
-    run.changed_nothing();
+    let run = World::with_secrets().run(&["plan", "prodmq", "-o", "json"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
     {
       "apiVersion": "mqctl/v1",
@@ -91,18 +91,18 @@ fn json_plan_contains_commands_and_no_secrets() {
 #[test]
 fn detailed_exitcode_reports_differences() {
     let detailed = ["plan", "prodmq", "--detailed-exitcode"];
-    World::new().run(&detailed).ended(2).changed_nothing();
-    World::installed().run(&detailed).ended(0).changed_nothing();
+    World::new().run(&detailed).assert_exit(2).assert_unchanged();
+    World::installed().run(&detailed).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn plan_of_an_unchanged_release_is_empty() {
-    let run = World::installed().run(&["plan", "prodmq"]).ended(0);
-    assert_snapshot!(run.words(), @r"
+    let run = World::installed().run(&["plan", "prodmq"]).assert_exit(0);
+    assert_snapshot!(run.output(), @r"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)
     ");
-    let json = World::installed().run(&["plan", "prodmq", "-o", "json"]).ended(0).json();
+    let json = World::installed().run(&["plan", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!((&json["changes"], json["steps"].as_array().unwrap().len()), (&false.into(), 0));
 }
 
@@ -110,8 +110,8 @@ fn plan_of_an_unchanged_release_is_empty() {
 fn warns_about_risky_settings() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
 
@@ -127,6 +127,6 @@ fn warns_about_risky_settings() {
 
 #[test]
 fn needs_no_confirmation() {
-    let run = World::new().run(&["plan", "prodmq", "--no-input"]).ended(0);
+    let run = World::new().run(&["plan", "prodmq", "--no-input"]).assert_exit(0);
     assert!(run.stderr.is_empty(), "{run}");
 }

@@ -8,7 +8,7 @@ use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 /// Returns the step that waits for the brokers.
 fn wait(world: &World) -> String {
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     let line = run.stdout.lines().find(|line| line.contains("  waits  ")).unwrap_or_else(|| panic!("{run}"));
     let words: Vec<&str> = line.split_whitespace().skip(2).collect();
     words.join(" ")

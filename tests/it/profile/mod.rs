@@ -19,7 +19,7 @@ const CHECK: [&str; 3] = ["profile", "check", "prodmq"];
 /// Checks that no cluster was asked and no secret was printed.
 #[track_caller]
 fn offline(run: Transcript) -> Transcript {
-    run.changed_nothing();
+    run.assert_unchanged();
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(!run.to_string().contains(COOKIE) && !run.to_string().contains(PASSWORD), "{run}");
     run
@@ -27,14 +27,14 @@ fn offline(run: Transcript) -> Transcript {
 
 #[test]
 fn accepts_a_valid_profile() {
-    let run = offline(World::with_secrets().run(&CHECK)).ended(0);
+    let run = offline(World::with_secrets().run(&CHECK)).assert_exit(0);
     assert!(run.calls.is_empty(), "without a git on PATH nobody is started: {run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl profile check prodmq   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   ok: Erlang cookie and password
     ");
-    assert_snapshot!(offline(World::new().run(&CHECK)).ended(0).words(), @"
+    assert_snapshot!(offline(World::new().run(&CHECK)).assert_exit(0).output(), @"
     $ mqctl profile check prodmq   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   no secrets yet
@@ -45,15 +45,15 @@ fn accepts_a_valid_profile() {
 fn checks_a_profile_by_path() {
     let world = World::new();
     world.write("work/shop.yaml", &format!("{PROFILE}replicas: 4\n"));
-    assert_snapshot!(offline(world.run(&["profile", "check", "--profile", "shop.yaml"])).ended(0).words(), @"
+    assert_snapshot!(offline(world.run(&["profile", "check", "--profile", "shop.yaml"])).assert_exit(0).output(), @"
     $ mqctl profile check --profile shop.yaml   [exit 0]
     shop.yaml           ok
     shop.secrets.yaml   no secrets yet
     warning: `replicas`: 4 brokers tolerate no more failures than 3; use an odd number
     ");
-    let run = offline(world.run(&["profile", "check"])).ended(64);
+    let run = offline(world.run(&["profile", "check"])).assert_exit(64);
     assert!(run.stderr.contains("no profile name given"), "{run}");
-    let run = offline(world.run(&["profile", "check", "prodmp"])).ended(65);
+    let run = offline(world.run(&["profile", "check", "prodmp"])).assert_exit(65);
     assert!(run.stderr.contains("did you mean `prodmq`?"), "{run}");
 }
 
@@ -63,13 +63,13 @@ fn mistaken() -> World {
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nreplica: 3\nstorage: {size: 8 GB}\n");
     fs::set_permissions(world.path(SECRETS_FILE), fs::Permissions::from_mode(0o644)).unwrap();
     world.program("git");
-    world.rule("git *", 0, "prodmq.secrets.yaml", "");
+    world.respond("git *", 0, "prodmq.secrets.yaml", "");
     world
 }
 
 #[test]
 fn reports_all_problems() {
-    let run = offline(mistaken().run(&CHECK)).ended(65);
+    let run = offline(mistaken().run(&CHECK)).assert_exit(65);
     assert_snapshot!(run, @"
     $ mqctl profile check prodmq   [exit 65]
     stderr | error: `profiles/prodmq.secrets.yaml` is readable by other users
@@ -85,7 +85,7 @@ fn reports_all_problems() {
 
 #[test]
 fn prints_all_problems_as_json() {
-    let run = offline(mistaken().run(&[&CHECK[..], &["-o", "json"]].concat())).ended(65);
+    let run = offline(mistaken().run(&[&CHECK[..], &["-o", "json"]].concat())).assert_exit(65);
     assert!(run.stderr.starts_with("error: "), "{run}");
     assert_snapshot!(run.stdout, @r#"
     {
@@ -118,7 +118,7 @@ fn prints_all_problems_as_json() {
       "warnings": []
     }
     "#);
-    let good = offline(World::with_secrets().run(&[&CHECK[..], &["-o", "json"]].concat())).ended(0).json();
+    let good = offline(World::with_secrets().run(&[&CHECK[..], &["-o", "json"]].concat())).assert_exit(0).json();
     assert!(good["ok"] == true && good["secretsFile"]["tracked"].is_null(), "{good}");
     assert_eq!(good["secretsFile"]["holds"], serde_json::json!(["erlangCookie", "password"]));
 }
@@ -130,8 +130,8 @@ fn checks_whether_git_tracks_the_secrets_file() {
     {
         let world = World::with_secrets();
         world.program("git");
-        world.rule("git *", code, said, "fatal: not a git repository (or any of the parent directories): .git");
-        let run = offline(world.run(&CHECK)).ended(0);
+        world.respond("git *", code, said, "fatal: not a git repository (or any of the parent directories): .git");
+        let run = offline(world.run(&CHECK)).assert_exit(0);
         assert!(run.stdout.ends_with(words) && run.stderr.is_empty(), "{run}");
         assert_eq!(
             run.calls[0].to_string(),
@@ -144,7 +144,7 @@ fn checks_whether_git_tracks_the_secrets_file() {
 fn hides_secrets_in_errors_of_the_secrets_file() {
     let world = World::with_secrets();
     world.write(SECRETS_FILE, &format!("passwort: {PASSWORD}\n"));
-    let run = offline(world.run(&CHECK)).ended(65);
+    let run = offline(world.run(&CHECK)).assert_exit(65);
     assert!(run.stderr.contains("prodmq.secrets.yaml`: 1:11 unknown key; one of `erlangCookie`, `password`"), "{run}");
 }
 
@@ -161,23 +161,23 @@ fn with_sources() -> World {
 fn tries_sources_without_showing_secrets() {
     let world = with_sources();
     let check = [&CHECK[..], &["--allow-commands"]].concat();
-    let run = world.run(&check).ended(65);
+    let run = world.run(&check).assert_exit(65);
     assert!(run.calls.is_empty() && !run.to_string().contains(COOKIE), "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl profile check prodmq --allow-commands   [exit 65]
     error: `credentials.password`: cannot read `profiles/none.txt`: No such file or directory (os error 2)
     ");
     world.write("work/profiles/none.txt", PASSWORD);
-    let run = world.run(&check).ended(0);
+    let run = world.run(&check).assert_exit(0);
     assert!(!run.to_string().contains(COOKIE) && !run.to_string().contains(PASSWORD), "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl profile check prodmq --allow-commands   [exit 0]
     profiles/prodmq.yaml           ok
     profiles/prodmq.secrets.yaml   no secrets yet
     credentials.erlangCookie       command `/bin/sh`: ok
     credentials.password           profiles/none.txt: ok
     ");
-    let sources = world.run(&[&check[..], &["-o", "json"]].concat()).ended(0).json()["sources"].clone();
+    let sources = world.run(&[&check[..], &["-o", "json"]].concat()).assert_exit(0).json()["sources"].clone();
     assert_eq!(sources[0]["source"], "command `/bin/sh`");
     assert!(sources[1]["usable"] == true && sources[1]["message"].is_null(), "{sources}");
 }
@@ -185,10 +185,10 @@ fn tries_sources_without_showing_secrets() {
 #[test]
 fn no_sources_runs_no_source_command() {
     let world = with_sources();
-    let run = offline(world.run(&[&CHECK[..], &["--no-sources"]].concat())).ended(0);
+    let run = offline(world.run(&[&CHECK[..], &["--no-sources"]].concat())).assert_exit(0);
     assert!(!world.path("work/ran").exists(), "{run}");
     world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{secret: {{name: vault, key: pass}}}}}}\n"));
-    let run = offline(world.run(&CHECK)).ended(0);
+    let run = offline(world.run(&CHECK)).assert_exit(0);
     assert!(
         run.stdout
             .ends_with("credentials.password           Secret vault: not checked, because it is in the cluster\n"),
@@ -210,8 +210,8 @@ const LIST: [&str; 2] = ["profile", "list"];
 
 #[test]
 fn lists_profiles_of_all_folders() {
-    let run = offline(places().run_with(("MQCTL_PROFILES", "more"), &LIST)).ended(0);
-    assert_snapshot!(run.words(), @"
+    let run = offline(places().run_with(("MQCTL_PROFILES", "more"), &LIST)).assert_exit(0);
+    assert_snapshot!(run.output(), @"
     $ mqctl profile list   [exit 0]
     profile   namespace   release   chart     file
     prodmq    rabbitmq    prodmq    builtin   profiles/prodmq.yaml
@@ -219,7 +219,7 @@ fn lists_profiles_of_all_folders() {
     prodmq    rabbitmq    prodmq    builtin   more/prodmq.yaml       hidden by profiles/prodmq.yaml
     shop      shop        shopmq    builtin   more/shop.yaml
     ");
-    let same = offline(World::new().run_with(("MQCTL_PROFILES", "profiles"), &LIST)).ended(0);
+    let same = offline(World::new().run_with(("MQCTL_PROFILES", "profiles"), &LIST)).assert_exit(0);
     assert_eq!(same.stdout.lines().count(), 2, "a folder that is two places is listed once: {same}");
 }
 
@@ -228,7 +228,7 @@ fn prints_the_list_as_json() {
     let world = places();
     fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/own.yaml", PROFILE);
-    let list = world.run_with(("MQCTL_PROFILES", "more"), &[&LIST[..], &["-o", "json"]].concat()).ended(0).json();
+    let list = world.run_with(("MQCTL_PROFILES", "more"), &[&LIST[..], &["-o", "json"]].concat()).assert_exit(0).json();
     let of = |key: &str| list["profiles"].as_array().unwrap().iter().map(|p| p[key].clone()).collect::<Vec<Value>>();
     assert_eq!(list["kind"], "ProfileList");
     assert_eq!(of("name"), ["prodmq", "dev", "prodmq", "shop", "own"]);
@@ -241,7 +241,7 @@ fn prints_the_list_as_json() {
 fn reports_that_no_profile_exists() {
     let world = World::new();
     world.remove("work/profiles/prodmq.yaml");
-    assert_snapshot!(offline(world.run(&LIST)).ended(0).words(), @"
+    assert_snapshot!(offline(world.run(&LIST)).assert_exit(0).output(), @"
     $ mqctl profile list   [exit 0]
     no profile in profiles, ~/home/.config/mqctl/profiles
     ");
@@ -249,7 +249,7 @@ fn reports_that_no_profile_exists() {
 
 #[test]
 fn schema_matches_the_readme_table() {
-    let run = offline(World::new().run(&["profile", "schema"])).ended(0);
+    let run = offline(World::new().run(&["profile", "schema"])).assert_exit(0);
     let schema = run.json();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
     let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).unwrap();

@@ -18,7 +18,7 @@ fn with_profile(text: &str) -> World {
 fn rejects_unresolved_references_in_the_profile() {
     let text = "format: 1\nnamespace: ${NAMESPACE}\nimage: {tag: '{{ tag }}'}\ncredentials:\n  \
         username: ref+vault://team/mq#/user\n  password: op://team/mq/password\n  erlangCookie: {file: '<path:team/mq#cookie>'}\n";
-    assert_snapshot!(with_profile(text).run(&INSTALL).ended(65).words(), @r"
+    assert_snapshot!(with_profile(text).run(&INSTALL).assert_exit(65).output(), @r"
     $ mqctl install prodmq --yes   [exit 65]
     error: profiles/prodmq.yaml has 5 mistakes
       2:12  `namespace`              mqctl does not replace references or variables here; write the value itself
@@ -47,7 +47,7 @@ fn rejects_unresolved_references_in_the_secrets_file() {
         for command in [&["profile", "check", "prodmq"][..], &INSTALL] {
             let run = world.run(command);
             assert_eq!(run.code, Some(65), "{run}");
-            run.changed_nothing();
+            run.assert_unchanged();
             for key in ["erlangCookie", "password"] {
                 assert!(run.stderr.contains(&format!("`credentials: {{{key}: {{")), "{run}");
             }

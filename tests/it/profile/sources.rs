@@ -14,9 +14,9 @@ const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 #[track_caller]
 fn refused(run: &Transcript, code: i32) -> String {
     assert_eq!(run.code, Some(code), "{run}");
-    run.changed_nothing();
+    run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
-    run.words()
+    run.output()
 }
 
 fn with_profile(text: &str) -> World {
@@ -143,7 +143,7 @@ fn reports_sources_that_return_no_secret() {
         let run = sourced(source).run(&[&INSTALL[..], &["--allow-commands"]].concat());
         let said = run.stderr.clone();
         assert!(run.code.is_some_and(|code| [1, 65, 69].contains(&code)), "{run}");
-        run.changed_nothing();
+        run.assert_unchanged();
         assert!(run.calls.is_empty() && said.contains(words) && !said.contains("CANARY"), "{run}");
     }
 }
@@ -153,20 +153,20 @@ fn rejects_an_empty_secret_file() {
     let world = sourced("{file: empty.txt}");
     world.write("work/profiles/empty.txt", "\n");
     let run = world.run(&INSTALL);
-    run.changed_nothing();
+    run.assert_unchanged();
     assert!(run.stderr.contains("`profiles/empty.txt` is empty"), "{run}");
 }
 
 #[test]
 fn reports_a_missing_secret_in_the_cluster() {
     let run = sourced("{secret: {name: vault, key: pass}}").run(&INSTALL);
-    run.changed_nothing();
+    run.assert_unchanged();
     assert!(run.code != Some(0) && run.stderr.contains("Secret `vault` was not found"), "{run}");
 }
 
 /// Returns the password in the applied Secret.
 fn applied_password(run: &Transcript) -> String {
-    let list: serde_json::Value = serde_json::from_str(&run.work()[0].stdin).unwrap();
+    let list: serde_json::Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     list["items"][2]["data"]["password"].as_str().unwrap().to_owned()
 }
 
@@ -181,8 +181,9 @@ fn uses_the_secret_of_each_source() {
         world.object("secret.vault", &vault);
         world.write(SECRETS_FILE, &format!("erlangCookie: {COOKIE}\n"));
         std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(0o600)).unwrap();
-        let run =
-            world.run_with(("RABBITMQ_PASSWORD", PASSWORD), &[&INSTALL[..], &["--allow-commands"]].concat()).ended(0);
+        let run = world
+            .run_with(("RABBITMQ_PASSWORD", PASSWORD), &[&INSTALL[..], &["--allow-commands"]].concat())
+            .assert_exit(0);
         assert_eq!(applied_password(&run), base64(PASSWORD), "{source}\n{run}");
         let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
         assert!(!kept.contains("password"), "a secret with a source of its own is kept nowhere else: {kept}");
@@ -214,13 +215,16 @@ fn removes_secret_variables_from_child_processes() {
 fn install_adds_secrets_to_gitignore() {
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
-    let run = world.run(&INSTALL).ended(0);
+    let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("added `*.secrets.yaml` to "), "{run}");
     assert_eq!(std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap(), "*.secrets.yaml\n");
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     world.write("work/.gitignore", "*.secrets.yaml\n");
-    assert!(!world.run(&INSTALL).ended(0).stderr.contains("added to"), "a rule of the whole repository is enough");
+    assert!(
+        !world.run(&INSTALL).assert_exit(0).stderr.contains("added to"),
+        "a rule of the whole repository is enough"
+    );
 }
 
 #[test]
@@ -228,9 +232,9 @@ fn warns_if_git_tracks_the_secrets_file() {
     let world = World::installed();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     world.program("git");
-    world.rule("git *", 0, "prodmq.secrets.yaml", "");
+    world.respond("git *", 0, "prodmq.secrets.yaml", "");
     for verb in ["plan", "install"] {
-        let run = world.run(&[verb, "prodmq"]).ended(0);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(0);
         assert!(run.stderr.contains("prodmq.secrets.yaml` is tracked by Git: everyone with access"), "{run}");
     }
 }
@@ -239,8 +243,8 @@ fn warns_if_git_tracks_the_secrets_file() {
 fn warns_about_short_secrets_and_hides_their_fingerprint() {
     let world = World::new();
     world.secrets_file(COOKIE, "error");
-    let run = world.run(&["install", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stderr.contains("warning: the password has fewer than 8 characters"), "{run}");
-    let run = world.run(&["credentials", "show", "prodmq", "-o", "json"]).ended(0);
+    let run = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(0);
     assert_eq!(run.json()["profile"]["password"]["fingerprint"], "hidden", "{run}");
 }

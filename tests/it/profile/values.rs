@@ -41,7 +41,7 @@ fn version(family: &str) -> &'static str {
 #[track_caller]
 fn refuses(run: &Transcript, words: &str) {
     assert_eq!(run.code, Some(65), "{run}");
-    run.changed_nothing();
+    run.assert_unchanged();
     assert!(run.stderr.contains(words), "no `{words}` in\n{run}");
     assert!(!run.to_string().contains("CANARY"), "{run}");
 }
@@ -61,7 +61,7 @@ values:
     proxy_protocol = true
 ",
     );
-    let run = world.run(&CHECK).ended(65);
+    let run = world.run(&CHECK).assert_exit(65);
     for (place, setting) in [
         ("5:", "`-setcookie`: the Erlang cookie comes from"),
         ("7:5 ", "`default_user`: the profile has another user"),
@@ -77,7 +77,7 @@ values:
         "{run}"
     );
     for verb in ["plan", "inspect", "install"] {
-        let run = world.run(&[verb, "prodmq", "-o", "json"]).ended(65);
+        let run = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(65);
         assert!(run.calls.is_empty() && !run.to_string().contains("not-a-real"), "{run}");
     }
 }
@@ -288,11 +288,11 @@ fn accepts_additional_listeners() {
         ("bitnami", json!({"extraConfiguration": "listeners.tcp.default = 5673", "containerPorts": {"amqp": 5673}})),
         ("groundhog2k", json!({"customConfig": "listeners.tcp.other = 5673", "extraServices": [{"port": 5673}]})),
     ] {
-        let run = of_family(family, &[], &values).run(&CHECK).ended(0);
+        let run = of_family(family, &[], &values).run(&CHECK).assert_exit(0);
         assert!(!run.stderr.contains("listeners."), "{run}");
     }
     let tls = json!({"auth": {"tls": {"enabled": true}}, "extraConfiguration": "listeners.tcp = none"});
-    let run = of_family("bitnami", &[], &tls).run(&CHECK).ended(0);
+    let run = of_family("bitnami", &[], &tls).run(&CHECK).assert_exit(0);
     assert!(
         run.stderr.contains("AMQP without TLS is off (`listeners.tcp = none`): `mqctl migrate` cannot move"),
         "{run}"
@@ -320,7 +320,7 @@ fn rejects_variables_that_the_chart_sets() {
     - {name: TZ, value: CET}
 ",
     );
-    let run = world.run(&CHECK).ended(65);
+    let run = world.run(&CHECK).assert_exit(65);
     for (place, why) in [
         ("5:", "`HOME`: the chart sets this variable itself; delete this"),
         (

@@ -31,14 +31,14 @@ fn taken_over() -> World {
 }
 
 fn place(run: &Transcript, words: &str) -> usize {
-    let calls = run.work();
+    let calls = run.plan_changes();
     calls.iter().position(|call| call.to_string().contains(words)).unwrap_or_else(|| panic!("{words}: {run}"))
 }
 
 #[test]
 fn force_boot_by_chart_keeps_the_secret_of_the_pods() {
     let world = taken_over();
-    let run = world.run(&FORCE).ended(0);
+    let run = world.run(&FORCE).assert_exit(0);
     let order = [
         "annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'",
         "helm upgrade",
@@ -53,7 +53,7 @@ fn force_boot_by_chart_keeps_the_secret_of_the_pods() {
 fn recover_restores_a_missing_secret_before_pods_start() {
     let world = taken_over();
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     assert!(run.stderr.contains("Secret prodmq restored"), "{run}");
     assert!(place(&run, "Secret") < place(&run, "delete statefulset"), "{run}");
     let restored = text(&world, "cluster/secret.prodmq");
@@ -62,7 +62,7 @@ fn recover_restores_a_missing_secret_before_pods_start() {
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
     let script = taken_over();
     script.remove("cluster/secret.prodmq");
-    let script = script.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
+    let script = script.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
     assert!(script.stdout.contains("run this by hand, because the script contains no secrets"), "{script}");
 }
 
@@ -72,7 +72,7 @@ fn recover_reports_a_missing_secret_with_unknown_content() {
     let set = text(&world, "cluster/statefulset.prodmq").replace("rabbitmq-password", "tls.key");
     world.write("cluster/statefulset.prodmq", &set);
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&AUTO).ended(78);
-    assert_eq!(run.work().len(), 1, "only the evidence is kept: {run}");
+    let run = world.run(&AUTO).assert_exit(78);
+    assert_eq!(run.plan_changes().len(), 1, "only the evidence is kept: {run}");
     assert!(run.stderr.contains("pods need Secret `prodmq`, which does not exist"), "{run}");
 }

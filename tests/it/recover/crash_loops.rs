@@ -39,10 +39,10 @@ fn locked() -> World {
 #[test]
 fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
     let world = locked();
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     assert!(run.stderr.contains("prodmq-1: a schema upgrade was interrupted"), "{run}");
     assert!(run.stderr.contains("lock file removed on prodmq-1"), "{run}");
-    let calls: Vec<String> = run.work().iter().map(ToString::to_string).collect();
+    let calls: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     let removed = calls.iter().position(|call| call.contains("schema_upgrade_lock"));
     let restarted = calls.iter().position(|call| call.contains("--grace-period 10") && call.ends_with("pod/prodmq-1"));
     assert!(removed.is_some() && removed < restarted, "{run}");
@@ -53,11 +53,11 @@ fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
 fn keeps_the_lock_file_of_a_running_schema_upgrade() {
     let world = locked();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).ended(0);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).assert_exit(0);
     assert!(!run.stdout.contains("lock file"), "{run}");
     let log = "2026-11-22 08:57:48.000000+00:00 [error] <0.1.0> {error,previous_upgrade_failed}";
     world.write("cluster/log.prodmq-1", &crate::recover::evidence::logged("prodmq-1", log));
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).ended(0);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("remove the lock file on prodmq-1"), "{run}");
 }
 
@@ -92,13 +92,13 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
     set["status"]["readyReplicas"] = json!(2);
     world.object("statefulset.prodmq", &set);
     world.write("chart/pod.prodmq-1", &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap());
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).ended(75);
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     let noted = run.calls.iter().find(|call| call.stdin.contains("tried.json")).unwrap_or_else(|| panic!("{run}"));
     world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
-    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).ended(78);
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
-    world.run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"]).ended(75);
+    world.run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"]).assert_exit(75);
 }
 
 /// The old volume was deleted, and the broker cannot join with the data on the new one.
@@ -108,7 +108,7 @@ fn warns_about_data_lost_with_a_replaced_volume() {
     let text = probe("prodmq-1", &["prodmq-1"], &[], "");
     let text: Vec<&str> = text.lines().filter(|line| !line.ends_with(" rabbit_serial")).collect();
     world.write("cluster/probe.prodmq-1", &alone(&text.join("\n")));
-    let run = world.run(&AUTO).ended(64);
+    let run = world.run(&AUTO).assert_exit(64);
     assert!(run.stderr.contains("classic queues of prodmq-1 with their messages"), "{run}");
     assert!(!run.stderr.contains("loses nothing"), "{run}");
 }
@@ -126,22 +126,22 @@ fn alone(probe: &str) -> String {
 fn cancels_a_recovery_that_cannot_be_completed() {
     let world = trap();
     world.write("kill/before", "kubectl * delete *configmap/prodmq-hold*\n");
-    assert_eq!(world.run_to_the_last_child(&AUTO).code, Some(128 + 9));
+    assert_eq!(world.run_with_children(&AUTO).code, Some(128 + 9));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
-    let refused = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     assert!(refused.stderr.contains("hint: mqctl recover prodmq --abandon   # cancels it"), "{refused}");
     // prodmq-0, which was held back, starts with the others now.
     let abandon = ["recover", "prodmq", "--abandon"];
-    let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).ended(64);
+    let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).assert_exit(64);
     assert!(
         unconfirmed.stderr.contains("loads the copy of prodmq-0: queues and users declared after it stopped"),
         "{unconfirmed}"
     );
-    let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).ended(0);
+    let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
     nothing_is_left(&world);
     assert!(!run.stderr.contains("brokers ready"), "nothing is waited for: {run}");
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
-    assert!(world.run(&abandon).ended(0).stdout.contains("nothing to abandon"));
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    assert!(world.run(&abandon).assert_exit(0).stdout.contains("nothing to abandon"));
 }
 
 /// The note was deleted, but `upgrade` still finds the annotation.
@@ -151,7 +151,7 @@ fn cancels_a_recovery_without_its_note() {
     let mut set = stateful_set("Parallel", true);
     set["metadata"]["annotations"]["mqctl/recovery"] = json!("together");
     world.object("statefulset.prodmq", &set);
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-    world.run(&["recover", "prodmq", "--abandon", "--yes"]).ended(0);
-    world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    world.run(&["recover", "prodmq", "--abandon", "--yes"]).assert_exit(0);
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
 }

@@ -63,7 +63,7 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     let run = waiting().run(&RECOVER);
     // In the order that they come in: some are made side by side.
     assert_eq!(run.calls.len(), 7, "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
 
@@ -91,7 +91,7 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
 
 #[test]
 fn prints_the_evidence_as_json() {
-    let mut page = waiting().run(&[&RECOVER[..], &["-o", "json"]].concat()).ended(0).json();
+    let mut page = waiting().run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0).json();
     page["nodes"].as_array_mut().unwrap().drain(..2);
     page["taken"] = json!("TAKEN");
     page["rungs"] = page["rungs"][0]["strategy"].clone();
@@ -222,8 +222,8 @@ fn healthy() -> World {
 
 #[test]
 fn reports_a_healthy_cluster_in_one_line() {
-    let run = healthy().run(&RECOVER).ended(0);
-    run.changed_nothing();
+    let run = healthy().run(&RECOVER).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · all 3 brokers run
@@ -252,7 +252,7 @@ fn asks_all_brokers_in_parallel() {
         let asked: Vec<(std::fs::File, String)> = pipes.into_iter().map(open).collect();
         asked.into_iter().for_each(|(mut pipe, text)| pipe.write_all(text.as_bytes()).unwrap());
     });
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     answers.join().unwrap();
     assert_eq!(run.calls.len(), 2 + PODS.len(), "one look, one for the logs, and one a pod: {run}");
 }
@@ -264,7 +264,7 @@ fn reports_a_tie() {
     for pod in &PODS[1..] {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, ""));
     }
-    assert_snapshot!(world.run(&RECOVER).ended(0).stdout, @"
+    assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
 
     evidence
@@ -286,7 +286,7 @@ fn reports_a_tie() {
 #[test]
 fn keeps_the_saved_evidence_if_the_files_change() {
     let world = waiting();
-    world.run(&RECOVER).ended(0);
+    world.run(&RECOVER).assert_exit(0);
     // prodmq-1 and prodmq-2 have waited together since, and prodmq-0 has restarted.
     let pod = objects::pod("prodmq-0", &objects::running(false)).to_string().replace("08:57:20Z", "11:30:00Z");
     world.write("cluster/pod.prodmq-0", &pod);
@@ -294,7 +294,7 @@ fn keeps_the_saved_evidence_if_the_files_change() {
     for pod in &PODS[1..] {
         world.write(&format!("cluster/probe.{pod}"), &rewritten(pod));
     }
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
 
@@ -318,14 +318,14 @@ fn keeps_the_saved_evidence_if_the_files_change() {
 #[test]
 fn replaces_saved_evidence_only_with_consent() {
     let world = waiting();
-    world.run(&RECOVER).ended(0);
+    world.run(&RECOVER).assert_exit(0);
     for pod in PODS {
         let file = format!("cluster/probe.{pod}");
         let text = std::fs::read_to_string(world.path(&file)).unwrap();
         world.write(&file, &text.replace("1795337000 rabbit_serial", "1795337500 rabbit_serial"));
     }
     let kept = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
-    let run = world.run(&RECOVER[..3]).ended(64);
+    let run = world.run(&RECOVER[..3]).assert_exit(64);
     assert!(run.stdout.contains("1 of 3 brokers read"), "{run}");
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: recover: 1 to change, 0 to destroy
@@ -334,7 +334,7 @@ fn replaces_saved_evidence_only_with_consent() {
     see: mqctl explain CONSENT
     ");
     assert_eq!(std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap(), kept);
-    world.run(&RECOVER).ended(0);
+    world.run(&RECOVER).assert_exit(0);
     let now = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     assert_ne!(now, kept);
 }
@@ -342,7 +342,7 @@ fn replaces_saved_evidence_only_with_consent() {
 #[test]
 fn never_reads_saves_or_shows_secrets() {
     let world = waiting();
-    let run = world.run(&[&RECOVER[..], &["-vv"]].concat()).ended(0);
+    let run = world.run(&[&RECOVER[..], &["-vv"]].concat()).assert_exit(0);
     let kept = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     for text in [run.to_string(), kept] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
@@ -356,7 +356,7 @@ fn uses_a_running_broker_as_the_source() {
     let world = waiting();
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
     world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "delete"], "nothing is kept while a node runs: {run}");
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers run · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
@@ -376,10 +376,10 @@ fn uses_a_running_broker_as_the_source() {
 #[test]
 fn does_not_evaluate_ready_brokers_without_exec_permission() {
     let world = healthy();
-    world.rule("*exec*", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: no pods/exec");
-    world.rule("*logs*", 1, "", "Error from server (Forbidden): pods is forbidden: no pods/log");
-    let run = world.run(&RECOVER).ended(69);
-    run.changed_nothing();
+    world.respond("*exec*", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: no pods/exec");
+    world.respond("*logs*", 1, "", "Error from server (Forbidden): pods is forbidden: no pods/log");
+    let run = world.run(&RECOVER).assert_exit(69);
+    run.assert_unchanged();
     assert!(run.stdout.contains("unknown: no broker is known to have stopped"), "{run}");
 }
 
@@ -396,6 +396,6 @@ fn reads_the_stop_order_from_previous_logs() {
     let log = "2026-11-22 08:43:20.000000+00:00 [info] <0.578.0> Server startup complete; 3 plugins started.\n\
         2026-11-22 08:54:10.000000+00:00 [info] <0.465.0> rabbit on node 'rabbit@prodmq-1.prodmq-headless' down\n";
     world.write("cluster/previous.prodmq-2", &logged("prodmq-2", log));
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
 }

@@ -29,7 +29,7 @@ pub fn stopped(chart: &str) -> World {
 #[test]
 fn resets_the_force_boot_value_of_the_chart() {
     let world = stopped("stable");
-    assert_snapshot!(abbreviate(&story(&world.run(&FORCE).ended(0))), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
     the StatefulSet is Parallel now; to keep it so, add to profiles/prodmq.yaml
         values: {podManagementPolicy: Parallel}
@@ -86,9 +86,9 @@ fn completes_an_interrupted_force_boot_by_chart() {
     for moment in ["before", "after"] {
         let world = stopped("bitnami");
         world.write(&format!("kill/{moment}"), "helm upgrade * --timeout *\n");
-        assert_eq!(world.run_to_the_last_child(&FORCE).code, Some(128 + 9));
+        assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
         serves(&world);
-        let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+        let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
         let mut revisions = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
         let last: Value = serde_json::from_str(&revisions.next_back().unwrap().stdin).unwrap();
         assert!(last["clustering"]["forceBoot"].is_null() && last["replicaCount"] == 3, "{run}");
@@ -103,10 +103,10 @@ fn removes_an_interrupted_revision() {
     pending["status"] = "pending-upgrade".into();
     pending["revision"] = "7".into();
     world.object("release", &pending);
-    let run = world.run(&FORCE).ended(0);
+    let run = world.run(&FORCE).assert_exit(0);
     let deleted =
-        run.work().iter().position(|call| call.args.iter().any(|a| a == "secret/sh.helm.release.v1.prodmq.v7"));
-    let upgraded = run.work().iter().position(|call| call.args.iter().any(|arg| arg == "--install"));
+        run.plan_changes().iter().position(|call| call.args.iter().any(|a| a == "secret/sh.helm.release.v1.prodmq.v7"));
+    let upgraded = run.plan_changes().iter().position(|call| call.args.iter().any(|arg| arg == "--install"));
     assert!(deleted.is_some() && deleted < upgraded, "{run}");
     assert!(!run.calls.iter().any(|call| call.args.iter().any(|arg| arg == "rollback")), "{run}");
 }
@@ -115,7 +115,7 @@ fn removes_an_interrupted_revision() {
 fn keeps_the_command_of_the_chart_after_a_force_boot() {
     let world = stopped("bitnami");
     let args = FORCE.map(|word| if word == "chart" { "statefulset" } else { word });
-    let run = world.run(&args).ended(0);
+    let run = world.run(&args).assert_exit(0);
     let forced = run.calls.iter().find(|call| call.stdin.contains("mqctl-forced")).unwrap();
     let set: Value = serde_json::from_str(&forced.stdin).unwrap();
     let command = set.pointer("/spec/template/spec/containers/0/command").unwrap();

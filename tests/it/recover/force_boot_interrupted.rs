@@ -29,9 +29,9 @@ fn together_resets_the_force_boot_value_of_the_chart() {
     for moment in ["before", "after"] {
         let world = stopped("bitnami");
         world.write(&format!("kill/{moment}"), "helm upgrade * --timeout *\n");
-        assert_eq!(world.run_to_the_last_child(&force_boot_by_chart::FORCE).code, Some(128 + 9));
+        assert_eq!(world.run_with_children(&force_boot_by_chart::FORCE).code, Some(128 + 9));
         all_stop_again(&world);
-        let run = world.run(&TOGETHER).ended(0);
+        let run = world.run(&TOGETHER).assert_exit(0);
         let mut revisions = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
         let last: Value = serde_json::from_str(&revisions.next_back().unwrap().stdin).unwrap();
         assert!(last["clustering"]["forceBoot"].is_null() && last["replicaCount"] == 3, "{run}");
@@ -45,11 +45,11 @@ fn together_resets_the_force_boot_value_of_the_chart() {
 fn together_removes_the_forced_command_from_the_statefulset() {
     let world = trap();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
-    assert_eq!(world.run_to_the_last_child(&FORCE).code, Some(128 + 9));
+    assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     all_stop_again(&world);
     let left = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     assert!(left.contains("mqctl-forced"), "{left}");
-    let run = world.run(&TOGETHER).ended(0);
+    let run = world.run(&TOGETHER).assert_exit(0);
     let story = story(&run);
     let calls: Vec<&str> = story.lines().filter(|line| line.starts_with("kubectl ")).collect();
     assert_snapshot!(calls.join("\n"), @r#"
@@ -78,7 +78,7 @@ fn together_removes_the_forced_command_from_the_statefulset() {
 fn forced_and_booting() -> World {
     let world = trap();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
-    assert_eq!(world.run_to_the_last_child(&FORCE).code, Some(128 + 9));
+    assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
     let alone =
         probe("prodmq-2", &["prodmq-2"], &[], WAITS).replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
@@ -90,7 +90,7 @@ fn forced_and_booting() -> World {
 fn completes_a_force_boot_if_the_broker_is_starting() {
     for args in [&FORCE[..], &RECOVER, &RECOVER[..6]] {
         let world = forced_and_booting();
-        let run = world.run(args).ended(0);
+        let run = world.run(args).assert_exit(0);
         assert!(run.stderr.contains("an earlier force-boot was interrupted: this finishes it"), "{run}");
         nothing_is_left(&world);
     }
@@ -99,7 +99,7 @@ fn completes_a_force_boot_if_the_broker_is_starting() {
 #[test]
 fn checks_the_evidence_before_forcing_another_broker() {
     let world = forced_and_booting();
-    let run = world.run(&[&RECOVER[..6], &["--node", "prodmq-1"]].concat()).ended(78);
+    let run = world.run(&[&RECOVER[..6], &["--node", "prodmq-1"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("error: force-boot is refused: "), "{run}");
 }
 
@@ -109,7 +109,7 @@ fn another_strategy_replaces_a_completed_force_boot() {
     let world = forced_and_booting();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], RUNS));
-    let run = world.run(&TOGETHER).ended(0);
+    let run = world.run(&TOGETHER).assert_exit(0);
     assert!(run.stderr.contains("an earlier force-boot was interrupted: this replaces it"), "{run}");
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     assert!(!set.contains("mqctl-forced"), "{set}");

@@ -31,7 +31,7 @@ fn forced(via: &str, words: &Value) -> Transcript {
     let broker = &mut set["spec"]["template"]["spec"]["containers"][0];
     words.as_object().unwrap().iter().for_each(|(key, value)| broker[key] = value.clone());
     world.object("statefulset.prodmq", &set);
-    world.run(&FORCE.map(|word| if word == "chart" { via } else { word })).ended(0)
+    world.run(&FORCE.map(|word| if word == "chart" { via } else { word })).assert_exit(0)
 }
 
 /// Returns the first script that contains this text.

@@ -8,12 +8,12 @@ use crate::recover::evidence::{RECOVER, waiting};
 #[test]
 fn helper_pods_need_consent() {
     for command in ["doctor", "status"] {
-        waiting().run(&[command, "prodmq", "--yes"]).changed_nothing();
+        waiting().run(&[command, "prodmq", "--yes"]).assert_unchanged();
     }
     let world = waiting();
-    let run = world.run(&RECOVER[..3]).ended(3);
+    let run = world.run(&RECOVER[..3]).assert_exit(3);
     assert_eq!(run.changing_verbs(), ["apply"], "only the evidence is saved: {run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 1 of 3 brokers read
 
@@ -34,9 +34,9 @@ fn helper_pods_need_consent() {
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     ");
     let world = waiting();
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).ended(64);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto"]).assert_exit(64);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --strategy auto   [exit 64]
     test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
 
@@ -46,7 +46,7 @@ fn helper_pods_need_consent() {
     hint: check the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
-    let script = waiting().run(&["recover", "prodmq", "--strategy", "together", "--as-script"]).ended(78);
+    let script = waiting().run(&["recover", "prodmq", "--strategy", "together", "--as-script"]).assert_exit(78);
     assert!(script.stderr.contains("pass --yes to read its volume"), "{script}");
     assert_eq!(script.changing_verbs(), ["apply"], "{script}");
 }
@@ -55,9 +55,9 @@ fn helper_pods_need_consent() {
 #[test]
 fn saved_readings_spare_helper_pods() {
     let world = waiting();
-    world.run(&RECOVER).ended(0);
-    let run = world.run(&RECOVER[..3]).ended(0);
-    run.changed_nothing();
+    world.run(&RECOVER).assert_exit(0);
+    let run = world.run(&RECOVER[..3]).assert_exit(0);
+    run.assert_unchanged();
     assert!(run.stdout.contains("prodmq-2: certain") && !run.stdout.contains("not read"), "{run}");
 }
 
@@ -71,6 +71,6 @@ fn answering_no_creates_no_helper_pod() {
     let (output, code) = to_the_end(session);
     assert_eq!(code, 3, "{output}");
     assert!(output.contains("1 of 3 brokers read") && output.contains("prodmq-2 may be newer"), "{output}");
-    let changes: Vec<_> = world.calls().into_iter().filter(|call| !call.reads()).map(|call| call.stdin).collect();
+    let changes: Vec<_> = world.calls().into_iter().filter(|call| !call.is_read()).map(|call| call.stdin).collect();
     assert!(changes.len() == 1 && changes[0].contains("evidence.json"), "only the evidence is saved: {changes:?}");
 }

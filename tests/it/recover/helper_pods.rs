@@ -21,7 +21,7 @@ pub fn made_by(world: &World, template: &Value) -> Value {
     set["spec"]["selector"] = json!({"matchLabels": {"app.kubernetes.io/instance": "prodmq"}});
     set["spec"]["template"] = template.clone();
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
     let mut pod = pods["items"][0].clone();
     pod["spec"]["containers"][0]["command"][4] = json!("(the probe)");
@@ -154,14 +154,14 @@ fn helper_pod_uses_the_broker_user_by_default() {
 fn names_missing_permissions_for_exec_and_pods() {
     let world = waiting();
     let forbidden = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\"";
-    world.rule("*exec*", 1, "", forbidden);
-    world.rule(
+    world.respond("*exec*", 1, "", forbidden);
+    world.respond(
         "*create*",
         1,
         "",
         "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot create resource \"pods\"",
     );
-    assert_snapshot!(world.run(&RECOVER).ended(3).words(), @r#"
+    assert_snapshot!(world.run(&RECOVER).assert_exit(3).output(), @r#"
     $ mqctl recover prodmq --evidence-only --yes   [exit 3]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · 0 of 3 brokers read
 
@@ -189,8 +189,8 @@ fn names_missing_permissions_for_exec_and_pods() {
 fn reads_the_volume_of_a_hanging_pod() {
     let world = waiting();
     // `timeout` ended the probe in the container before it had looked at anything.
-    world.rule("*exec*", 124, "", "command terminated with exit code 124");
-    let run = world.run(&RECOVER).ended(0);
+    world.respond("*exec*", 124, "", "command terminated with exit code 124");
+    let run = world.run(&RECOVER).assert_exit(0);
     assert!(
         run.stdout.contains("prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read"),
         "{run}"
@@ -199,8 +199,8 @@ fn reads_the_volume_of_a_hanging_pod() {
     // And one that hangs behind its files has been read as far as that.
     let world = waiting();
     let files = probe("prodmq-0", &PODS, &[], "");
-    world.rule("*exec*", 124, files.split("@@ peers").next().unwrap(), "command terminated with exit code 124");
-    let run = world.run(&RECOVER).ended(0);
+    world.respond("*exec*", 124, files.split("@@ peers").next().unwrap(), "command terminated with exit code 124");
+    let run = world.run(&RECOVER).assert_exit(0);
     assert!(!run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2: certain"), "{run}");
 }
 
@@ -208,7 +208,7 @@ fn reads_the_volume_of_a_hanging_pod() {
 fn treats_a_lost_volume_as_empty() {
     let world = waiting();
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
-    assert_snapshot!(world.run(&RECOVER).ended(0).stdout, @"
+    assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
 
     evidence
@@ -227,7 +227,7 @@ fn treats_a_lost_volume_as_empty() {
       blank         prodmq-2: its volume is empty; prodmq-0, prodmq-1 still list it as a member
       helper pods   prodmq-mqctl-reader-1: created to read volumes, deleted again
     ");
-    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).ended(0);
+    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
     assert!(run.stdout.contains("blank         prodmq-2"), "that needs no helper pod to be seen: {run}");
 }
 
@@ -237,7 +237,7 @@ fn removes_old_helper_pods_first() {
     world.write("kill/after", "kubectl*create*\n");
     assert_eq!(world.run(&RECOVER).code, None);
     assert!(world.path("cluster/pod.prodmq-mqctl-reader-1").is_file());
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete", "create", "delete", "apply"], "{run}");
     assert!(!world.path("cluster/pod.prodmq-mqctl-reader-1").exists());
 }
@@ -246,7 +246,7 @@ fn removes_old_helper_pods_first() {
 fn removes_helper_pods_after_an_interruption() {
     let world = waiting();
     // They never end by themselves.
-    world.rule("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
+    world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
     let mut child = world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let made = world.path("cluster/pod.prodmq-mqctl-reader-2");
     let limit = Instant::now() + Duration::from_secs(20);
@@ -261,7 +261,7 @@ fn removes_helper_pods_after_an_interruption() {
 #[test]
 fn reports_unread_volumes_without_helper_pods() {
     let world = waiting();
-    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).ended(3);
+    let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(3);
     assert_eq!(run.changing_verbs(), ["apply"], "what was read is kept: {run}");
     assert!(run.stdout.contains("not read      prodmq-1: not created yet\n"), "{run}");
 }
@@ -270,17 +270,17 @@ fn reports_unread_volumes_without_helper_pods() {
 #[test]
 fn ignores_saved_evidence_of_an_earlier_outage() {
     let world = waiting();
-    world.run(&RECOVER).ended(0);
+    world.run(&RECOVER).assert_exit(0);
     PODS.iter().for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--no-helper-pods", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--no-helper-pods", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert!(run.stderr.contains("no recovery strategy is possible: no broker could be read"), "{run}");
 }
 
 #[test]
 fn dry_run_creates_no_pod_and_saves_nothing() {
-    let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).ended(3);
-    run.changed_nothing();
+    let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).assert_exit(3);
+    run.assert_unchanged();
     assert!(run.stderr.contains("skipped because of --dry-run: ConfigMap prodmq-mqctl-evidence"), "{run}");
 }
 
@@ -289,7 +289,7 @@ fn reads_a_pod_at_the_start_gate() {
     let world = waiting();
     let gate = json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}]});
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &gate));
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     assert!(run.to_string().contains("exec --stdin prodmq-1 --container start-gate"), "{run}");
     assert!(run.stdout.contains("prodmq-mqctl-reader-2: created") && run.stdout.contains("at the start gate"), "{run}");
 }
@@ -315,7 +315,7 @@ fn reads_a_volume_on_the_node_of_its_pod() {
     let world = waiting();
     PODS[1..].iter().for_each(|pod| placed(&world, pod, "machine-b"));
     claimed(&world, "prodmq-2", "ReadWriteMany");
-    let run = world.run(&RECOVER).ended(0);
+    let run = world.run(&RECOVER).assert_exit(0);
     let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
     let machines = [0, 1].map(|n| pods["items"][n]["spec"]["nodeName"].clone());
     assert_eq!(machines, [json!("machine-b"), Value::Null], "{run}");
@@ -326,7 +326,7 @@ fn reports_a_volume_that_only_its_pod_can_mount() {
     let world = waiting();
     placed(&world, "prodmq-1", "machine-b");
     claimed(&world, "prodmq-1", "ReadWriteOncePod");
-    let run = world.run(&RECOVER).ended(3);
+    let run = world.run(&RECOVER).assert_exit(3);
     assert!(!run.to_string().contains("mqctl-reader-1 on"), "{run}");
     let why = "prodmq-1: crashed: Error, exit code 1, restarts 4; data-prodmq-1 is ReadWriteOncePod: only prodmq-1 can mount it";
     assert!(run.stdout.contains(why), "{run}");
@@ -339,9 +339,9 @@ fn reports_a_node_without_room_for_a_helper_pod() {
     let status = json!({"phase": "Failed", "reason": "OutOfmemory", "message": "Pod was rejected: Node didn't have enough resource: memory"});
     let refused = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-1"}, "status": status});
     let other = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": status});
-    world.rule("*get*json pod/prodmq-mqctl-reader-1*", 0, &json!({"items": [refused, other]}).to_string(), "");
-    world.rule("*logs*mqctl/reader=*", 0, "", "");
-    let run = world.run(&RECOVER).ended(3);
+    world.respond("*get*json pod/prodmq-mqctl-reader-1*", 0, &json!({"items": [refused, other]}).to_string(), "");
+    world.respond("*logs*mqctl/reader=*", 0, "", "");
+    let run = world.run(&RECOVER).assert_exit(3);
     assert!(run.stdout.contains("the helper pod prodmq-mqctl-reader-1 did not run: Pod was rejected"), "{run}");
 }
 
@@ -361,16 +361,16 @@ fn on_one_machine() -> World {
 #[test]
 fn copies_folders_on_the_nodes_of_their_pods() {
     let world = on_one_machine();
-    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).ended(0);
+    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(plan.stdout.contains("copy the folders of prodmq-0, prodmq-1, prodmq-2"), "{plan}");
-    let run = world.run(&FORCED).ended(0);
+    let run = world.run(&FORCED).assert_exit(0);
     let helpers = run.changes().iter().filter(|call| call.stdin.contains(r#""nodeName":"machine-b""#)).count();
     assert_eq!(helpers, 3, "{run}");
     let world = on_one_machine();
     let mut claim = objects::claim("data-prodmq-1");
     claim["spec"]["accessModes"] = json!(["ReadWriteOncePod"]);
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
-    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).ended(0);
+    let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(plan.stdout.contains("mqctl cannot copy the folders first: data-prodmq-1 is ReadWriteOncePod"), "{plan}");
     assert!(!plan.stdout.contains("copy the folders of"), "{plan}");
 }

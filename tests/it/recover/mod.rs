@@ -89,7 +89,7 @@ pub fn blank(world: &World, pod: &str) {
 pub fn story(run: &Transcript) -> String {
     let told = run.stderr.lines().skip_while(|line| !line.starts_with("recovery strategies"));
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
-    for call in run.work() {
+    for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
         lines.push(text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" "));
     }
@@ -98,7 +98,7 @@ pub fn story(run: &Transcript) -> String {
 
 #[test]
 fn starts_the_newest_brokers_first_after_a_tie() {
-    assert_snapshot!(story(&trap().run(&AUTO).ended(0)), @r#"
+    assert_snapshot!(story(&trap().run(&AUTO).assert_exit(0)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
@@ -142,7 +142,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
 
 #[test]
 fn recreates_an_ordered_statefulset_as_parallel() {
-    assert_snapshot!(abbreviate(&story(&deadlock().run(&AUTO).ended(0))), @r#"
+    assert_snapshot!(abbreviate(&story(&deadlock().run(&AUTO).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
@@ -173,7 +173,7 @@ fn recreates_an_ordered_statefulset_as_parallel() {
 fn resolves_a_khepri_deadlock() {
     let world = deadlock();
     PODS.iter().for_each(|pod| khepri(&world, pod));
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).ended(0))), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
@@ -204,7 +204,7 @@ fn resolves_a_khepri_deadlock() {
 fn holds_back_the_oldest_broker_without_a_start_gate() {
     let world = trap();
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     (the strategies if prodmq-1 and prodmq-2 tie)
@@ -242,7 +242,7 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
 fn forgets_a_lost_member_only_after_typed_consent() {
     let world = trap();
     blank(&world, "prodmq-1");
-    let run = world.run(&AUTO).ended(64);
+    let run = world.run(&AUTO).assert_exit(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
     assert_snapshot!(story(&run), @r#"
     recovery strategies
@@ -260,7 +260,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     see: mqctl explain CONSENT
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
@@ -310,7 +310,7 @@ fn starts_the_only_khepri_volume_alone() {
     let world = trap();
     PODS[..2].iter().for_each(|pod| blank(&world, pod));
     khepri(&world, "prodmq-2");
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies

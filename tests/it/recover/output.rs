@@ -12,7 +12,7 @@ use crate::recover::{AUTO, blank, deadlock, story, trap};
 fn rejects_strategies_that_contradict_the_evidence() {
     for strategy in ["together", "forget", "khepri-standalone", "force-boot", "repair"] {
         let world = trap();
-        let run = world.run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).ended(78);
+        let run = world.run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).assert_exit(78);
         assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
         assert!(run.stderr.contains(&format!("error: {strategy} is refused: ")), "{run}");
     }
@@ -23,7 +23,7 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     let world = trap();
     PODS.iter().for_each(|pod| blank(&world, pod));
     let told = |args: &[&str]| {
-        let run = world.run(args).ended(78);
+        let run = world.run(args).assert_exit(78);
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
     };
     let forced = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
@@ -40,16 +40,16 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
 fn suggests_no_purge_if_a_volume_is_unread() {
     let world = trap();
     PODS[1..].iter().for_each(|pod| blank(&world, pod));
-    world.rule("*exec*prodmq-0*", 1, "", "error: unable to upgrade connection");
-    world.rule("*create*", 1, "", "Error from server (Forbidden): pods is forbidden");
-    let run = world.run(&AUTO).ended(78);
+    world.respond("*exec*prodmq-0*", 1, "", "error: unable to upgrade connection");
+    world.respond("*create*", 1, "", "Error from server (Forbidden): pods is forbidden");
+    let run = world.run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("no volume that could be read contains data"), "{run}");
     assert!(!run.stderr.contains("--purge"), "{run}");
 }
 
 #[test]
 fn lists_strategies_without_a_terminal() {
-    let run = trap().run(&["recover", "prodmq"]).ended(64);
+    let run = trap().run(&["recover", "prodmq"]).assert_exit(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     (the strategies if prodmq-1 and prodmq-2 tie)
@@ -63,8 +63,8 @@ fn lists_strategies_without_a_terminal() {
 
 #[test]
 fn dry_run_changes_nothing() {
-    let run = trap().run(&["recover", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = trap().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     recover (newest-first)
 
@@ -82,7 +82,7 @@ fn dry_run_changes_nothing() {
 
 #[test]
 fn prints_the_plan_as_a_script() {
-    let run = trap().run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
+    let run = trap().run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
     assert_snapshot!(abbreviate(&run.stdout), @r#"
     #!/bin/sh
@@ -140,8 +140,8 @@ fn prints_the_plan_as_a_script() {
 #[test]
 fn script_note_and_dialog_contain_no_secrets() {
     let world = trap();
-    let script = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
-    let run = world.run(&[&AUTO[..], &["-vv"]].concat()).ended(0);
+    let script = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
+    let run = world.run(&[&AUTO[..], &["-vv"]].concat()).assert_exit(0);
     for text in [script.to_string(), run.stdout.clone(), run.stderr.clone()] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
             assert!(!text.contains(canary), "{text}");
@@ -154,9 +154,9 @@ fn names_missing_permissions() {
     let world = trap();
     let denied =
         r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
-    world.rule("*create*SelfSubjectAccessReview*", 0, denied, "");
-    let run = world.run(&AUTO).ended(77);
-    run.changed_nothing();
+    world.respond("*create*SelfSubjectAccessReview*", 0, denied, "");
+    let run = world.run(&AUTO).assert_exit(77);
+    run.assert_unchanged();
     assert!(run.stderr.contains("delete statefulsets"), "{run}");
 }
 
@@ -166,7 +166,7 @@ fn rejects_a_release_without_a_statefulset() {
     let without_set = |world: World| {
         world.remove("cluster/statefulset.prodmq");
         PODS.iter().for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
-        let run = world.run(&AUTO).ended(78);
+        let run = world.run(&AUTO).assert_exit(78);
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
     };
     assert_snapshot!(without_set(deadlock()), @"

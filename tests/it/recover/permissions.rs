@@ -47,7 +47,7 @@ fn cut_short() -> World {
 fn switched_on() -> World {
     let world = stopped("bitnami");
     world.write("kill/before", "helm upgrade * --timeout *\n");
-    assert_eq!(world.run_to_the_last_child(&FORCE).code, Some(128 + 9));
+    assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     serves(&world);
     world
 }
@@ -61,12 +61,12 @@ fn runs() -> Vec<Transcript> {
     runs.extend([one_volume_lost(), stranger(), majority_lost()].map(|world| world.run(&forget)));
     runs.extend(["live", "file", "statefulset"].map(|via| trap().run(&force(via))));
     runs.push(cut_short().run(&FORCE));
-    runs.into_iter().map(|run| run.ended(0)).collect()
+    runs.into_iter().map(|run| run.assert_exit(0)).collect()
 }
 
 /// Returns the permissions that the commands needed.
 fn needs(run: &Transcript) -> BTreeSet<String> {
-    let kubectl = run.calls.iter().filter(|call| call.program == "kubectl" && !call.is_about_the_lease());
+    let kubectl = run.calls.iter().filter(|call| call.program == "kubectl" && !call.is_lease_call());
     let calls = kubectl.map(|call| {
         CommandSpec::new(Program::Kubectl, &call.args).with_stdin(vec![StdinPart::Text(call.stdin.clone())])
     });
@@ -106,7 +106,7 @@ fn denied(world: &World, verb: &str, resource: &str) {
     let answer = format!(
         r#"{{"spec":{{"resourceAttributes":{{"verb":"{verb}","resource":"{resource}"}}}},"status":{{"allowed":false}}}}"#
     );
-    world.rule("*create*SelfSubjectAccessReview*", 0, &answer, "");
+    world.respond("*create*SelfSubjectAccessReview*", 0, &answer, "");
 }
 
 #[test]
@@ -120,12 +120,12 @@ fn checks_required_permissions_first() {
     ];
     for (world, verb, resource) in cases {
         denied(&world, verb, resource);
-        let run = world.run(&[&FORGET[..], &["prodmq"]].concat()).ended(77);
+        let run = world.run(&[&FORGET[..], &["prodmq"]].concat()).assert_exit(77);
         let words = format!(
             "error: not permitted in namespace `rabbitmq`: {verb} {resource}; nothing was changed\nhint: kubectl"
         );
         assert!(run.stderr.contains(&words), "{run}");
-        let mut beyond = run.work();
+        let mut beyond = run.plan_changes();
         beyond.retain(|call| {
             !["-mqctl-reader-", "evidence.json"]
                 .iter()
@@ -140,7 +140,7 @@ fn does_not_check_other_permissions() {
     for (verb, resource) in [("patch", "services"), ("delete", "persistentvolumeclaims"), ("watch", "statefulsets")] {
         let world = trap();
         denied(&world, verb, resource);
-        world.run(&AUTO).ended(0);
+        world.run(&AUTO).assert_exit(0);
     }
 }
 
@@ -150,8 +150,8 @@ fn creates_a_script_without_permission_to_run_it() {
     denied(&world, "delete", "pods");
     let forbidden =
         "Error from server (Forbidden): configmaps \"prodmq-mqctl-evidence\" is forbidden: User \"guest\" cannot patch";
-    world.rule("*kubectl*apply*", 1, "", forbidden);
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).ended(0);
+    world.respond("*kubectl*apply*", 1, "", forbidden);
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
     assert!(run.stdout.starts_with("#!/bin/sh") && run.stdout.contains("release prodmq-1"), "{run}");
     assert!(run.stderr.contains("cannot patch"), "that the first reading is not kept is told: {run}");
 }

@@ -36,7 +36,7 @@ fn done(world: &World) -> Vec<String> {
     let beyond = |text: &String| !text.contains("-mqctl-evidence\")") && !text.contains("read volumes");
     let helpers = |text: &String| !text.contains("delete") || !text.contains("-mqctl-reader-");
     let calls = world.calls();
-    let work = calls.iter().filter(|call| !call.reads() && !call.is_about_the_lease()).map(ToString::to_string);
+    let work = calls.iter().filter(|call| !call.is_read() && !call.is_lease_call()).map(ToString::to_string);
     work.filter(beyond).filter(helpers).collect()
 }
 

@@ -58,7 +58,7 @@ fn is_repaired(world: &World) {
 #[test]
 fn starts_all_brokers_with_khepri() {
     let world = refused_step();
-    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).ended(0))), @r#"
+    assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
       1   boot all brokers on Khepri, which has the metadata now   loses nothing   about 90 s   recommended
@@ -91,15 +91,15 @@ fn starts_all_brokers_with_khepri() {
     (mqctl deletes the saved progress)
     "#);
     is_repaired(&world);
-    let again = world.run(&AUTO).ended(0);
+    let again = world.run(&AUTO).assert_exit(0);
     assert!(again.stdout.contains("brokers run") && again.changing_verbs().is_empty(), "{again}");
 }
 
 #[test]
 fn shows_the_lost_data_and_its_location() {
-    let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).ended(0);
-    run.changed_nothing();
-    assert_snapshot!(run.words(), @"
+    let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     recover (repair)
 
@@ -144,7 +144,8 @@ fn shows_the_lost_data_and_its_location() {
 #[test]
 fn rejects_all_other_strategies() {
     for strategy in ["together", "newest-first", "forget", "force-boot", "khepri-standalone"] {
-        let run = refused_step().run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).ended(78);
+        let run =
+            refused_step().run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).assert_exit(78);
         let refusal =
             format!("error: {strategy} is refused: would make the damage worse: use `repair`; nothing was changed");
         assert!(run.stderr.contains(&refusal), "{run}");
@@ -159,7 +160,7 @@ fn no_more_than_read(run: &Transcript) {
         text.contains("pods that read volumes")
             || (text.contains(" delete ") && text.ends_with(" pod/prodmq-mqctl-reader-2"))
     };
-    assert!(run.work().iter().all(|call| reads(&call.to_string())), "{run}");
+    assert!(run.plan_changes().iter().all(|call| reads(&call.to_string())), "{run}");
 }
 
 #[test]
@@ -167,8 +168,8 @@ fn keeps_a_broker_without_khepri_files() {
     let world = refused_step();
     world.object("pod.prodmq-2", &pod("prodmq-2", &objects::running(false), OLD));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
-    let run = world.run(&AUTO).ended(78);
-    run.changed_nothing();
+    let run = world.run(&AUTO).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(story(&run), @"
     recovery strategies
       -   together            refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
@@ -189,7 +190,7 @@ fn killed_at(pattern: &str, world: fn() -> World, again: &[&str]) {
     for moment in ["kill/before", "kill/after"] {
         let world = world();
         world.run_killed(moment, pattern, &AUTO);
-        let again = world.run(again).ended(0);
+        let again = world.run(again).assert_exit(0);
         assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
         is_repaired(&world);
     }
@@ -236,7 +237,7 @@ fn changes_ordered_pods_to_parallel() {
 fn starts_held_pods_together_with_the_others() {
     let world = refused_step();
     world.object("configmap.prodmq-hold", &objects::named("ConfigMap", "prodmq-hold"));
-    world.run(&AUTO).ended(0);
+    world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
 }
 
@@ -244,8 +245,8 @@ fn starts_held_pods_together_with_the_others() {
 fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     let world = refused_step();
     let failed = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": {"phase": "Failed"}});
-    world.rule("kubectl * get * json pod/prodmq-mqctl-reader-2", 0, &failed.to_string(), "");
-    let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).ended(1);
+    world.respond("kubectl * get * json pod/prodmq-mqctl-reader-2", 0, &failed.to_string(), "");
+    let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).assert_exit(1);
     let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(error.join("\n"), @"
     error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
@@ -254,7 +255,7 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     to finish the recovery: mqctl recover prodmq
     ");
     world.remove("rules/0/pattern");
-    world.run(&AUTO).ended(0);
+    world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
 }
 
@@ -279,10 +280,10 @@ fn emptied() -> World {
 #[test]
 fn repairs_stopped_brokers_through_helper_pods() {
     let world = emptied();
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
     let laid = |call: &&crate::harness::transcript::Recorded| call.stdin.contains("FLAGS");
-    assert_eq!(run.work().into_iter().filter(laid).count(), 3, "through a helper pod each: {run}");
+    assert_eq!(run.plan_changes().into_iter().filter(laid).count(), 3, "through a helper pod each: {run}");
     killed_at(STEPS[4], emptied, &AUTO);
     killed_at("kubectl * apply * <*prodmq-mqctl-reader-0*FLAGS*", emptied, &AUTO);
     killed_at(STEPS[6], emptied, &AUTO);
@@ -291,7 +292,7 @@ fn repairs_stopped_brokers_through_helper_pods() {
 #[test]
 fn rejects_mixed_metadata_stores_without_missing_tables() {
     let refusal = |world: &World| {
-        let run = world.run(&AUTO).ended(78);
+        let run = world.run(&AUTO).assert_exit(78);
         run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
     };
     assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.6"))].join("\n"), @"

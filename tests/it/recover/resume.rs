@@ -39,7 +39,7 @@ fn killed_at(pattern: &str, world: fn() -> World, args: &[&str]) {
         if ready.contains("\"readyReplicas\":3") {
             serves(&world);
         }
-        let again: Transcript = world.run(args).ended(0);
+        let again: Transcript = world.run(args).assert_exit(0);
         assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
         nothing_is_left(&world);
     }
@@ -74,9 +74,9 @@ fn resumes_while_the_statefulset_is_deleted() {
 fn status_reports_an_interrupted_recovery() {
     let world = trap();
     world.write("kill/after", "kubectl * --field-manager mqctl-recovery *\n");
-    world.run_to_the_last_child(&AUTO);
+    world.run_with_children(&AUTO);
     world.write("kill/after", "kubectl * annotate statefulset *\n");
-    world.run_to_the_last_child(&AUTO);
+    world.run_with_children(&AUTO);
     let status = world.run(&["status", "prodmq"]);
     assert!(status.stdout.contains("recovery") && status.stdout.contains("mqctl recover prodmq"), "{status}");
     let json = world.run(&["status", "prodmq", "-o", "json"]).json();
@@ -88,29 +88,29 @@ fn status_reports_an_interrupted_recovery() {
 fn other_commands_refer_to_recover_without_a_statefulset() {
     let world = deadlock();
     world.write("kill/after", "kubectl * delete statefulset *\n");
-    world.run_to_the_last_child(&AUTO);
+    world.run_with_children(&AUTO);
     assert!(!world.path("cluster/statefulset.prodmq").exists());
-    let doctor = world.run(&["doctor", "prodmq"]).ended(4);
+    let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(doctor.stdout.contains("× RECOVERY  a recovery (together) was interrupted"), "{doctor}");
     assert!(!doctor.stdout.contains("mqctl install"), "{doctor}");
     let status = world.run(&["status", "prodmq"]);
     assert!(status.stdout.contains("recovery: together was interrupted: mqctl recover prodmq"), "{status}");
-    let install = world.run(&["install", "prodmq"]).ended(78);
-    install.changed_nothing();
+    let install = world.run(&["install", "prodmq"]).assert_exit(78);
+    install.assert_unchanged();
     assert_snapshot!(install.stderr, @"
     error: a recovery (together) of `prodmq` was interrupted; nothing was changed
     hint: mqctl recover prodmq   # finishes it
     hint: mqctl recover prodmq --abandon   # cancels it, if brokers cannot start with the old profile
     see: mqctl explain RECOVERY
     ");
-    assert_eq!(world.run(&["plan", "prodmq"]).ended(78).stderr, install.stderr);
+    assert_eq!(world.run(&["plan", "prodmq"]).assert_exit(78).stderr, install.stderr);
 }
 
 const FORCE: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
 
 fn forced(via: &str) -> (World, Transcript) {
     let world = trap();
-    let run = world.run(&[&FORCE[..], &["--via", via]].concat()).ended(0);
+    let run = world.run(&[&FORCE[..], &["--via", via]].concat()).assert_exit(0);
     (world, run)
 }
 
@@ -173,8 +173,8 @@ fn force_boots_a_running_container() {
 fn counts_the_attempts_of_a_force_boot_by_file() {
     let world = trap();
     let gone = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
-    world.fails("kubectl * exec * <*touch*force_load*", 2, gone);
-    let run = world.run(&[&FORCE[..], &["--via", "file"]].concat()).ended(0);
+    world.fail_times("kubectl * exec * <*touch*force_load*", 2, gone);
+    let run = world.run(&[&FORCE[..], &["--via", "file"]].concat()).assert_exit(0);
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
@@ -260,7 +260,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
 
 #[track_caller]
 fn refusal(world: &World, args: &[&str]) -> String {
-    let run = world.run(&[&["force-boot", "prodmq"], args].concat()).ended(78);
+    let run = world.run(&[&["force-boot", "prodmq"], args].concat()).assert_exit(78);
     assert!(run.changing_verbs().iter().all(|verb| *verb == "apply"), "more than the evidence was kept: {run}");
     run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
 }
@@ -298,13 +298,13 @@ fn rejects_a_force_boot_that_cannot_help() {
 #[test]
 fn force_boot_uses_a_safer_strategy_if_possible() {
     let world = deadlock_with_all_pods();
-    let run = world.run(&["force-boot", "prodmq", "--node", "prodmq-0", "--yes"]).ended(0);
+    let run = world.run(&["force-boot", "prodmq", "--node", "prodmq-0", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("\ninstead: start all together (loses nothing)\n"), "{run}");
     assert!(!run.calls.iter().any(|call| call.stdin.contains("rabbit_table:force_load")), "no force boot: {run}");
     nothing_is_left(&world);
     let world = trap();
     blank(&world, "prodmq-1");
-    let run = world.run(&["force-boot", "prodmq", "--yes"]).ended(64);
+    let run = world.run(&["force-boot", "prodmq", "--yes"]).assert_exit(64);
     assert!(run.stderr.contains("confirm with --confirm prodmq"), "forgetting a member destroys data: {run}");
 }
 
@@ -319,9 +319,9 @@ fn deadlock_with_all_pods() -> World {
 
 #[test]
 fn built_in_chart_does_not_support_force_boot_by_chart() {
-    let run = trap().run(&[&FORCE[..], &["--via", "chart"]].concat()).ended(64);
+    let run = trap().run(&[&FORCE[..], &["--via", "chart"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
-    assert_snapshot!(run.words(), @"
+    assert_snapshot!(run.output(), @"
     $ mqctl force-boot prodmq --node prodmq-2 --confirm prodmq --via chart   [exit 64]
     error: the built-in chart has no value for a force boot; nothing was changed
     hint: mqctl force-boot prodmq --via live
@@ -330,7 +330,7 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
 
 #[test]
 fn force_boot_requires_the_release_name() {
-    let run = trap().run(&["force-boot", "prodmq", "--node", "prodmq-2", "--yes"]).ended(64);
+    let run = trap().run(&["force-boot", "prodmq", "--node", "prodmq-2", "--yes"]).assert_exit(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
     assert!(run.stderr.contains("confirm with --confirm prodmq"), "{run}");
 }
@@ -351,8 +351,8 @@ fn keeps_pods_that_the_user_released() {
     let mut set = stateful_set("OrderedReady", false);
     set["status"]["readyReplicas"] = 3.into();
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&AUTO).ended(0);
-    let work: Vec<String> = run.work().iter().map(ToString::to_string).collect();
+    let run = world.run(&AUTO).assert_exit(0);
+    let work: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     assert!(work.iter().any(|call| call.contains("delete statefulset prodmq '--cascade=orphan'")), "{run}");
     assert!(!work.iter().any(|call| call.contains("--grace-period")), "no pod is made anew: {run}");
 }

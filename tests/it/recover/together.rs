@@ -24,9 +24,9 @@ fn restarts_pods_in_back_off_together() {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(3);
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     let deletes: Vec<String> =
-        run.work().iter().filter(|call| call.verb() == "delete").map(ToString::to_string).collect();
+        run.plan_changes().iter().filter(|call| call.verb() == "delete").map(ToString::to_string).collect();
     assert_snapshot!(deletes.join("\n"), @"
     kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1
     kubectl --context test --namespace rabbitmq delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
@@ -44,9 +44,10 @@ fn recreates_unscheduled_pods() {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(3);
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     let made_anew = |call: &&Recorded| call.args.contains(&"10".to_owned()) && call.verb() == "delete";
-    let deletes: Vec<String> = run.work().iter().filter(|call| made_anew(call)).map(ToString::to_string).collect();
+    let deletes: Vec<String> =
+        run.plan_changes().iter().filter(|call| made_anew(call)).map(ToString::to_string).collect();
     assert!(deletes.len() == 1 && deletes[0].ends_with(" pod/prodmq-1"), "{run}");
 }
 
@@ -62,7 +63,7 @@ fn one_serves() -> World {
 
 #[test]
 fn counts_messages_first_if_a_broker_is_running() {
-    let run = one_serves().run(&[&AUTO[..], &["-o", "json"]].concat()).ended(0);
+    let run = one_serves().run(&[&AUTO[..], &["-o", "json"]].concat()).assert_exit(0);
     let counted = run.json()["counted"].clone();
     let all = json!({"queues": 37, "messages": 1204});
     assert_eq!(counted, json!({"before": all, "after": all, "missing": [], "warnings": []}));
@@ -74,8 +75,8 @@ fn told_after(names: usize, messages: u32, code: i32) -> String {
     let world = one_serves();
     let queues: Vec<String> = (1..=names).map(|n| format!("/ q{n}")).collect();
     let before = json!({"queues": queues, "leaderless": [], "messages": messages});
-    world.once("*exec* < *leaderless*", &format!("mqctl {before}"));
-    let run = world.run(&AUTO).ended(code);
+    world.respond_once("*exec* < *leaderless*", &format!("mqctl {before}"));
+    let run = world.run(&AUTO).assert_exit(code);
     run.stderr.lines().skip_while(|line| !line.contains("all queues checked")).collect::<Vec<_>>().join("\n")
 }
 
@@ -104,8 +105,8 @@ fn accepts_the_loss_of_confirmed_queues() {
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
     let queues: Vec<String> = (1..=38).map(|n| format!("/ q{n}")).collect();
     let before = json!({"queues": queues, "leaderless": [], "messages": 1204});
-    world.once("*exec* < *leaderless*", &format!("mqctl {before}"));
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).ended(0);
+    world.respond_once("*exec* < *leaderless*", &format!("mqctl {before}"));
+    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
     let told = "warning: 1 of 38 queues missing, as expected for lost volumes: `/ q38`";
     assert!(run.stderr.contains(told), "{run}");
 }
@@ -123,7 +124,7 @@ fn does_not_forget_a_broker_that_has_joined_again() {
     const FORGET: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
     for world in [one_volume_lost(), stranger(), majority_lost()] {
         world.write("kill/after", "kubectl * delete * configmap/prodmq-hold*\n");
-        assert_eq!(world.run_to_the_last_child(&FORGET).code, Some(128 + 9), "it was killed");
+        assert_eq!(world.run_with_children(&FORGET).code, Some(128 + 9), "it was killed");
         for pod in PODS {
             world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));
             world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
@@ -131,9 +132,9 @@ fn does_not_forget_a_broker_that_has_joined_again() {
         let mut set = stateful_set("Parallel", true);
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
-        let run = world.run(&FORGET).ended(0);
+        let run = world.run(&FORGET).assert_exit(0);
         assert!(run.stderr.contains(" was interrupted: this finishes it"), "{run}");
-        let harm: Vec<String> = run.work().iter().filter(|call| harms(call)).map(ToString::to_string).collect();
+        let harm: Vec<String> = run.plan_changes().iter().filter(|call| harms(call)).map(ToString::to_string).collect();
         assert_eq!(harm, [""; 0], "{run}");
     }
 }
@@ -151,7 +152,7 @@ fn one_blank_of_khepri(blank_pod: &str) -> World {
 fn starts_an_empty_khepri_member_after_the_majority() {
     let world = one_blank_of_khepri("prodmq-0");
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
-    let run = world.run(&AUTO).ended(0);
+    let run = world.run(&AUTO).assert_exit(0);
     let said: Vec<&str> = run.stderr.lines().map(str::trim_start).collect();
     let at =
         |words: &str| said.iter().position(|line| line.contains(words)).unwrap_or_else(|| panic!("{words}: {run}"));

@@ -20,15 +20,17 @@ type Fault = fn(&World, &str);
 const FAULTS: [(&str, Fault); 6] = [
     ("refused", |world, call| {
         let words = "pods \"prodmq-0\" is forbidden: User \"ci\" cannot get resource \"pods\" in API group \"\"";
-        world.rule(call, 1, "", &format!("Error from server (Forbidden): {words} in the namespace \"rabbitmq\""));
+        world.respond(call, 1, "", &format!("Error from server (Forbidden): {words} in the namespace \"rabbitmq\""));
     }),
     ("not logged in", |world, call| {
-        world.rule(call, 1, "", "error: You must be logged in to the server (Unauthorized)");
+        world.respond(call, 1, "", "error: You must be logged in to the server (Unauthorized)");
     }),
-    ("timed out", |world, call| world.rule(call, 1, "", "Unable to connect to the server: net/http: request canceled")),
-    ("empty", |world, call| world.rule(call, 0, "", "")),
-    ("garbage", |world, call| world.rule(call, 0, "<html>502 Bad Gateway</html>", "")),
-    ("cut in the middle", |world, call| world.cuts(call)),
+    ("timed out", |world, call| {
+        world.respond(call, 1, "", "Unable to connect to the server: net/http: request canceled")
+    }),
+    ("empty", |world, call| world.respond(call, 0, "", "")),
+    ("garbage", |world, call| world.respond(call, 0, "<html>502 Bad Gateway</html>", "")),
+    ("cut in the middle", |world, call| world.truncate_output(call)),
 ];
 
 fn healthy() -> World {
@@ -37,7 +39,7 @@ fn healthy() -> World {
 
 /// Returns false for permission checks and the Lease, which do not affect the health.
 fn is_about_the_release(call: &Recorded) -> bool {
-    call.reads() && ["get", "exec", "logs", "list"].contains(&call.verb())
+    call.is_read() && ["get", "exec", "logs", "list"].contains(&call.verb())
 }
 
 fn assert_unknown(what: &str, run: &Transcript) {
@@ -52,7 +54,7 @@ fn assert_unknown(what: &str, run: &Transcript) {
 fn reports_unknown_after_any_failed_read() {
     for verb in VERBS {
         let line = [verb, &["-o", "json"]].concat();
-        let run = healthy().run(&line).ended(0);
+        let run = healthy().run(&line).assert_exit(0);
         assert_eq!(run.json()["verdict"], "healthy", "{run}");
         let reads: Vec<&Recorded> = run.calls.iter().filter(|call| is_about_the_release(call)).collect();
         assert!(reads.len() > 4, "{run}");
@@ -83,13 +85,13 @@ const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
 fn explains_an_unreachable_kubelet() {
     for (error, cure) in UNREACHABLE_KUBELETS {
         let world = healthy();
-        world.rule("kubectl * exec *", 1, "", &format!("Error from server: error dialing backend: {error}"));
+        world.respond("kubectl * exec *", 1, "", &format!("Error from server: error dialing backend: {error}"));
         let url = "https://192.0.2.1:10250/containerLogs/rabbitmq/prodmq-0/rabbitmq";
         // With `--ignore-errors` the error is among the lines, and the exit code is 0.
-        world.rule("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
+        world.respond("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
         for verb in VERBS {
-            let run = world.run(verb).ended(69);
-            assert!(run.work().is_empty(), "{run}");
+            let run = world.run(verb).assert_exit(69);
+            assert!(run.plan_changes().is_empty(), "{run}");
             for words in ["unknown", "the API server cannot reach the kubelet", cure] {
                 assert!(run.stdout.contains(words), "{words}: {run}");
             }
@@ -101,9 +103,9 @@ fn explains_an_unreachable_kubelet() {
 fn certain_failures_outweigh_failed_reads() {
     let world = healthy();
     world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::without_image()));
-    world.rule("helm list *", 1, "", "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"");
+    world.respond("helm list *", 1, "", "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"");
     for (verb, code) in [("doctor", 4), ("status", 1)] {
-        let run = world.run(&[verb, "prodmq"]).ended(code);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(code);
         assert!(run.stdout.contains("unhealthy") && run.stdout.contains("not read: helm list"), "{run}");
         assert!(run.stdout.contains("`list secrets`"), "the missing permission is named: {run}");
     }
@@ -115,7 +117,7 @@ fn reports_endless_waiting_as_unhealthy() {
     world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::running(false)));
     let probe = crate::doctor::probe("prodmq-2", false);
     world.write("cluster/probe.prodmq-2", &probe);
-    let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).ended(4);
+    let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).assert_exit(4);
     assert!(run.stdout.contains("unhealthy") && run.stdout.contains("2 of 3 brokers run"), "{run}");
 }
 
@@ -148,8 +150,8 @@ fn recognizes_an_intentional_stop() {
     for (managers, words) in cases {
         let world = scaled_to_zero(&managers);
         for (verb, code) in [("doctor", 4), ("status", 1)] {
-            let run = world.run(&[verb, "prodmq"]).ended(code);
-            run.changed_nothing();
+            let run = world.run(&[verb, "prodmq"]).assert_exit(code);
+            run.assert_unchanged();
             assert!(run.stdout.contains(words) && run.stdout.contains("unhealthy"), "{run}");
             assert!(run.stdout.contains("mqctl start prodmq"), "{run}");
         }
@@ -158,7 +160,7 @@ fn recognizes_an_intentional_stop() {
 
 #[test]
 fn counts_only_completed_checks() {
-    let stopped = scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).ended(4);
+    let stopped = scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).assert_exit(4);
     assert_snapshot!(stopped.stdout, @"
     test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers run
 
@@ -172,12 +174,12 @@ fn counts_only_completed_checks() {
     deletion               √ 3 checks
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
     ");
-    let missing = World::with_secrets().run(&["doctor", "prodmq"]).ended(4);
+    let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(missing.stdout.ends_with("cluster, broker, access (the release is not installed)\n"), "{missing}");
     let world = healthy();
-    world.rule("helm list *", 1, "", "Error: timed out");
-    world.rule("kubectl * exec --stdin prodmq-1 *", 1, "", "error: timed out");
-    let unread = world.run(&["doctor", "prodmq"]).ended(69);
+    world.respond("helm list *", 1, "", "Error: timed out");
+    world.respond("kubectl * exec --stdin prodmq-1 *", 1, "", "error: timed out");
+    let unread = world.run(&["doctor", "prodmq"]).assert_exit(69);
     assert_snapshot!(unread.stdout, @"
     test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
 
@@ -195,7 +197,7 @@ fn counts_only_completed_checks() {
 /// All brokers use only these authentication backends.
 fn with_backends(world: &World, folder: &str, backends: &[&str]) {
     for pod in crate::harness::objects::PODS {
-        let mut answer = crate::harness::objects::answer(pod);
+        let mut answer = crate::harness::objects::broker_status(pod);
         answer["authBackends"] = serde_json::json!(backends);
         answer["login"] = serde_json::Value::Null;
         world.write(&format!("{folder}/answer.{pod}"), &answer.to_string());
@@ -213,12 +215,12 @@ fn accepts_external_authentication_backends() {
     let world = healthy();
     with_backends(&world, "cluster", &["rabbit_auth_backend_oauth2"]);
     for verb in ["doctor", "status"] {
-        let run = world.run(&[verb, "prodmq"]).ended(0);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(0);
         assert!(run.stdout.contains(WORDS), "{run}");
     }
     let world = World::with_secrets();
     with_backends(&world, "chart", &["rabbit_auth_backend_oauth2"]);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains(WORDS), "{run}");
 }
 
@@ -226,7 +228,7 @@ fn accepts_external_authentication_backends() {
 fn checks_the_password_if_one_backend_is_internal() {
     let world = World::with_secrets();
     with_backends(&world, "chart", &["rabbit_auth_backend_internal", "rabbit_auth_backend_ldap"]);
-    let run = world.run(&["install", "prodmq", "--yes"]).ended(78);
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("refuses the login"), "{run}");
 }
 
@@ -234,13 +236,13 @@ fn checks_the_password_if_one_backend_is_internal() {
 fn shows_unknown_message_counts_while_a_leader_changes() {
     let world = healthy();
     for pod in crate::harness::objects::PODS {
-        let mut answer = crate::harness::objects::answer(pod);
+        let mut answer = crate::harness::objects::broker_status(pod);
         for (field, count) in [("ready", 0), ("unacked", 0), ("counted", 0), ("countable", 1)] {
             answer[field] = count.into();
         }
         world.object(&format!("answer.{pod}"), &answer);
     }
-    let run = world.run(&["status", "prodmq"]).ended(0);
+    let run = world.run(&["status", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("at least 0   ready 0   unacked 0   (not counted: 1 queue)"), "{run}");
     assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["messages"]["ready"].is_null());
 }
@@ -252,7 +254,7 @@ fn long_errors_do_not_widen_the_table() {
     status["containerStatuses"][0]["state"]["waiting"]["message"] = "x".repeat(500).into();
     world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &status));
     world.remove("cluster/answer.prodmq-2");
-    let run = world.run(&["status", "prodmq"]).ended(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(run.stdout.lines().all(|line| line.chars().count() < 140), "{run}");
 }
 
@@ -270,7 +272,7 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
         world.remove(&format!("cluster/pod.{pod}"));
         world.write(&format!("cluster/probe.{pod}"), "");
     }
-    let run = world.run(&["doctor", "prodmq"]).ended(4);
+    let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(!run.stdout.contains('×'), "{run}");
     assert!(run.stdout.contains("Kubernetes creates the next pod when prodmq-0 is ready"), "{run}");
 }
@@ -292,9 +294,9 @@ fn explains_a_silent_broker_with_ipv6() {
             let probe = format!("@@ id\npod={pod} node= now=1795345200\n@@ times\n@@ vm\nsilent {WORDS}\n@@ end\n");
             world.write(&format!("cluster/probe.{pod}"), &probe);
         }
-        world.rule("kubectl * rabbitmqctl eval", 69, "", &format!("Error: {WORDS}"));
+        world.respond("kubectl * rabbitmqctl eval", 69, "", &format!("Error: {WORDS}"));
         for (verb, down) in [("doctor", 4), ("status", 1)] {
-            let run = world.run(&[verb, "prodmq"]).ended(if ready { 69 } else { down });
+            let run = world.run(&[verb, "prodmq"]).assert_exit(if ready { 69 } else { down });
             for words in ["nxdomain", "IPv6 addresses only (fd00::12)", "-proto_dist inet6_tcp"] {
                 assert!(run.stdout.contains(words), "{words}: {run}");
             }
@@ -309,9 +311,9 @@ fn reports_unknown_if_helm_does_not_list_the_release() {
     let marked = set.replace("\"annotations\":{", "\"annotations\":{\"meta.helm.sh/release-name\":\"prodmq\",");
     assert_ne!(marked, set);
     world.write("cluster/statefulset.prodmq", &marked);
-    world.rule("helm list *", 0, "[]", "");
+    world.respond("helm list *", 0, "[]", "");
     for verb in ["doctor", "status"] {
-        let run = world.run(&[verb, "prodmq"]).ended(69);
+        let run = world.run(&[verb, "prodmq"]).assert_exit(69);
         assert!(run.stdout.contains("helm lists no release") && run.stdout.contains("HELM_DRIVER"), "{run}");
     }
 }
@@ -326,7 +328,7 @@ fn names_brokers_removed_by_manual_scaling() {
             world.remove(&format!("cluster/pod.{pod}"));
             world.write(&format!("cluster/probe.{pod}"), "");
         }
-        let run = world.run(&["doctor", "prodmq"]).ended(4);
+        let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
         assert!(run.stdout.contains(&format!("× FEWER-NODES  the StatefulSet was scaled to {brokers} of 3")), "{run}");
         assert!(run.stdout.contains("scale statefulset prodmq --replicas 3"), "{run}");
     }
@@ -348,13 +350,13 @@ fn with_new_volume(pod: &str) -> World {
 #[test]
 fn reports_a_replaced_volume() {
     const LOST: &str = "was replaced: the messages in its classic queues are lost";
-    let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).ended(0).stdout;
+    let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-1 {LOST}")), "{told}");
     let world = with_new_volume("prodmq-2");
     let log =
         "[pod/prodmq-0/rabbitmq] 2026-03-02 08:00:00.1+00:00 [info] <0.1.0> rabbit on node 'rabbit@prodmq-2.h' up\n";
     world.write("cluster/log.prodmq-0", &format!("{log}[pod/prodmq-0/rabbitmq] Server startup complete\n"));
-    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-2 {LOST}")), "{told}");
     assert!(told.contains("prodmq-0 was in a cluster with it before"), "{told}");
 }
@@ -362,7 +364,7 @@ fn reports_a_replaced_volume() {
 #[test]
 fn recognizes_a_newly_added_broker() {
     let world = with_new_volume("prodmq-2");
-    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(
         told.contains(
             "i STOPPED-Q  prodmq-2 has a newer volume than the others: either the broker is new in the cluster, or"
@@ -372,7 +374,7 @@ fn recognizes_a_newly_added_broker() {
     let mut release = crate::harness::objects::release("deployed", "2");
     release["updated"] = now_as_rfc3339().replace('T', " ").replace('Z', ".5 +0000 UTC").into();
     world.object("release", &release);
-    let told = world.run(&["doctor", "prodmq"]).ended(0).stdout;
+    let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(!told.contains("STOPPED-Q"), "an upgrade has added it: {told}");
 }
 
@@ -389,6 +391,6 @@ fn suggested_commands_name_their_cluster() {
     set["spec"]["template"]["spec"]["containers"] =
         serde_json::json!([{"name": "rabbitmq", "image": "rabbitmq:4.3.6", "readinessProbe": probe}]);
     world.object("statefulset.prodmq", &set);
-    let run = world.run(&["doctor", "prodmq"]).ended(0);
+    let run = world.run(&["doctor", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("kubectl --context test --namespace rabbitmq patch service prodmq-headless"), "{run}");
 }

@@ -37,8 +37,8 @@ fn talking() -> World {
 
 #[test]
 fn sorts_lines_of_all_pods_by_time() {
-    let run = talking().run(&["logs", "prodmq"]).ended(0);
-    run.changed_nothing();
+    let run = talking().run(&["logs", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(abbreviate(&run), @r"
     $ mqctl logs prodmq   [exit 0]
     stdout | ── prodmq-0: peer discovery ──
@@ -67,13 +67,13 @@ fn sorts_lines_of_all_pods_by_time() {
 fn flags_filter_the_lines() {
     let world = talking();
     let flags = ["--since", "10m", "--tail", "5", "--previous", "--pod", "1", "--level", "warning"];
-    assert_snapshot!(abbreviate(&world.run(&[&["logs", "prodmq"], &flags[..]].concat()).ended(0)), @r"
+    assert_snapshot!(abbreviate(&world.run(&[&["logs", "prodmq"], &flags[..]].concat()).assert_exit(0)), @r"
     $ mqctl logs prodmq --since 10m --tail 5 --previous --pod 1 --level warning   [exit 0]
     stdout | prodmq-1 | 2026-01-01 00:00:13+00:00 [warning] <0.2.0> deprecated feature
     1. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq-mqctl-credentials
     2. reads kubectl TARGET logs prodmq-1 --container rabbitmq --timestamps --previous '--since=600s' '--tail=5'
     ");
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0", "-o", "json"]).ended(0).words(), @r#"
+    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0", "-o", "json"]).assert_exit(0).output(), @r#"
     $ mqctl logs prodmq --pod 0 -o json   [exit 0]
     {"apiVersion":"mqctl/v1","kind":"BootPhase","phase":"peer discovery","pod":"prodmq-0"}
     {"apiVersion":"mqctl/v1","kind":"LogLine","level":"info","line":"2026-01-01 00:00:10+00:00 [info] <0.1.0> Peer discovery: configured backend: rabbit_peer_discovery_classic_config","pod":"prodmq-0","time":"2026-01-01T00:00:10.000000000Z"}
@@ -92,7 +92,7 @@ fn masks_secrets_in_logs() {
     let lines = [format!("[error] <0.1.0> login with {PASSWORD}"), format!("{encoded} cookie {COOKIE}")];
     says(&world, "prodmq-0", 1, 10, &lines.each_ref().map(String::as_str));
     for format in ["text", "json"] {
-        let run = world.run(&["logs", "prodmq", "-vv", "-o", format]).ended(0);
+        let run = world.run(&["logs", "prodmq", "-vv", "-o", format]).assert_exit(0);
         for secret in [PASSWORD, COOKIE, encoded.trim_end_matches('=')] {
             assert!(!run.to_string().contains(secret), "{run}");
         }
@@ -104,13 +104,13 @@ fn masks_secrets_in_logs() {
 fn reports_a_missing_pod_and_shows_the_others() {
     let world = talking();
     world.remove("cluster/said.prodmq-2.1");
-    let run = world.run(&["logs", "prodmq", "--level", "error"]).ended(0);
-    assert_snapshot!(run.words(), @r#"
+    let run = world.run(&["logs", "prodmq", "--level", "error"]).assert_exit(0);
+    assert_snapshot!(run.output(), @r#"
     $ mqctl logs prodmq --level error   [exit 0]
     warning: `kubectl logs prodmq-2`: pods "prodmq-2" not found
     "#);
     let world = World::installed();
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0"]).ended(1).words(), @r#"
+    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0"]).assert_exit(1).output(), @r#"
     $ mqctl logs prodmq --pod 0   [exit 1]
     error: `kubectl logs prodmq-0`: pods "prodmq-0" not found
     "#);
@@ -119,18 +119,18 @@ fn reports_a_missing_pod_and_shows_the_others() {
 #[test]
 fn rejects_invalid_requests() {
     let world = talking();
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "3"]).ended(64).words(), @r"
+    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "3"]).assert_exit(64).output(), @r"
     $ mqctl logs prodmq --pod 3   [exit 64]
     error: pod 3 does not exist: the profile has prodmq-0, prodmq-1, prodmq-2
     ");
-    world.run(&["logs", "prodmq", "--follow", "--previous"]).ended(64).changed_nothing();
-    world.rule(
+    world.run(&["logs", "prodmq", "--follow", "--previous"]).assert_exit(64).assert_unchanged();
+    world.respond(
         "kubectl * logs *",
         1,
         "",
         "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot get resource \"pods/log\"",
     );
-    assert_snapshot!(world.run(&["logs", "prodmq", "--follow", "--pod", "0"]).ended(77).words(), @r#"
+    assert_snapshot!(world.run(&["logs", "prodmq", "--follow", "--pod", "0"]).assert_exit(77).output(), @r#"
     $ mqctl logs prodmq --follow --pod 0   [exit 77]
     prodmq-0 | 
     error: `kubectl logs prodmq-0`: pods "prodmq-0" is forbidden: User "ci" cannot get resource "pods/log"
@@ -201,7 +201,7 @@ fn ends_without_an_error_if_the_reader_closes_the_pipe() {
     let world = talking();
     let script = "\"$0\" \"$@\" | /usr/bin/head -n 1";
     let args = ["logs", "prodmq"];
-    let run = world.transcribe(&args, &mut world.shell(script, &args)).ended(0);
+    let run = world.transcribe(&args, &mut world.shell(script, &args)).assert_exit(0);
     assert_eq!((run.stdout.lines().count(), run.stderr.as_str()), (1, ""));
 }
 

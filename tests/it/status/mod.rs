@@ -41,13 +41,13 @@ fn starts_two_processes_and_one_per_pod() {
     for world in [World::installed(), World::with_secrets()] {
         let run = world.run(&["status", "prodmq"]);
         assert_eq!(run.calls.len(), 2 + PODS.len(), "{run}");
-        run.changed_nothing();
+        run.assert_unchanged();
     }
 }
 
 #[test]
 fn prints_the_status_as_json() {
-    let run = World::installed().run(&["status", "prodmq", "-o", "json"]).ended(0);
+    let run = World::installed().run(&["status", "prodmq", "-o", "json"]).assert_exit(0);
     let mut page = run.json();
     page["nodes"].as_array_mut().unwrap().truncate(1);
     assert_snapshot!(serde_json::to_string_pretty(&page).unwrap(), @r#"
@@ -138,7 +138,7 @@ fn prints_the_status_as_json() {
 
 #[test]
 fn reports_a_missing_release_as_unhealthy() {
-    assert_snapshot!(World::new().run(&["status", "prodmq"]).ended(1).words(), @r"
+    assert_snapshot!(World::new().run(&["status", "prodmq"]).assert_exit(1).output(), @r"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.0.0 · RabbitMQ 4.3.6-management · no release
       install it: mqctl install prodmq
@@ -148,8 +148,8 @@ fn reports_a_missing_release_as_unhealthy() {
 #[test]
 fn shows_what_a_deleted_release_keeps() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).ended(0);
-    assert_snapshot!(world.run(&["status", "prodmq"]).ended(1).words(), @r"
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @r"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.0.0 · RabbitMQ 4.3.6-management · no release
       kept volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
@@ -163,7 +163,7 @@ fn reports_a_missing_pod_as_degraded() {
     let world = World::installed();
     world.remove("cluster/pod.prodmq-2");
     world.object("statefulset.prodmq", &objects::stateful_set(2, &world.digest()));
-    assert_snapshot!(world.run(&["status", "prodmq"]).ended(1).words(), @"
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: degraded     builtin 1.0.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
 
@@ -176,16 +176,16 @@ fn reports_a_missing_pod_as_degraded() {
       messages      808   ready 800   unacked 8
       credentials   profile, Secret and broker agree
     ");
-    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).ended(1).json()["state"], "degraded");
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"], "degraded");
 }
 
 #[test]
 fn reports_an_alarm_as_degraded() {
     let world = World::installed();
-    let mut alarmed = objects::answer("prodmq-1");
+    let mut alarmed = objects::broker_status("prodmq-1");
     alarmed["alarms"] = json!(["{resource_limit,memory,'rabbit@prodmq-1'}"]);
     world.object("answer.prodmq-1", &alarmed);
-    assert_snapshot!(world.run(&["status", "prodmq"]).ended(1).stdout, @"
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).stdout, @"
     test / rabbitmq / prodmq     unhealthy: degraded     builtin 1.0.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
 
       broker     state   up      memory           disk free   leaders
@@ -213,7 +213,7 @@ fn silent(status: &serde_json::Value) -> World {
 #[test]
 fn shows_a_dash_for_unknown_numbers() {
     let world = silent(&objects::running(false));
-    assert_snapshot!(world.run(&["status", "prodmq"]).ended(1).words(), @"
+    assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: starting     builtin 1.0.0 · RabbitMQ 4.3.6-management · revision 1, deployed
 
@@ -226,13 +226,13 @@ fn shows_a_dash_for_unknown_numbers() {
       messages      -
       credentials   profile and Secret agree; no broker answered
     ");
-    let json = world.run(&["status", "prodmq", "-o", "json"]).ended(1).json();
+    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
     assert_eq!((&json["queues"], &json["messages"]), (&json!(null), &json!({"ready": null, "unacked": null})));
 }
 
 #[test]
 fn reports_pods_that_cannot_start_as_down() {
-    assert_snapshot!(silent(&objects::without_image()).run(&["status", "prodmq"]).ended(1).words(), @r#"
+    assert_snapshot!(silent(&objects::without_image()).run(&["status", "prodmq"]).assert_exit(1).output(), @r#"
     $ mqctl status prodmq   [exit 1]
     test / rabbitmq / prodmq     unhealthy: down     builtin 1.0.0 · RabbitMQ 4.3.6-management · revision 1, deployed
 
@@ -251,9 +251,9 @@ fn reports_pods_that_cannot_start_as_down() {
 fn reports_different_secrets_as_degraded() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", PASSWORD);
-    let run = world.run(&["status", "prodmq"]).ended(1);
+    let run = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(run.stdout.contains("credentials   they differ: mqctl credentials verify prodmq"), "{run}");
-    let json = world.run(&["status", "prodmq", "-o", "json"]).ended(1).json();
+    let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
     assert_eq!((&json["credentialsAgree"], &json["state"]), (&json!(false), &json!("degraded")));
 }
 

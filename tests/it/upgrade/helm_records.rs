@@ -68,7 +68,7 @@ fn with_record(manifest: &str, status: &str) -> World {
     world.object("secret.sh.helm.release.v1.prodmq.v4", &record(4, manifest, status));
     for api in ["policy/v1beta1", "monitoring.coreos.com/v1"] {
         let gone = "Error from server (NotFound): the server could not find the requested resource";
-        world.rule(&format!("kubectl * get --raw /apis/{api}"), 1, "", gone);
+        world.respond(&format!("kubectl * get --raw /apis/{api}"), 1, "", gone);
     }
     world
 }
@@ -85,8 +85,8 @@ pub fn whole() -> World {
 /// Sets the error that Helm prints for such a record.
 fn helm_refuses(world: &World) {
     let words = "Error: UPGRADE FAILED: current release manifest contains removed kubernetes api(s) for this kubernetes version";
-    world.rule("helm upgrade *", 1, "", words);
-    world.rule("helm uninstall *", 1, "", words);
+    world.respond("helm upgrade *", 1, "", words);
+    world.respond("helm uninstall *", 1, "", words);
 }
 
 /// Removes the digest of the content from the name of a copy.
@@ -107,28 +107,28 @@ fn rejects_a_record_with_a_removed_api() {
         let world = broken(status);
         helm_refuses(&world);
         for verb in ["plan", "upgrade", "install", "delete"] {
-            let run = world.run(&[verb, "prodmq", "--no-input"]).ended(78);
-            run.changed_nothing();
+            let run = world.run(&[verb, "prodmq", "--no-input"]).assert_exit(78);
+            run.assert_unchanged();
             assert!(run.stderr.contains("see: mqctl explain RECORD-API"), "{verb}: {run}");
             assert!(!run.calls.iter().any(|call| call.program == "helm" && call.verb() != "list"), "{verb}: {run}");
         }
-        assert!(!world.run(&["delete", "prodmq"]).words().contains("mqctl upgrade"), "the hint is of this command");
+        assert!(!world.run(&["delete", "prodmq"]).output().contains("mqctl upgrade"), "the hint is of this command");
     }
-    assert_snapshot!(broken("deployed").run(&["upgrade", "prodmq", "--yes"]).words(), @"
+    assert_snapshot!(broken("deployed").run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: Helm cannot change release `prodmq`: its record (revision 4) contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve; nothing was changed
     hint: mqctl upgrade prodmq --repair-record   # changes only the record and keeps a copy
     see: mqctl explain RECORD-API
     ");
-    let unlock = broken("uninstalling").run(&["unlock", "prodmq", "--yes"]).ended(78);
-    unlock.changed_nothing();
+    let unlock = broken("uninstalling").run(&["unlock", "prodmq", "--yes"]).assert_exit(78);
+    unlock.assert_unchanged();
 }
 
 #[test]
 fn plans_a_repair_of_the_record() {
     let world = with_record(&format!("{SET}{RULE}{BUDGET}"), "uninstalling");
-    let run = world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).ended(0);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
     assert_snapshot!(without_digest(&run.stdout), @"
     test / rabbitmq / prodmq     repair Helm's release record; then mqctl plans the upgrade
 
@@ -154,7 +154,7 @@ fn assert_repaired(world: &World, run: &Transcript) {
 fn repairs_the_record_and_keeps_a_copy() {
     for status in ["deployed", "uninstalling"] {
         let world = broken(status);
-        let run = world.run(&[&REPAIR[..], &["-vv"]].concat()).ended(0);
+        let run = world.run(&[&REPAIR[..], &["-vv"]].concat()).assert_exit(0);
         assert_repaired(&world, &run);
         let copy = copy_of(&world);
         assert_eq!(unpacked(&world, &copy), parsed(&format!("{SET}{BUDGET}"), status));
@@ -164,7 +164,7 @@ fn repairs_the_record_and_keeps_a_copy() {
         assert!(run.stdout.contains("nothing to change (revision 4"), "the upgrade goes on: {run}");
         assert_secret(&run);
     }
-    let run = broken("uninstalling").run(&REPAIR).ended(0);
+    let run = broken("uninstalling").run(&REPAIR).assert_exit(0);
     assert_snapshot!(without_digest(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 1 to change, 0 to destroy
        0.0s repair Helm's record of revision 4; copy in Secret prodmq-mqctl-record-v4-DIGEST
@@ -188,7 +188,7 @@ fn resumes_after_a_kill_at_any_call() {
         for moment in ["kill/before", "kill/after"] {
             let world = broken("uninstalling");
             world.run_killed(moment, pattern, &REPAIR);
-            let run = world.run(&REPAIR).ended(0);
+            let run = world.run(&REPAIR).assert_exit(0);
             assert_repaired(&world, &run);
             let copies = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-record-v"));
             assert_eq!(copies.count(), 1, "{moment} {pattern}: {run}");
@@ -199,12 +199,12 @@ fn resumes_after_a_kill_at_any_call() {
 #[test]
 fn delete_repairs_the_record_and_purge_removes_the_copy() {
     let world = broken("uninstalling");
-    let run = world.run(&["delete", "prodmq", "--repair-record", "--yes"]).ended(0);
+    let run = world.run(&["delete", "prodmq", "--repair-record", "--yes"]).assert_exit(0);
     let verbs = run.changing_verbs();
     assert_eq!((&verbs[..2], verbs.last()), (&["apply", "replace"][..], Some(&"uninstall")), "{run}");
     assert!(!copy_of(&world).is_empty());
     world.remove(RECORD);
-    let purge = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).ended(0);
+    let purge = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(purge.stderr.contains("old Helm release records deleted"), "{purge}");
     let left = world.files_below("cluster").into_keys().any(|file| file.contains("-mqctl-record-v"));
     assert!(!left, "{purge}");
@@ -215,14 +215,14 @@ fn checks_the_deployed_and_the_last_revision() {
     let world = with_record(SET, "failed");
     world.object("secret.sh.helm.release.v1.prodmq.v3", &record(3, &format!("{SET}{BUDGET}"), "deployed"));
     world.object("secret.sh.helm.release.v1.prodmq.v2", &record(2, &format!("{SET}{BUDGET}"), "superseded"));
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("(revision 3)"), "{run}");
-    let run = world.run(&REPAIR).ended(0);
+    let run = world.run(&REPAIR).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "replace", "upgrade"], "{run}");
     // Where another one is deployed, an uninstall has failed on one that was not.
     let world = broken("uninstalling");
     world.object("secret.sh.helm.release.v1.prodmq.v3", &record(3, SET, "deployed"));
-    let plan = world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).ended(0).stdout;
+    let plan = world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).assert_exit(0).stdout;
     assert!(plan.contains("status: uninstalling -> failed"), "{plan}");
 }
 
@@ -234,17 +234,17 @@ fn ignores_apis_that_still_exist() {
     let monitor = "---\napiVersion: monitoring.coreos.com/v1\nkind: ServiceMonitor\nmetadata:\n  name: prodmq\n";
     world.object("secret.sh.helm.release.v1.prodmq.v1", &record(1, &format!("{SET}{monitor}"), "deployed"));
     let there = json!({"resources": [{"kind": "ServiceMonitor"}]}).to_string();
-    world.rule("kubectl * get --raw /apis/monitoring.coreos.com/v1", 0, &there, "");
-    world.run(&["upgrade", "prodmq", "--repair-record", "--yes"]).ended(0).changed_nothing();
-    assert!(!world.run(&["status", "prodmq"]).ended(0).stdout.contains("record"));
+    world.respond("kubectl * get --raw /apis/monitoring.coreos.com/v1", 0, &there, "");
+    world.run(&["upgrade", "prodmq", "--repair-record", "--yes"]).assert_exit(0).assert_unchanged();
+    assert!(!world.run(&["status", "prodmq"]).assert_exit(0).stdout.contains("record"));
 }
 
 #[test]
 fn status_names_the_removed_api_of_a_healthy_release() {
-    let run = broken("deployed").run(&["status", "prodmq"]).ended(0);
+    let run = broken("deployed").run(&["status", "prodmq"]).assert_exit(0);
     let line = run.stdout.lines().find(|line| line.contains("record")).unwrap_or_default();
     assert_snapshot!(line.trim(), @"record        Helm cannot use it, because this cluster does not serve PodDisruptionBudget/prodmq of policy/v1beta1: mqctl upgrade prodmq --repair-record");
-    let page = broken("deployed").run(&["status", "prodmq", "-o", "json"]).ended(0).json();
+    let page = broken("deployed").run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["outdatedRecord"], json!(["PodDisruptionBudget/prodmq of policy/v1beta1"]));
 }
 
@@ -263,7 +263,7 @@ fn offers_the_repair_at_a_terminal() {
     session.exp_string("Continue?").unwrap();
     session.send_line("n").unwrap();
     assert_eq!(to_the_end(session).1, 1);
-    assert_eq!(world.calls().iter().filter(|call| !call.reads()).count(), 0);
+    assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }
 
 #[test]
@@ -271,8 +271,8 @@ fn keeps_a_record_that_changes_during_the_repair() {
     let world = broken("deployed");
     let words =
         "Error from server (Conflict): error when replacing \"STDIN\": Operation cannot be fulfilled on secrets";
-    world.rule("kubectl * replace * <*sh.helm.release*", 1, "", words);
-    let run = world.run(&REPAIR).ended(1);
+    world.respond("kubectl * replace * <*sh.helm.release*", 1, "", words);
+    let run = world.run(&REPAIR).assert_exit(1);
     assert!(run.stderr.contains("Operation cannot be fulfilled"), "{run}");
     assert_eq!(unpacked(&world, RECORD), parsed(&format!("{SET}{BUDGET}"), "deployed"));
 }

@@ -18,7 +18,7 @@ const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 fn taken_over(family: &Family) -> World {
     let world = plain(family);
     let chart = format!("./charts/{}-like", family.chart);
-    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", &chart, "--yes"]).ended(0);
+    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", &chart, "--yes"]).assert_exit(0);
     world.write("cluster/next", &json!({"manifest": family.manifest(MINE)}).to_string());
     // What the upgrade puts into the cluster.
     let mut set = family.stateful_set(MINE);
@@ -35,12 +35,12 @@ fn taken_over(family: &Family) -> World {
 }
 
 fn without_calls(run: &Transcript) -> String {
-    run.words().lines().filter(|line| !line.contains("saved to")).collect::<Vec<_>>().join("\n")
+    run.output().lines().filter(|line| !line.contains("saved to")).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn plan_explains_the_change_of_the_secret() {
-    assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).ended(0).stdout, @"
+    assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
@@ -64,7 +64,7 @@ fn plan_explains_the_change_of_the_secret() {
       PDB-DRAIN  no PodDisruptionBudget: draining nodes may stop all brokers at once
                  fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector  --max-unavailable 1
     ");
-    let run = taken_over(&bitnami()).run(&["plan", "prodmq", "--detailed-exitcode", "-vv"]).ended(2);
+    let run = taken_over(&bitnami()).run(&["plan", "prodmq", "--detailed-exitcode", "-vv"]).assert_exit(2);
     assert!(run.stdout.contains("delete Secret prodmq"), "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
 }
@@ -77,7 +77,7 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     let order = ["save the definitions", "reset 1 field", "keep Secret prodmq", "helm upgrade"];
     let places = order.map(|step| run.stdout.find(step).unwrap_or_else(|| panic!("{step}: {run}")));
     assert!(places.is_sorted(), "{run}");
@@ -86,7 +86,7 @@ fn takes_ownership_of_changed_fields_for_helm_4() {
 #[test]
 fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     let world = taken_over(&stable());
-    let run = world.run(&UPGRADE).ended(0);
+    let run = world.run(&UPGRADE).assert_exit(0);
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
     assert_snapshot!(abbreviate(&without_calls(&run)), @"
     $ mqctl upgrade prodmq --yes   [exit 0]
@@ -102,7 +102,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
        0.0s Secret prodmq deleted
     ");
     let lines: Vec<String> =
-        run.work().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
+        run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
     assert_snapshot!(lines.join("\n"), @"
     kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/outgoing-secrets=prodmq'
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
@@ -113,7 +113,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
     assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");
     world.write("cluster/manifest", &stable().manifest(MINE));
-    world.run(&UPGRADE).ended(0).changed_nothing();
+    world.run(&UPGRADE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
@@ -127,15 +127,15 @@ fn next_run_deletes_the_secret_after_an_interrupted_upgrade() {
     ] {
         let world = taken_over(&stable());
         world.write(moment, &format!("{pattern}\n"));
-        assert_eq!(world.run_to_the_last_child(&UPGRADE).code, Some(128 + 9), "{moment} {pattern}");
+        assert_eq!(world.run_with_children(&UPGRADE).code, Some(128 + 9), "{moment} {pattern}");
         let upgraded = text(&world, "cluster/statefulset.prodmq").contains(MINE);
         if upgraded {
             world.write("cluster/manifest", &stable().manifest(MINE));
         }
-        let run = world.run(&UPGRADE).ended(0);
+        let run = world.run(&UPGRADE).assert_exit(0);
         assert!(!world.path("cluster/secret.prodmq").exists(), "{moment} {pattern}\n{run}");
         world.write("cluster/manifest", &stable().manifest(MINE));
-        world.run(&UPGRADE).ended(0).changed_nothing();
+        world.run(&UPGRADE).assert_exit(0).assert_unchanged();
     }
 }
 
@@ -144,7 +144,7 @@ fn keeps_a_secret_that_the_chart_did_not_create() {
     let family = stable();
     let world = taken_over(&family);
     world.write("cluster/manifest", &family.manifest("mine"));
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(
         !run.stdout.contains("delete Secret")
             && run.stdout.contains("secretKeyRef.name: mine -> prodmq-mqctl-credentials"),
@@ -158,6 +158,6 @@ fn keeps_a_secret_with_the_resource_policy_keep() {
     let kept = text(&world, "cluster/manifest")
         .replace("\"annotations\":{", "\"annotations\":{\"helm.sh/resource-policy\":\"keep\",");
     world.write("cluster/manifest", &kept);
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(!run.stdout.contains("Secret prodmq,") && !run.stdout.contains("- Secret/prodmq"), "{run}");
 }

@@ -53,8 +53,8 @@ pub fn more_memory() -> World {
 
 #[test]
 fn plan_explains_changes_of_objects_and_pods() {
-    let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).ended(2);
-    run.changed_nothing();
+    let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
+    run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -80,7 +80,7 @@ fn plan_explains_changes_of_objects_and_pods() {
 #[test]
 fn saves_definitions_before_running_helm() {
     let world = more_memory();
-    let run = world.run(&UPGRADE).ended(0);
+    let run = world.run(&UPGRADE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 1 to change, 0 to destroy
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
@@ -90,20 +90,20 @@ fn saves_definitions_before_running_helm() {
     ");
     let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();
     assert!(saved.ends_with("Z.json (600)"), "{saved}");
-    world.run(&UPGRADE).ended(0).changed_nothing();
+    world.run(&UPGRADE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn enables_feature_flags_last_and_only_on_request() {
-    let run = more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).ended(0);
+    let run = more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "exec"], "{run}");
-    assert!(run.work().last().unwrap().args.ends_with(&["enable_feature_flag".into(), "all".into()]), "{run}");
+    assert!(run.plan_changes().last().unwrap().args.ends_with(&["enable_feature_flag".into(), "all".into()]), "{run}");
     // Without a change: where there are any.
     let world = World::installed();
     brokers_say(&world, &json!({"flagsOff": []}));
-    world.run(&["upgrade", "prodmq", "--enable-feature-flags"]).ended(0).changed_nothing();
+    world.run(&["upgrade", "prodmq", "--enable-feature-flags"]).assert_exit(0).assert_unchanged();
     brokers_say(&world, &json!({"flagsOff": ["khepri_db"]}));
-    let run = world.run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).ended(0);
+    let run = world.run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["exec"], "{run}");
 }
 
@@ -114,17 +114,17 @@ fn reverts_changes_of_other_programs() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
-    assert_snapshot!(world.run(&["plan", "prodmq"]).ended(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
     1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
     2  changes   reset 1 field         changed outside Helm; the profile's values are restored
                  .spec.replicas  (changed by kubectl-patch)
     3  changes   helm upgrade          2 objects changed
                  ~ ConfigMap/prodmq-config
     ");
-    let run = world.run(&UPGRADE).ended(0);
+    let run = world.run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{run}");
-    assert!(run.work()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
-    let list: Value = serde_json::from_str(&run.work()[0].stdin).unwrap();
+    assert!(run.plan_changes()[0].args.contains(&"--force-conflicts".to_owned()), "{run}");
+    let list: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let owner = &list["items"][1]["metadata"]["annotations"]["meta.helm.sh/release-name"];
     assert_eq!(owner, "prodmq", "without helm's marks the objects would lose them");
 }
@@ -132,8 +132,8 @@ fn reverts_changes_of_other_programs() {
 #[track_caller]
 fn refused(run: &Transcript, code: i32) -> String {
     assert_eq!(run.code, Some(code), "{run}");
-    run.changed_nothing();
-    run.words()
+    run.assert_unchanged();
+    run.output()
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn rejects_immutable_changes_before_running_helm() {
 #[test]
 fn quotes_the_chart_if_it_does_not_render() {
     let world = more_memory();
-    world.rule(
+    world.respond(
         "helm upgrade *--dry-run*",
         1,
         "",
@@ -178,7 +178,7 @@ fn brokers_say(world: &World, change: &Value) {
 }
 
 fn broker_says(world: &World, pod: &str, change: &Value) {
-    let mut answer = objects::answer(pod);
+    let mut answer = objects::broker_status(pod);
     answer.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
     world.object(&format!("answer.{pod}"), &answer);
 }
@@ -253,12 +253,12 @@ fn rejects_a_downgrade_after_a_partial_upgrade() {
     // Helm itself was cut short in it: what the brokers run decides all the same.
     world.object("release", &objects::release("pending-upgrade", "2"));
     assert!(refused(&world.run(&UPGRADE), 78).contains("does not support downgrades"));
-    let page = half_way("4.1.2-management").run(&["status", "prodmq"]).ended(0).stdout;
+    let page = half_way("4.1.2-management").run(&["status", "prodmq"]).assert_exit(0).stdout;
     assert!(page.contains("RabbitMQ 4.0.5 and 4.1.2 (Mnesia)"), "{page}");
     // The newer pod has never booted: its volume is as the older version left it.
     let world = half_way("4.0.5-management");
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
-    assert_eq!(world.run(&UPGRADE).ended(0).changing_verbs()[..2], ["apply", "upgrade"]);
+    assert_eq!(world.run(&UPGRADE).assert_exit(0).changing_verbs()[..2], ["apply", "upgrade"]);
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn completes_a_partial_upgrade_before_the_next() {
     for status in ["deployed", "pending-upgrade"] {
         let world = half_way("4.1.2-management");
         world.object("release", &objects::release(status, "2"));
-        let run = world.run(&UPGRADE).ended(0);
+        let run = world.run(&UPGRADE).assert_exit(0);
         assert!(run.changing_verbs().contains(&"upgrade"), "{status}: {run}");
     }
     assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
@@ -284,7 +284,7 @@ fn completes_a_partial_upgrade_before_the_next() {
 #[test]
 fn accepts_a_supported_version_step() {
     let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
-    let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).ended(0);
+    let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["apply", "upgrade", "annotate"], "{run}");
     let install = from_to("4.2.1", "4.3.6", &ready).run(&["install", "prodmq", "--yes"]);
     assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
@@ -295,14 +295,14 @@ fn new_image_tag_keeps_the_credentials() {
     let ready = json!({"version": "4.3.6", "khepri": true, "flagsOff": []});
     let world = from_to("4.3.6-management", "4.3.7-management", &ready);
     let detail = |world: &World| {
-        let run = world.run(&["plan", "prodmq"]).ended(0);
+        let run = world.run(&["plan", "prodmq"]).assert_exit(0);
         let step = run.stdout.lines().find_map(|line| Some(line.split_once("Secret prodmq-mqctl-credentials  ")?.1));
         step.unwrap_or_else(|| panic!("{run}")).trim().to_owned()
     };
     assert_eq!(detail(&world), "records the image tag 4.3.7-management; cookie and password unchanged");
     let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace("\"password\":", "\"lost\":"));
-    world.object("runs-with", &objects::runs_with(None, objects::PASSWORD, objects::PASSWORD));
+    world.object("runs-with", &objects::broker_credentials(None, objects::PASSWORD, objects::PASSWORD));
     assert_eq!(detail(&world), "password from prodmq.secrets.yaml");
 }
 
@@ -336,7 +336,7 @@ fn rejects_an_upgrade_of_a_missing_release() {
 #[test]
 fn shows_the_upgrade_path() {
     let world = from_to("3.10.8-management", "3.10.8-management", &json!({}));
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--to", "4.3"]).ended(0).stdout, @"
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--to", "4.3"]).assert_exit(0).stdout, @"
     now RabbitMQ 3.10
       -> 3.11   first enable all stable feature flags
       -> 3.12   first enable all stable feature flags
@@ -345,7 +345,7 @@ fn shows_the_upgrade_path() {
       -> 4.3   first enable all stable feature flags and khepri_db
     for each step, change `image.tag` in the profile, then run: mqctl upgrade prodmq --enable-feature-flags
     ");
-    let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).ended(0).json();
+    let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).assert_exit(0).json();
     assert_eq!(json["path"], json!(["3.11", "3.12", "3.13", "4.0"]));
     refused(&world.run(&["upgrade", "prodmq", "--to", "3.9"]), 78);
     refused(&world.run(&["upgrade", "prodmq", "--to", "latest"]), 64);
@@ -360,6 +360,6 @@ fn estimates_restarts_from_previous_startup_times() {
             json!([{"type": "Ready", "status": "True", "lastTransitionTime": "2026-11-22T08:58:45Z"}]);
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
     }
-    let run = world.run(&["plan", "prodmq"]).ended(0);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("about 4m45s"), "85 s and a stop each: {run}");
 }

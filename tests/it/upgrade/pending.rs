@@ -23,10 +23,10 @@ fn cut_short(chart: &str, version: &str, status: &str) -> World {
 fn clears_a_pending_release_of_an_external_chart() {
     for (chart, version) in [("stable", "6.18.2"), ("bitnami", "16.0.16")] {
         for (status, clears) in STATUSES {
-            let run = cut_short(chart, version, status).run(&["install", "prodmq", "--yes"]).ended(0);
+            let run = cut_short(chart, version, status).run(&["install", "prodmq", "--yes"]).assert_exit(0);
             let verbs = run.changing_verbs();
             assert_eq!((verbs[0], verbs.contains(&"upgrade")), (clears, true), "{chart} {status}: {run}");
-            let unlock = cut_short(chart, version, status).run(&["unlock", "prodmq", "--yes"]).ended(0);
+            let unlock = cut_short(chart, version, status).run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
             assert_eq!(unlock.changing_verbs(), [clears], "{chart} {status}: {unlock}");
         }
     }
@@ -40,7 +40,7 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
         world.object("release", &release(version));
         let said = "error: Apply failed with 2 conflicts: conflict with \"kubectl-patch\" using policy/v1: .spec.maxUnavailable\nconflicts with \"kubectl\" with subresource \"scale\" using apps/v1:\n- .spec.replicas\n";
         world.write("cluster/conflicts", said);
-        let plan = world.run(&["plan", "prodmq"]).ended(0).stdout;
+        let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
         for words in [
             "reset 2 fields",
             ".spec.maxUnavailable  (changed by kubectl-patch)",
@@ -48,7 +48,7 @@ fn takes_ownership_of_changed_fields_in_external_charts() {
         ] {
             assert!(plan.contains(words), "{chart}: {plan}");
         }
-        let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(0);
+        let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
         assert_eq!(run.changing_verbs(), ["apply", "upgrade"], "{chart}: {run}");
     }
 }
@@ -61,7 +61,7 @@ fn rejects_a_removed_api_in_a_new_revision() {
     world.object("release", &release("6.18.2"));
     let words = "error: resource mapping not found for name: \"prodmq\" namespace: \"\" from \"STDIN\": no matches for kind \"PodDisruptionBudget\" in version \"policy/v1beta1\"";
     world.write("cluster/conflicts", words);
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(65);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(65);
+    run.assert_unchanged();
     assert!(run.stderr.contains("no matches for kind"), "{run}");
 }

@@ -28,8 +28,8 @@ fn in_order() -> World {
 #[test]
 fn upgrade_explains_how_to_change_pod_management() {
     let world = in_order();
-    let run = world.run(&["upgrade", "prodmq", "--yes"]).ended(78);
-    run.changed_nothing();
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: StatefulSet `prodmq`: cannot change spec.podManagementPolicy from OrderedReady to Parallel, because the field is immutable; nothing was changed
     hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
@@ -37,6 +37,6 @@ fn upgrade_explains_how_to_change_pod_management() {
     see: mqctl explain IMMUTABLE
     ");
     world.remove("cluster/statefulset.prodmq");
-    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).ended(0);
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("spec.podManagementPolicy: OrderedReady -> Parallel"), "{run}");
 }

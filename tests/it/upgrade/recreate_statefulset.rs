@@ -42,7 +42,7 @@ fn at_once() -> World {
 #[track_caller]
 fn refused(run: &Transcript) -> String {
     assert_eq!(run.code, Some(78), "{run}");
-    run.changed_nothing();
+    run.assert_unchanged();
     run.stderr.clone()
 }
 
@@ -68,9 +68,9 @@ fn suggests_recreating_the_statefulset() {
 
 #[test]
 fn plan_explains_the_effect_of_each_immutable_field() {
-    let plan = |world: World| world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--dry-run"]).ended(0);
+    let plan = |world: World| world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--dry-run"]).assert_exit(0);
     let policy = plan(at_once());
-    policy.changed_nothing();
+    policy.assert_unchanged();
     assert_snapshot!(policy.stdout, @"
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
@@ -85,7 +85,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       4  reads     login as user       also checks members, alarms and Erlang cookie of each broker
     ");
     let size = plan(larger());
-    size.changed_nothing();
+    size.assert_unchanged();
     assert_snapshot!(size.stdout, @"
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
 
@@ -107,7 +107,7 @@ fn calls(run: &Transcript) -> String {
         let kept = if call.stdin.contains("stateful-set.json") { " <StatefulSet kept>" } else { "" };
         format!("{} {}{kept}", call.program, shell_words::join(words))
     };
-    run.work().iter().map(call).collect::<Vec<_>>().join("\n")
+    run.plan_changes().iter().map(call).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let world = larger();
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
-    let run = world.run(&RECREATE).ended(0);
+    let run = world.run(&RECREATE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
        0.0s data-prodmq-0, data-prodmq-1, data-prodmq-2 enlarged to 16Gi
@@ -134,14 +134,14 @@ fn expands_volumes_before_recreating_the_statefulset() {
     kubectl apply --server-side --force-conflicts --field-manager mqctl-upgrade --filename - --output name
     "#);
     assert_eq!(pods(), before, "no pod was changed");
-    let kept = run.work()[1].stdin.clone();
+    let kept = run.plan_changes()[1].stdin.clone();
     let kept: Value = serde_json::from_str(&kept).unwrap();
     let set: Value = serde_json::from_str(kept["data"]["stateful-set.json"].as_str().unwrap()).unwrap();
     assert_eq!((&set["kind"], &set["spec"]["replicas"]), (&"StatefulSet".into(), &3.into()));
     let claim = std::fs::read_to_string(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
     assert!(claim.contains("\"storage\":\"16Gi\""), "{claim}");
     world.write("cluster/manifest", &DEPLOYED.replace("8Gi", "16Gi"));
-    world.run(&RECREATE).ended(0).changed_nothing();
+    world.run(&RECREATE).assert_exit(0).assert_unchanged();
 }
 
 #[test]
@@ -152,8 +152,8 @@ fn skips_claims_that_are_large_enough() {
         claim["spec"]["resources"]["requests"]["storage"] = "16Gi".into();
         world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
     }
-    let run = world.run(&RECREATE).ended(0);
-    let patch = run.work()[0].clone();
+    let run = world.run(&RECREATE).assert_exit(0);
+    let patch = run.plan_changes()[0].clone();
     assert!(patch.args.contains(&"data-prodmq-1".to_owned()), "{run}");
     assert!(!patch.args.contains(&"data-prodmq-0".to_owned()), "{run}");
 }
@@ -171,7 +171,7 @@ fn resumes_after_a_kill_at_any_call() {
         for moment in ["kill/before", "kill/after"] {
             let world = larger();
             world.run_killed(moment, pattern, &RECREATE);
-            let run = world.run(&RECREATE).ended(0);
+            let run = world.run(&RECREATE).assert_exit(0);
             assert!(world.path("cluster/statefulset.prodmq").exists(), "{moment} {pattern}: {run}");
             for pod in PODS {
                 let file = format!("cluster/persistentvolumeclaim.data-{pod}");
@@ -186,7 +186,7 @@ fn resumes_after_a_kill_at_any_call() {
 fn cut_short() -> World {
     let world = larger();
     world.write("kill/after", "kubectl * delete statefulset *\n");
-    world.run_to_the_last_child(&RECREATE).ended(128 + 9);
+    world.run_with_children(&RECREATE).assert_exit(128 + 9);
     world
 }
 
@@ -194,20 +194,20 @@ fn cut_short() -> World {
 fn clears_an_interrupted_helm_upgrade() {
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
-    let run = world.run(&RECREATE).ended(0);
+    let run = world.run(&RECREATE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete", "upgrade", "apply"], "{run}");
-    assert!(run.work()[0].args.contains(&"secret/sh.helm.release.v1.prodmq.v2".to_owned()), "{run}");
+    assert!(run.plan_changes()[0].args.contains(&"secret/sh.helm.release.v1.prodmq.v2".to_owned()), "{run}");
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
-    let run = world.run(&["unlock", "prodmq", "--yes"]).ended(0);
+    let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete"], "{run}");
 }
 
 #[test]
 fn install_completes_an_interrupted_recreation() {
-    let page = cut_short().run(&["status", "prodmq"]).ended(1).stdout;
+    let page = cut_short().run(&["status", "prodmq"]).assert_exit(1).stdout;
     assert!(page.contains("the pods run without their StatefulSet: mqctl install prodmq"), "{page}");
-    let run = cut_short().run(&["install", "prodmq", "--yes"]).ended(0);
+    let run = cut_short().run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
 }
 
@@ -228,10 +228,11 @@ fn stopped_without_set(kept: bool) -> World {
 
 #[test]
 fn recovery_restores_the_saved_statefulset() {
-    let run = stopped_without_set(false).run(&AUTO).ended(78);
+    let run = stopped_without_set(false).run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("has no saved copy"), "{run}");
-    let run = stopped_without_set(true).run(&AUTO).ended(0);
-    let made = run.work().iter().any(|call| call.verb() == "apply" && call.stdin.contains("\"kind\":\"StatefulSet\""));
+    let run = stopped_without_set(true).run(&AUTO).assert_exit(0);
+    let made =
+        run.plan_changes().iter().any(|call| call.verb() == "apply" && call.stdin.contains("\"kind\":\"StatefulSet\""));
     assert!(made, "{run}");
 }
 
@@ -256,7 +257,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     ");
     let fixed = larger();
     let words = "Error from server (Forbidden): persistentvolumeclaims \"data-prodmq-0\" is forbidden: only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
-    fixed.rule("kubectl * patch persistentvolumeclaim * --dry-run=server", 1, "", words);
+    fixed.respond("kubectl * patch persistentvolumeclaim * --dry-run=server", 1, "", words);
     assert_snapshot!(refused(&fixed.run(&RECREATE)), @"
     error: `storage.size`: cannot enlarge `data-prodmq-0`: its StorageClass `standard` lacks allowVolumeExpansion; nothing was changed
     hint: restore the old `storage` in the profile
@@ -284,8 +285,8 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using v1: .data.x\n",
     );
-    let run = world.run(&RECREATE).ended(0);
-    let taken: Value = serde_json::from_str(&run.work()[0].stdin).unwrap();
+    let run = world.run(&RECREATE).assert_exit(0);
+    let taken: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let kinds: Vec<&Value> = taken["items"].as_array().unwrap().iter().map(|object| &object["kind"]).collect();
     assert_eq!(kinds, ["ConfigMap", "PodDisruptionBudget"], "{run}");
     let tried = run.calls.iter().filter(|call| call.args.contains(&"--force-conflicts=true".to_owned()));
@@ -297,13 +298,13 @@ fn checks_permissions_only_if_the_plan_needs_them() {
     let denied =
         r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
     let world = larger();
-    world.rule("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
-    let run = world.run(&RECREATE).ended(77);
-    run.changed_nothing();
+    world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
+    let run = world.run(&RECREATE).assert_exit(77);
+    run.assert_unchanged();
     assert!(run.stderr.contains("delete statefulsets"), "{run}");
     let world = crate::upgrade::more_memory();
-    world.rule("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
-    world.run(&RECREATE).ended(0);
+    world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
+    world.run(&RECREATE).assert_exit(0);
 }
 
 #[test]
@@ -314,5 +315,5 @@ fn offers_recreation_at_a_terminal() {
     assert!(page.contains("deleted without its pods"), "{page}");
     session.send_line("n").unwrap();
     assert_eq!(to_the_end(session).1, 1);
-    assert_eq!(world.calls().iter().filter(|call| !call.reads()).count(), 0);
+    assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }
