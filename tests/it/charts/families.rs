@@ -198,7 +198,7 @@ fn resolves_a_deadlock_of_groundhog2k() {
         run.calls.iter().map(|call| call.stdin.as_str()).filter(|text| text.contains("claimName")).collect();
     assert!(read.iter().any(|pods| pods.contains("rabbitmq-volume-prodmq-1")), "{run}");
     let story = story(&run);
-    assert!(story.contains("kubectl patch service prodmq-internal"), "{story}");
+    assert!(story.contains("kubectl TARGET patch service prodmq-internal"), "{story}");
     assert!(story.contains("(StatefulSet: \"Parallel\", 3 replicas"), "{story}");
     assert!(!run.stdout.contains("to keep it so"), "{run}");
 }

@@ -24,9 +24,6 @@ const DELETE: [&str; 6] = [
     "kubectl * delete * secret/*",
 ];
 
-/// The exit code of a shell after SIGKILL.
-const KILLED: i32 = 128 + 9;
-
 /// Kills mqctl before and after this command has run, each in a separate environment.
 pub fn killed_at(pattern: &str, world: fn() -> World, args: &[&str], then: impl Fn(&World)) {
     for moment in ["kill/before", "kill/after"] {

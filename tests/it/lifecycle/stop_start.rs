@@ -102,7 +102,7 @@ fn shows_the_plan_and_asks_for_confirmation() {
 
       1  changes   start 3 brokers   one after the other
       2  waits     3 brokers booted  up to 10m
-      3  reads     login as user   also checks members, alarms and Erlang cookie of each broker
+      3  reads     login as user     also checks members, alarms and Erlang cookie of each broker
     ");
     world.run(&["start", "prodmq"]).assert_exit(64).assert_unchanged();
 }

@@ -277,24 +277,9 @@ fn reports_queues_missing_in_the_new_cluster() {
     let world = leaving();
     world.object("prodmq-next.moved", &with_shovels(census(&QUEUES[..1], &[6000])));
     let run = world.run(&MOVE).assert_exit(3);
-    assert_snapshot!(run.stderr, @"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
-       0.0s messages counted
-       0.0s profiles/.gitignore written
-       0.0s profiles/prodmq-next.yaml written
-       0.0s Secret prodmq-next-mqctl-credentials written
-       0.0s prodmq-next.secrets.yaml written
-       0.0s helm release installed
-       0.0s prodmq-next-0 ready
-       0.0s prodmq-next-1 ready
-       0.0s prodmq-next-2 ready
-       0.0s 3 brokers ready
-       0.0s one cluster, no alarm, logged in as user
-       0.0s prodmq marked
-       0.0s definitions imported and verified
-       0.0s 2 shovels created
-       0.0s 0 messages of 10000 left
+       0.0s (mqctl installs prodmq-next, and the shovels empty prodmq)
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6000 messages
        0.0s prodmq has no messages left
        0.0s shovels deleted
@@ -333,7 +318,9 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s (prodmq-next is installed and receives all 10000 messages)
+       0.0s (mqctl installs prodmq-next, and the shovels empty prodmq)
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
+       0.0s prodmq has no messages left
     error: migrate: delete the shovels: all messages of `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels continue to move new messages
     hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
     see: mqctl explain MIGRATION

@@ -1,7 +1,6 @@
 //! `mqctl recover --evidence-only` reads each broker, saves the first evidence, and starts nothing.
 
 use std::io::Write as _;
-use std::process::Command;
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -245,7 +244,7 @@ fn asks_all_brokers_in_parallel() {
     let pipes = PODS.map(|pod| (world.path(&format!("cluster/probe.{pod}")), probe(pod, &PODS, &[], RUNS)));
     for (pipe, _) in &pipes {
         std::fs::remove_file(pipe).unwrap();
-        assert!(Command::new("mkfifo").arg(pipe).status().unwrap().success());
+        assert!(std::process::Command::new("mkfifo").arg(pipe).status().unwrap().success());
     }
     let answers = std::thread::spawn(move || {
         let open = |(pipe, text)| (std::fs::File::create(pipe).unwrap(), text);

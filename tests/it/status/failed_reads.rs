@@ -26,7 +26,7 @@ const FAULTS: [(&str, Fault); 6] = [
         world.respond(call, 1, "", "error: You must be logged in to the server (Unauthorized)");
     }),
     ("timed out", |world, call| {
-        world.respond(call, 1, "", "Unable to connect to the server: net/http: request canceled")
+        world.respond(call, 1, "", "Unable to connect to the server: net/http: request canceled");
     }),
     ("empty", |world, call| world.respond(call, 0, "", "")),
     ("garbage", |world, call| world.respond(call, 0, "<html>502 Bad Gateway</html>", "")),
