@@ -53,8 +53,8 @@ impl Context {
         }
         let folders = variable("PATH").unwrap_or_default();
         let path = folders.split(':').map(PathBuf::from).collect();
-        let watched = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-        let interactive = watched && !globals.no_input && variable("CI").is_none();
+        let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+        let interactive = is_terminal && !globals.no_input && variable("CI").is_none();
         output::set_quiet(globals.quiet);
         let tools = CommandRunner::new(path, globals.verbose);
         watch_for_interrupts(Arc::clone(&tools.interrupted))?;
@@ -80,8 +80,8 @@ impl Context {
         self.load_with_policy(name, LookupPolicy::IfNeeded)
     }
 
-    /// Loads the profile like `load`, but `asking` determines when mqctl asks Helm about the chart.
-    pub(crate) fn load_with_policy(&self, name: Option<&str>, asking: LookupPolicy) -> Result<Release> {
+    /// Loads the profile like `load`, but `policy` determines when mqctl asks Helm about the chart.
+    pub(crate) fn load_with_policy(&self, name: Option<&str>, policy: LookupPolicy) -> Result<Release> {
         let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
         let (context, namespace) = (self.globals.context.as_deref(), self.globals.namespace.as_deref());
         command_name::set_target_flags([
@@ -91,10 +91,10 @@ impl Context {
         ]);
         let path = self.profile_path(name)?;
         self.report_hidden(name, &path);
-        let person = if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
-        let eyes = ChartLookup { tools: &self.tools, interactivity: person, policy: asking };
+        let interactivity = if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
+        let lookup = ChartLookup { tools: &self.tools, interactivity, policy };
         self.tools.remove_from_env(secret_variables::in_file(&path));
-        let mut profile = profile::load_with(&path, &|wanted| eyes.metadata(wanted)).map_err(bad_profile)?;
+        let mut profile = profile::load_with(&path, &|wanted| lookup.metadata(wanted)).map_err(bad_profile)?;
         self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
         let mut target = self.target(&profile)?;
         if profile.chart_family() == chart::CUSTOM {
@@ -193,7 +193,7 @@ impl Context {
     /// Determines the kube context, the namespace and the release. Flags come first, then the profile. If neither names
     /// a context, mqctl uses the current context of the kubeconfig.
     pub(crate) fn target(&self, profile: &Profile) -> Result<Target> {
-        self.pin();
+        self.pin_kubeconfig();
         let context = match (&self.globals.context, &profile.context) {
             (Some(flag), Some(own)) if flag != own => {
                 let text = format!("profile `{}` is for kube context `{own}`, not `{flag}`", profile.name);
@@ -235,13 +235,15 @@ impl Context {
     /// context of this name.
     fn require_known_cluster(&self, profile: &Profile) -> Result<()> {
         let Some(context) = &profile.context else { return Ok(()) };
-        let (Some(cluster), Ok(state)) = (self.kubeconfig().cluster(context), self.state()) else { return Ok(()) };
+        let (Some(cluster), Ok(state)) = (self.kubeconfig().cluster(context), self.state_folder()) else {
+            return Ok(());
+        };
         let known = self.known.get_or_init(|| KnownCluster::new(&state, profile, context, cluster));
         known.require_same(profile, context)
     }
 
     /// Makes Helm and kubectl read a private copy of the kubeconfig that this run has read.
-    fn pin(&self) {
+    fn pin_kubeconfig(&self) {
         let Some(text) = self.kubeconfig().to_copy().filter(|_| !self.tools.is_pinned()) else { return };
         match TemporaryFile::new("mqctl-kubeconfig", &text) {
             Ok(copy) => self.tools.pin(copy),
@@ -278,7 +280,7 @@ impl Context {
     ///
     /// # Errors
     /// The errors of `folder_of`.
-    pub(crate) fn state(&self) -> Result<PathBuf> {
+    pub(crate) fn state_folder(&self) -> Result<PathBuf> {
         self.folder_of("XDG_STATE_HOME", ".local/state")
     }
 
@@ -302,8 +304,8 @@ impl Context {
     }
 
     /// Returns the time limit for waiting: the `--timeout` flag, or else the limit of the profile.
-    pub(crate) fn timeout_or(&self, limit: Duration) -> Duration {
-        self.globals.timeout.unwrap_or(limit)
+    pub(crate) fn timeout_or(&self, default: Duration) -> Duration {
+        self.globals.timeout.unwrap_or(default)
     }
 
     pub(crate) fn json(&self) -> bool {
@@ -334,9 +336,14 @@ impl Context {
     }
 
     /// Returns whether a plan may contain an unusual change, such as recreating the StatefulSet. The user must have
-    /// passed its flag (`asked`), or be able to decline the plan at a prompt.
-    pub(crate) fn allows(&self, asked: bool) -> bool {
-        asked || (self.interactivity == Interactivity::Interactive && !self.globals.yes)
+    /// passed its flag (`has_flag`), or be able to decline the plan at a prompt.
+    pub(crate) fn allows(&self, has_flag: bool) -> bool {
+        has_flag || self.may_ask()
+    }
+
+    /// Returns whether mqctl may ask questions: it runs interactively, and the user has not passed `--yes`.
+    pub(crate) fn may_ask(&self) -> bool {
+        self.interactivity == Interactivity::Interactive && !self.globals.yes
     }
 }
 

@@ -128,11 +128,11 @@ fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
 ///
 /// # Errors
 /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
-pub(crate) fn fetch_state(tools: &CommandRunner, question: &StateQuery<'_>) -> Result<ClusterState> {
-    let replies = tools.run_all(&question.calls(), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    let mut observed = question.understand(&replies)?;
+pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
+    let replies = tools.run_all(&query.calls(), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+    let mut observed = query.understand(&replies)?;
     if observed.storage_class == Existence::Missing {
-        observed.storage_classes = storage_classes(tools, &question.release.target)?;
+        observed.storage_classes = storage_classes(tools, &query.release.target)?;
     }
     Ok(observed)
 }
@@ -144,11 +144,11 @@ pub(crate) fn fetch_state(tools: &CommandRunner, question: &StateQuery<'_>) -> R
 /// An unreachable cluster, because it may hide an unfinished recovery.
 pub(crate) fn fetch_recovery_note(
     tools: &CommandRunner,
-    question: &StateQuery<'_>,
+    query: &StateQuery<'_>,
     observed: &mut ClusterState,
 ) -> Result<()> {
     if observed.stateful_set.is_none() && !observed.claims.is_empty() {
-        observed.evidence = if_permitted(evidence(tools, question.release))?;
+        observed.evidence = if_permitted(evidence(tools, query.release))?;
     }
     Ok(())
 }
@@ -157,12 +157,10 @@ pub(crate) fn fetch_recovery_note(
 ///
 /// # Errors
 /// As `fetch_state`.
-pub(crate) fn fetch_all_objects(tools: &CommandRunner, question: &StateQuery<'_>) -> Result<ClusterState> {
-    let look =
-        kubectl::list(&question.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
-    let replies =
-        tools.run_all(&question.with(look), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    question.understand(&replies)
+pub(crate) fn fetch_all_objects(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
+    let look = kubectl::list(&query.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
+    let replies = tools.run_all(&query.with(look), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+    query.understand(&replies)
 }
 
 /// Fetches the objects and the saved evidence of an outage in one call. Helm is not asked, because it does not know
@@ -170,12 +168,12 @@ pub(crate) fn fetch_all_objects(tools: &CommandRunner, question: &StateQuery<'_>
 ///
 /// # Errors
 /// As `fetch_state`.
-pub(crate) fn fetch_for_recovery(tools: &CommandRunner, question: &StateQuery<'_>) -> Result<ClusterState> {
-    let calls: Vec<CommandSpec> = [question.outage_query()].into_iter().chain(question.permission_check()).collect();
+pub(crate) fn fetch_for_recovery(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
+    let calls: Vec<CommandSpec> = [query.outage_query()].into_iter().chain(query.permission_check()).collect();
     let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     let [get, review @ ..] = replies.as_slice() else { return Ok(ClusterState::default()) };
-    let mut observed = question.understand_objects(get)?;
-    if question.rights.is_empty() && kubectl::items(get).is_empty() {
+    let mut observed = query.understand_objects(get)?;
+    if query.rights.is_empty() && kubectl::items(get).is_empty() {
         return Err(empty_answer().into());
     }
     observed.denied = review.first().map(permissions::denied).unwrap_or_default();

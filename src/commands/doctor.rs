@@ -31,8 +31,8 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
     let strict = args.fail_on == FailOn::Warning;
     let filter = CodeFilter { only: args.only.clone(), suppress: args.suppress.clone(), strict };
     let is_healthy = |snapshot: &Snapshot| Page::of(target, snapshot, &filter).verdict() == Verdict::Healthy;
-    let limit = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
-    let snapshot = examine_until(context, &input, limit, &is_healthy)
+    let timeout = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
+    let snapshot = examine_until(context, &input, timeout, &is_healthy)
         .map_err(|error| unknown(context, "Findings", target, error))?;
     if snapshot.foreign_chart().is_none() {
         chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
 fn examine_until(
     context: &Context,
     input: &DoctorInput<'_>,
-    limit: Duration,
+    timeout: Duration,
     is_healthy: &dyn Fn(&Snapshot) -> bool,
 ) -> Result<Snapshot> {
     let began = context.now();
@@ -58,7 +58,7 @@ fn examine_until(
         let snapshot = examine(context, input)?;
         let spent = Duration::try_from(context.now().duration_since(began)).unwrap_or_default();
         // A broker that does not run yet may still fail.
-        if spent >= limit || (is_healthy(&snapshot) && snapshot.brokers.iter().all(BrokerSnapshot::runs)) {
+        if spent >= timeout || (is_healthy(&snapshot) && snapshot.brokers.iter().all(BrokerSnapshot::runs)) {
             return Ok(snapshot);
         }
         interruptible_sleep(PAUSE, &|| context.interrupted());

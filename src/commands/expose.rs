@@ -23,8 +23,8 @@ pub(crate) fn run(args: &Expose, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
     let observed = lease::fetch_when_free(context, &StateQuery::new(&release, permissions), fetch_state)?;
-    let limit = context.timeout_or(exposure::LIMIT);
-    let input = ExposeInput { release: &release, observed: &observed, exposure: &exposure, limit };
+    let timeout = context.timeout_or(exposure::LIMIT);
+    let input = ExposeInput { release: &release, observed: &observed, exposure: &exposure, timeout };
     let plan = if args.remove {
         require_rights(&observed, target)?;
         expose::remove(&input)?

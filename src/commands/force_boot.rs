@@ -2,7 +2,7 @@
 
 use anyhow::{Error, Result};
 
-use super::recover::{SelectedStrategy, carry_out, named, show_evidence, strategies};
+use super::recover::{SelectedStrategy, carry_out, select_requested, show_evidence, strategies};
 use crate::cli::force_boot::{ForceBoot, MethodChoice};
 use crate::cluster::permissions::RECOVER_RIGHTS;
 use crate::context::Context;
@@ -21,15 +21,15 @@ pub(crate) fn run(args: &ForceBoot, context: &Context) -> Result<ExitCode> {
     stop.read_volumes(context, false)?;
     let options = strategies(&stop, args.node.as_deref());
     show_evidence(context, &stop, &options)?;
-    let named = named(&stop, Strategy::ForceBoot, args.node.as_deref(), via);
+    let requested = select_requested(&stop, Strategy::ForceBoot, args.node.as_deref(), via);
     // If the user cannot confirm, the reason for the refusal helps more than a plan that is not carried out.
-    let chosen =
-        named.or_else(|refused| if context.can_confirm() { gentler(&options, refused) } else { Err(refused) })?;
+    let chosen = requested
+        .or_else(|refused| if context.can_confirm() { select_safer(&options, refused) } else { Err(refused) })?;
     carry_out(context, &mut stop, &chosen, "force-boot")
 }
 
 /// Selects a less harmful strategy if one is allowed, because the user wants a running cluster.
-fn gentler(options: &[StrategyOption], refused: Error) -> Result<SelectedStrategy> {
+fn select_safer(options: &[StrategyOption], refused: Error) -> Result<SelectedStrategy> {
     let Some(option) = recommended(options) else { return Err(refused) };
     let Ok(way) = option.details.clone() else { return Err(refused) };
     let why = options
@@ -38,7 +38,7 @@ fn gentler(options: &[StrategyOption], refused: Error) -> Result<SelectedStrateg
         .and_then(|option| option.details.as_ref().err());
     let why = why.map_or_else(|| refused.to_string(), |why| format!("a force boot is refused: {why}"));
     output::print_status(&format!("{why}\ninstead: {} ({})\n", option.title(), option.risk));
-    Ok(SelectedStrategy::new(option.strategy, way, ForceBootMethod::Live))
+    Ok(SelectedStrategy::new(option.strategy, way))
 }
 
 fn via(args: &ForceBoot, context: &Context) -> Result<ForceBootMethod> {

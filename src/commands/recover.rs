@@ -41,8 +41,8 @@ pub(super) struct SelectedStrategy {
 }
 
 impl SelectedStrategy {
-    pub(super) fn new(strategy: Strategy, way: StrategyDetails, via: ForceBootMethod) -> Self {
-        Self { strategy, way, via, abandons: false }
+    pub(super) fn new(strategy: Strategy, way: StrategyDetails) -> Self {
+        Self { strategy, way, via: ForceBootMethod::Live, abandons: false }
     }
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     show_evidence(context, &stop, &options)?;
     let Some(chosen) = choose(args, context, &stop, &options)? else { return Ok(ExitCode::Success) };
     if args.as_script {
-        output::print_result(&script(&planned(context, &stop, &chosen, "recover", &[])?));
+        output::print_result(&script(&make_plan(context, &stop, &chosen, "recover", &[])?));
         return Ok(ExitCode::Success);
     }
     carry_out(context, &mut stop, &chosen, "recover")
@@ -88,12 +88,7 @@ fn abandon(context: &Context, stop: &mut Outage) -> Result<ExitCode> {
     stop.read_volumes(context, false)?;
     let (strategy, way) =
         stop.under_way().map_or((Strategy::Together, StrategyDetails::default()), |it| (it.strategy, it.way));
-    carry_out(
-        context,
-        stop,
-        &SelectedStrategy { abandons: true, ..SelectedStrategy::new(strategy, way, ForceBootMethod::Live) },
-        "recover",
-    )
+    carry_out(context, stop, &SelectedStrategy { abandons: true, ..SelectedStrategy::new(strategy, way) }, "recover")
 }
 
 /// Evaluates each strategy by the evidence, and refuses the one that has already failed.
@@ -144,7 +139,7 @@ fn choose(
     options: &[StrategyOption],
 ) -> Result<Option<SelectedStrategy>> {
     if let Some(strategy) = args.strategy.and_then(crate::cli::recover::StrategyChoice::strategy) {
-        return named(stop, strategy, args.node.as_deref(), ForceBootMethod::Live).map(Some);
+        return select_requested(stop, strategy, args.node.as_deref(), ForceBootMethod::Live).map(Some);
     }
     let is_refused = |rest: &SelectedStrategy| {
         options.iter().any(|option| option.strategy == rest.strategy && option.details.is_err())
@@ -156,7 +151,7 @@ fn choose(
     match (args.strategy.is_some() || context.globals.dry_run, context.interactivity) {
         (true, _) => {
             let best = recommended(options).ok_or_else(|| no_strategy_possible(stop, options))?;
-            allowed(stop, best, ForceBootMethod::Live).map(Some)
+            allowed(stop, best).map(Some)
         }
         (false, Interactivity::Interactive) => ask(context, stop, options),
         // The evidence may have been saved, so this is not `before_changes`.
@@ -173,7 +168,7 @@ fn choose(
 /// evidence allows it. Otherwise that recovery continues. A broker that has loaded its own copy is the newest from then
 /// on, even while it still boots. The evidence may then refuse the strategy that did this, but the strategy can still
 /// be finished.
-pub(super) fn named(
+pub(super) fn select_requested(
     stop: &Outage,
     strategy: Strategy,
     node: Option<&str>,
@@ -188,7 +183,8 @@ pub(super) fn named(
     let is_same = |begun: &SelectedStrategy| {
         begun.strategy == strategy && node.is_none_or(|node| begun.way.first.iter().any(|first| first == node))
     };
-    allowed(stop, &judged, via).or_else(|refused| unfinished(stop, true).filter(is_same).ok_or(refused))
+    let selected = allowed(stop, &judged).map(|selected| SelectedStrategy { via, ..selected });
+    selected.or_else(|refused| unfinished(stop, true).filter(is_same).ok_or(refused))
 }
 
 /// Returns the recovery in progress if it can continue: a broker already serves clients, or `any` is set because the
@@ -201,13 +197,13 @@ fn unfinished(stop: &Outage, any: bool) -> Option<SelectedStrategy> {
         _ => evidence.damaged().next().is_none() && (serves || any),
     };
     let noted = stop.under_way().filter(goes_on)?;
-    Some(SelectedStrategy::new(noted.strategy, noted.way, ForceBootMethod::Live))
+    Some(SelectedStrategy::new(noted.strategy, noted.way))
 }
 
 /// Selects the strategy if it is allowed. Otherwise the error says why not, and what can be done instead.
-fn allowed(stop: &Outage, option: &StrategyOption, via: ForceBootMethod) -> Result<SelectedStrategy> {
+fn allowed(stop: &Outage, option: &StrategyOption) -> Result<SelectedStrategy> {
     let why = match &option.details {
-        Ok(way) => return Ok(SelectedStrategy::new(option.strategy, way.clone(), via)),
+        Ok(way) => return Ok(SelectedStrategy::new(option.strategy, way.clone())),
         Err(why) => why,
     };
     let text = format!("{} is refused: {why}", option.strategy.word());
@@ -243,11 +239,11 @@ fn ask(context: &Context, stop: &Outage, options: &[StrategyOption]) -> Result<O
     loop {
         let choice = prompt::select("Recovery strategy", &items)?;
         match (allowed.get(choice), choice - allowed.len().min(choice)) {
-            (Some(option), _) => return self::allowed(stop, option, ForceBootMethod::Live).map(Some),
+            (Some(option), _) => return self::allowed(stop, option).map(Some),
             (None, 0) => output::print_status_always(EXPLANATION),
             (None, 1) => {
-                let best = self::allowed(stop, best, ForceBootMethod::Live)?;
-                output::print_status_always(&script(&planned(context, stop, &best, "recover", &[])?));
+                let best = self::allowed(stop, best)?;
+                output::print_status_always(&script(&make_plan(context, stop, &best, "recover", &[])?));
             }
             _ => return Ok(None),
         }
@@ -255,7 +251,7 @@ fn ask(context: &Context, stop: &Outage, options: &[StrategyOption]) -> Result<O
 }
 
 /// Makes the plan. `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
-fn planned(
+fn make_plan(
     context: &Context,
     stop: &Outage,
     chosen: &SelectedStrategy,
@@ -263,7 +259,7 @@ fn planned(
     outgoing: &[String],
 ) -> Result<Plan> {
     let noted = stop.under_way();
-    let given = RecoveryInput {
+    let input = RecoveryInput {
         verb,
         release: &stop.release,
         observed: &stop.observed,
@@ -275,9 +271,9 @@ fn planned(
         noted: noted.as_ref(),
         missing_secrets: &stop.missing_secrets,
         outgoing,
-        limit: context.timeout_or(stop.release.profile.timeouts.boot),
+        timeout: context.timeout_or(stop.release.profile.timeouts.boot),
     };
-    Ok(if chosen.abandons { abandon::abandon(&given) } else { recover(&given) }?)
+    Ok(if chosen.abandons { abandon::abandon(&input) } else { recover(&input) }?)
 }
 
 /// Reads the Helm release, which matters only if the recovery uses the chart's value for a force boot. Returns the
@@ -297,7 +293,7 @@ fn fetch_release(context: &Context, stop: &mut Outage, vault: &SecretStore) -> R
 
 /// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
 fn note_tried(context: &Context, stop: &Outage, chosen: &SelectedStrategy, outcome: ExitCode) {
-    let (name, release) = (&stop.release.names.evidence, &stop.release.target.release);
+    let (name, release) = (&stop.release.names.evidence, stop.release.name());
     let object = match outcome {
         ExitCode::TimedOut => {
             Tried { strategy: chosen.strategy, at: Timestamp(context.now().as_second()) }.object(name, release)
@@ -321,7 +317,7 @@ pub(super) fn carry_out(
     let mut found = credentials::check_against_cluster(local, &stop.release.profile, &mut stop.observed)?;
     let by_chart = chosen.via == ForceBootMethod::Chart || stop.under_way().is_some_and(|noted| noted.by_chart);
     let outgoing = if by_chart { fetch_release(context, stop, &found.vault)? } else { Vec::new() };
-    let mut plan = planned(context, stop, chosen, verb, &outgoing)?;
+    let mut plan = make_plan(context, stop, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &stop.observed, &stop.release.target)?;
     let keep = stop.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
@@ -329,12 +325,9 @@ pub(super) fn carry_out(
     }
     let outcome = context.run_plan(&plan, &mut found.vault)?;
     note_tried(context, stop, chosen, outcome);
-    if matches!(outcome, ExitCode::Success | ExitCode::PartialFailure) || context.globals.dry_run {
-        return Ok(outcome);
+    if !matches!(outcome, ExitCode::Success | ExitCode::PartialFailure) && !context.globals.dry_run {
+        let hint = format!("to finish the recovery: mqctl recover {}", stop.release.profile.name);
+        output::print_status(&command_name::localize(&hint));
     }
-    output::print_status(&command_name::localize(&format!(
-        "to finish the recovery: mqctl recover {}",
-        stop.release.profile.name
-    )));
     Ok(outcome)
 }

@@ -17,8 +17,8 @@ pub(crate) fn run(args: &Start, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let local = credentials::local(context, profile)?;
     let mut observed = read_all_objects(context, &release)?;
-    let limit = context.timeout_or(profile.timeouts.boot);
-    let plan = stop::start(&StopInput { release: &release, observed: &observed, limit })?;
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let plan = stop::start(&StopInput { release: &release, observed: &observed, timeout })?;
     require_permissions_for(plan.calls(), &observed, target)?;
     let mut found = credentials::check_against_cluster(local, profile, &mut observed)?;
     context.run_plan(&plan, &mut found.vault)

@@ -25,8 +25,8 @@ pub(crate) fn run(args: &Stop, context: &Context) -> Result<ExitCode> {
     {
         return Err(credentials::unfinished(name, &release.profile));
     }
-    let limit = context.timeout_or(release.profile.timeouts.boot);
-    let input = StopInput { release: &release, observed: &observed, limit };
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let input = StopInput { release: &release, observed: &observed, timeout };
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let plan = stop::stop(&input, context.user(), now)?;
     require_permissions_for(plan.calls(), &observed, &release.target)?;

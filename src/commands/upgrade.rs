@@ -18,12 +18,12 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
         return show_upgrade_path(args.name.as_deref(), to, context);
     }
     let verb = Operation::Upgrade { enable_feature_flags: args.enable_feature_flags };
-    let offers = OptIns {
+    let opt_ins = OptIns {
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),
     };
-    install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), offers, context))
+    install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), opt_ins, context))
 }
 
 /// Prints the upgrade path from the version that has booted on the volumes. Before the first installation it begins

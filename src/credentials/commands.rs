@@ -69,7 +69,7 @@ impl<'a> Commands<'a> {
 
     /// Returns the file whose existence approves exactly these commands of this profile.
     fn note(&self, context: &Context) -> Option<PathBuf> {
-        Some(context.state().ok()?.join("mqctl/.approved-commands").join(self.digest()))
+        Some(context.state_folder().ok()?.join("mqctl/.approved-commands").join(self.digest()))
     }
 
     /// Returns a digest of the profile's path, each word, and the content of each file of the checkout that a word

@@ -31,7 +31,7 @@ const FIRST_ANSWER: Duration = Duration::from_secs(15);
 /// unreachable.
 pub(crate) fn find_reachable_address(run: &Execution<'_>, reach: &AddressCheck) -> Result<ReachableAddress> {
     let way = wait_for_address(run, reach)?;
-    let answers = try_connect(run, &way, reach.limit)?;
+    let answers = try_connect(run, &way, reach.timeout)?;
     Ok(ReachableAddress { way, username: reach.username.clone(), answers })
 }
 
@@ -58,7 +58,7 @@ fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(Service, O
 
 fn wait_for_address(run: &Execution<'_>, reach: &AddressCheck) -> Result<ExternalAddress> {
     let mut last = None;
-    wait::poll(run, reach.limit, || {
+    wait::poll(run, reach.timeout, || {
         let Some(seen) = read_service(run, &reach.service)? else { return Ok(None) };
         let found = seen.1.is_some();
         last = Some(seen);
@@ -80,7 +80,7 @@ fn no_address(run: &Execution<'_>, reach: &AddressCheck, live: &Service) -> Resu
         None if live.service_type() == "NodePort" => "no broker runs on any node".to_owned(),
         None => "the cluster has no load balancer; kind, k3d and bare metal need one to be installed".to_owned(),
     };
-    let text = format!("`{}` has no address after {}: {reason}", reach.service, format_duration(reach.limit));
+    let text = format!("`{}` has no address after {}: {reason}", reach.service, format_duration(reach.timeout));
     let hint = match live.service_type() {
         "NodePort" => format!("mqctl doctor {}", reach.profile),
         _ => format!("mqctl expose {} --type NodePort   # needs no load balancer", reach.profile),

@@ -23,7 +23,7 @@ pub(crate) fn until_healthy(run: &Execution<'_>, expected: &ExpectedHealth) -> R
     let pods = expected.pods.iter().map(String::as_str);
     let calls = rabbitmq::status_commands(&run.plan.target, pods, &expected.username, run.vault);
     let (mut problem, mut external) = (None, None);
-    let is_healthy = wait::poll(run, LIMIT.min(run.plan.limit), || {
+    let is_healthy = wait::poll(run, LIMIT.min(run.plan.timeout), || {
         let replies = run.context.tools.run_all(&calls, run.vault).into_iter().collect::<Result<Vec<_>>>()?;
         let answers: Vec<_> = replies.iter().map(rabbitmq::read).collect();
         problem = first_problem(expected, &answers, run.vault);

@@ -36,7 +36,7 @@ pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
 pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()> {
     let question = queues::question(&run.plan.target, pod);
     let mut seen = QueueOverview::default();
-    let led = wait::poll(run, LIMIT.min(run.plan.limit), || {
+    let led = wait::poll(run, LIMIT.min(run.plan.timeout), || {
         let reply = run.run(&question)?;
         let Some(answer) = queues::read(&reply) else { return Ok(Some(false)) };
         seen = answer;

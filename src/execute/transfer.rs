@@ -44,7 +44,7 @@ fn read_inventory(run: &Execution<'_>, side: &ClusterEndpoint) -> Result<Option<
 /// Asks a cluster until the leader of every queue has reported its messages and every broker its clients.
 fn complete_inventory(run: &Execution<'_>, side: &ClusterEndpoint) -> Result<ClusterInventory> {
     let mut last = None;
-    let is_complete = wait::poll(run, ELECTION.min(run.plan.limit), || {
+    let is_complete = wait::poll(run, ELECTION.min(run.plan.timeout), || {
         last = read_inventory(run, side)?;
         let is_complete = |all: &ClusterInventory| all.unresponsive_queues().is_empty() && all.clients.is_some();
         Ok(Some(last.as_ref().is_some_and(is_complete)))
@@ -94,7 +94,7 @@ fn describe(it: &TransferCheck, BothTotals { old, new }: BothTotals) -> String {
 }
 
 fn until_empty(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
-    let limit = run.plan.limit;
+    let limit = run.plan.timeout;
     let all = run.report.moved.before.map_or(0, |before| before.old.messages);
     let (mut last_count, mut last) = (None, None);
     let is_empty = wait::poll(run, limit, || {

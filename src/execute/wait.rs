@@ -57,7 +57,7 @@ struct ReleaseState {
 /// accepts.
 fn until(run: &Execution<'_>, is_shown: impl Fn(&Pod) -> bool, is_done: impl Fn(&ReleaseState) -> bool) -> Result<()> {
     let mut last = None;
-    let reached = poll(run, run.plan.limit, || {
+    let reached = poll(run, run.plan.timeout, || {
         let Some(state) = read_state(run, last.as_ref())? else { return Ok(None) };
         for pod in state.pods.iter().filter(|pod| is_shown(pod)) {
             show(run, &pod.name, &pod.state);
@@ -93,7 +93,7 @@ fn has_booted(state: &PodState) -> bool {
 /// Repeats the call until it succeeds. Reports the number of tries if there was more than one.
 fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let (mut tries, mut problem) = (0, String::new());
-    let reached = poll(run, run.plan.limit, || {
+    let reached = poll(run, run.plan.timeout, || {
         let reply = run.run(call)?;
         tries += 1;
         problem = kubectl::from_output("kubectl exec", &reply).message;
@@ -110,7 +110,7 @@ fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
 
 fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let (mut last, mut problem) = (None, String::new());
-    let reached = poll(run, run.plan.limit, || {
+    let reached = poll(run, run.plan.timeout, || {
         let reply = run.run(call)?;
         if reply.success() {
             return Ok(Some(true));
@@ -147,7 +147,7 @@ fn until_completed(run: &Execution<'_>, pod: &str, limit: Duration) -> Result<()
 
 fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     // A broker that has much data to write may take its whole grace period.
-    let limit = run.plan.limit.max(Duration::from_secs(600));
+    let limit = run.plan.timeout.max(Duration::from_secs(600));
     if pods.is_empty() {
         return Ok(());
     }
@@ -290,7 +290,7 @@ fn explain_creating(run: &Execution<'_>, pods: &mut [Pod]) -> Result<()> {
 fn not_ready(run: &Execution<'_>, last: Option<&ReleaseState>) -> anyhow::Error {
     let Some(last) = last else { return anyhow!("mqctl could not read the pods") };
     let ready = last.pods.iter().filter(|pod| pod.state == PodState::Ready).count();
-    let (all, limit) = (last.pods.len(), format_duration(run.plan.limit));
+    let (all, limit) = (last.pods.len(), format_duration(run.plan.timeout));
     let mut text = format!("not finished after {limit}: {ready} of {all} brokers are ready");
     for pod in &last.pods {
         write!(text, "\n  {}   {}", pod.name, pod.state).ok();

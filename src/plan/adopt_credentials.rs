@@ -4,10 +4,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{Action, Plan, Step, credentials_secret, rotate};
+use super::{Action, Plan, Step, rotate};
 use crate::cluster::{ClusterState, PodState};
 use crate::credentials::adoption::{Adoption, ChosenSecret};
 use crate::credentials::broker_check::Holder;
+use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::secret::SecretKind;
@@ -20,9 +21,9 @@ pub struct AdoptionInput<'a> {
     /// The secrets file.
     pub file: &'a PathBuf,
     /// The path for a backup of the secrets file, if the plan replaces secrets in it.
-    pub aside: Option<PathBuf>,
+    pub backup: Option<PathBuf>,
     /// The time limit for each wait.
-    pub limit: Duration,
+    pub timeout: Duration,
 }
 
 impl AdoptionInput<'_> {
@@ -44,7 +45,7 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
         warnings: warnings(input, &steps),
         no_change_message: "nothing to adopt: secrets file, Secret and brokers have the same credentials".to_owned(),
         next_steps: vec![next_step(input)],
-        limit: input.limit,
+        timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.observed, steps)
     }
 }
@@ -114,7 +115,7 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
         return None;
     }
     let mut detail = sources(input, names);
-    if let Some(copy) = input.aside.as_ref().and_then(|copy| copy.file_name()) {
+    if let Some(copy) = input.backup.as_ref().and_then(|copy| copy.file_name()) {
         detail += &format!("; backup: {}", copy.to_string_lossy());
     }
     let file = input.file.file_name().unwrap_or_default().to_string_lossy();
@@ -122,16 +123,14 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
     if input.adopted.cookie == ChosenSecret::New {
         step = step.action(Action::Generate(SecretKind::ErlangCookie));
     }
-    if let Some(copy) = input.aside.clone() {
+    if let Some(copy) = input.backup.clone() {
         step = step.action(Action::BackUpSecretsFile { file: input.file.clone(), copy });
     }
     Some(step.action(Action::ReplaceSecrets { file: input.file.clone(), names: names.clone() }))
 }
 
 fn write_secret(input: &AdoptionInput<'_>) -> Step {
-    let AdoptionInput { release, observed, .. } = *input;
-    let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
-    let object = credentials_secret::Object { release, tag, next: None, ahead: None };
+    let object = CredentialsSecret::new(input.release, input.observed);
     note_boot(input, object.write(sources(input, &input.adopted.to_secret)))
 }
 
@@ -148,10 +147,10 @@ fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
 }
 
 fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
-    let AdoptionInput { release, observed, adopted, limit, .. } = *input;
-    let (file, aside) = (Some(input.file.clone()), input.aside.clone());
+    let AdoptionInput { release, observed, adopted, timeout, .. } = *input;
+    let (file, backup) = (Some(input.file.clone()), input.backup.clone());
     let what = SecretKind::Password;
-    let rotation = rotate::RotationInput { release, observed, what, next: adopted.next, file, aside, limit };
+    let rotation = rotate::RotationInput { release, observed, what, next: adopted.next, file, backup, timeout };
     if !adopted.booted {
         return rotate::store_pending_password(&rotation);
     }

@@ -1,6 +1,5 @@
 //! Adopts existing objects that the chart would create and that do not belong to the release yet. Pure.
 
-use super::prerequisite::prerequisite_plan;
 use super::{Plan, Step};
 use crate::cluster::ClusterState;
 use crate::cluster::ownership::{ConflictingObject, Conflicts, Owner};
@@ -48,7 +47,7 @@ fn owner(conflict: &ConflictingObject) -> String {
 }
 
 /// Returns the plan that adopts the objects. It runs before the change, which Helm would refuse otherwise.
-pub(crate) fn first(release: &Release, observed: &ClusterState, verb: &'static str, conflicts: &Conflicts) -> Plan {
+pub(crate) fn plan(release: &Release, observed: &ClusterState, verb: &'static str, conflicts: &Conflicts) -> Plan {
     let objects = super::count(conflicts.all.len(), "object");
     let notes = conflicts.all.iter().map(|one| format!("{} {}", one.object, owner(one))).collect();
     let call = kubectl::reclaim_fields(&release.target, vec![StdinPart::Text(conflicts.desired.clone())]);
@@ -56,6 +55,6 @@ pub(crate) fn first(release: &Release, observed: &ClusterState, verb: &'static s
         .notes(notes)
         .run(call)
         .done(format!("{objects} adopted"));
-    let about = "adopt existing objects; the change itself is planned after that";
-    prerequisite_plan(release, observed, (verb, about), vec![step])
+    let summary = "adopt existing objects; the change itself is planned after that".to_owned();
+    Plan { summary, ..Plan::new(verb, release, observed, vec![step]) }
 }

@@ -7,14 +7,14 @@ use serde_json::json;
 
 use super::Step;
 use crate::chart::SecretField;
-use crate::cluster::{IMAGE_TAG, ROTATING_ANNOTATION};
+use crate::cluster::{ClusterState, IMAGE_TAG, ROTATING_ANNOTATION};
 use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::secret::{KEYS, SecretKind};
 
 /// The input for the manifest.
-pub(super) struct Object<'a> {
+pub(super) struct CredentialsSecret<'a> {
     pub(super) release: &'a Release,
     /// The tag of the image that the volumes belong to.
     pub(super) tag: &'a str,
@@ -25,7 +25,13 @@ pub(super) struct Object<'a> {
     pub(super) ahead: Option<&'a [String]>,
 }
 
-impl Object<'_> {
+impl<'a> CredentialsSecret<'a> {
+    /// Returns the Secret without a rotation. It keeps the image tag that the cluster has.
+    pub(super) fn new(release: &'a Release, observed: &'a ClusterState) -> Self {
+        let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
+        Self { release, tag, next: None, ahead: None }
+    }
+
     /// Returns the step that writes the Secret.
     pub(super) fn write(&self, detail: impl Into<String>) -> Step {
         let title = format!("Secret {}", self.release.names.secret);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Action, Condition, Impact, Plan, Step, expose};
+use super::{Condition, Plan, Step, expose};
 use crate::cluster::ClusterState;
 use crate::profile::Release;
 use crate::tools::kubectl::objects::pod::PodSpec;
@@ -13,7 +13,7 @@ use crate::tools::{helm, kubectl};
 
 /// Plans a deletion. `observed` contains all pods and volume claims of the release, including those beyond the
 /// profile's replicas.
-pub fn delete(release: &Release, observed: &ClusterState, purge: bool, limit: Duration) -> Plan {
+pub fn delete(release: &Release, observed: &ClusterState, purge: bool, timeout: Duration) -> Plan {
     let Release { target, names, .. } = release;
     let mut steps = stop(target, observed);
     if observed.release.is_some() {
@@ -36,12 +36,12 @@ pub fn delete(release: &Release, observed: &ClusterState, purge: bool, limit: Du
         } else {
             format!("delete release; keeps volumes, Secret{service}, profile")
         },
-        no_change_message: match (observed.claims.len(), purge) {
-            (0, _) => "nothing to delete".to_owned(),
-            (n, _) => format!("nothing to delete without --purge ({} kept)", super::count(n, "volume")),
+        no_change_message: match observed.claims.len() {
+            0 => "nothing to delete".to_owned(),
+            n => format!("nothing to delete without --purge ({} kept)", super::count(n, "volume")),
         },
         next_steps: next_steps(release, observed, purge, &service),
-        limit,
+        timeout,
         ..Plan::new("delete", release, observed, steps)
     }
 }
@@ -51,7 +51,7 @@ pub fn delete(release: &Release, observed: &ClusterState, purge: bool, limit: Du
 pub(super) fn stop(target: &Target, observed: &ClusterState) -> Vec<Step> {
     let Some(set) = observed.stateful_set.as_ref().filter(|set| set.replicas > 0) else { return Vec::new() };
     let announce = Step::changes("announce the shutdown", "so that no broker waits for a quorum")
-        .action(Action::RunIgnoringErrors(kubectl::announce_full_stop(target)))
+        .try_run(kubectl::announce_full_stop(target))
         .done("shutdown announced");
     let waits = waits_for_quorum(target, set.pod_spec());
     let each = (0..set.replicas).rev().map(|n| stop_one(target, n, waits));
@@ -73,11 +73,11 @@ fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
     if waits {
         // The container ends with its broker, and the hook with the container. The pod must be terminating by then:
         // otherwise the kubelet would restart the container.
-        step = step.run(kubectl::begin_delete(target, &pod)).action(Action::RunIgnoringErrors(kubectl::exec(
+        step = step.run(kubectl::begin_delete(target, &pod)).try_run(kubectl::exec(
             target,
             &pod,
             &["rabbitmqctl", "stop"],
-        )));
+        ));
     }
     step.done(format!("{pod} stopped")).wait(Condition::Deleted(vec![pod]))
 }
@@ -119,7 +119,7 @@ fn delete_record_copies(target: &Target, observed: &ClusterState) -> Option<Step
 }
 
 fn destroy(target: &Target, title: &str, detail: &str, objects: &[String]) -> Step {
-    Step::new(Impact::Destructive, title, detail).run(kubectl::delete(target, objects)).done(format!("{title} deleted"))
+    Step::destroys(title, detail).run(kubectl::delete(target, objects)).done(format!("{title} deleted"))
 }
 
 /// Returns the total size, such as `24Gi`. It is in Mi if it is not a whole number of Gi.

@@ -24,7 +24,7 @@ use crate::tools::units::format_duration;
 /// The release is not installed, no broker runs, or another owner has a Service with this name: exit 78, nothing
 /// changed.
 pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
-    let release = &input.release.target.release;
+    let release = input.release.name();
     if input.observed.stateful_set.is_none() {
         let text = format!("`{release}` is not installed, so there is nothing to expose");
         let hint = format!("mqctl install {}", input.release.profile.name);
@@ -66,7 +66,7 @@ fn plan(input: &ExposeInput<'_>, about: String, steps: Vec<Step>) -> Plan {
     Plan {
         summary: about,
         no_change_message: "nothing to remove: the release is not exposed".to_owned(),
-        limit: input.limit,
+        timeout: input.timeout,
         ..Plan::new("expose", input.release, input.observed, steps)
     }
 }
@@ -107,12 +107,12 @@ pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
     if stays && input.observed.external_address().is_some() {
         return None;
     }
-    let detail = format!("up to {}, then tests a connection", format_duration(input.limit));
+    let detail = format!("up to {}, then tests a connection", format_duration(input.timeout));
     let action = Action::WaitForAddress(AddressCheck {
         service: input.release.names.external_service.clone(),
         profile: input.release.profile.name.clone(),
         username: input.release.profile.credentials.username.clone(),
-        limit: input.limit,
+        timeout: input.timeout,
     });
     Some(Step::reads("external address", detail).action(action).done("external address is ready"))
 }
@@ -169,7 +169,7 @@ mod tests {
         };
         let release = Release::new(profile, target);
         let exposure = release.profile.expose.as_ref().unwrap();
-        super::expose(&ExposeInput { release: &release, observed: &observed, exposure, limit: LIMIT })
+        super::expose(&ExposeInput { release: &release, observed: &observed, exposure, timeout: LIMIT })
     }
 
     /// Returns the Service as the API server would have it after the plan, with an address.

@@ -24,7 +24,7 @@ pub struct ImportInput<'a> {
 pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
     let ImportInput { files, adoption, observed, warnings } = input;
     let profile = &files.draft.profile;
-    let next = init::next(profile);
+    let next = init::profile_args(profile);
     let written = [init::write_profile(&files)?, init::write_rule(&files)];
     let own = profile.warnings.iter().map(|w| format!("`{}`: {}", w.path, w.text));
     let path = profile.path.display();

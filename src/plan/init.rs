@@ -22,7 +22,7 @@ use crate::tools::process::StdinPart;
 /// The profile to write, and what exists at its path.
 pub struct Files<'a> {
     pub draft: &'a ProfileDraft,
-    pub there: &'a ExistingFile,
+    pub existing: ExistingFile,
     /// The whole new `.gitignore`, if the rule for secrets is missing in it.
     pub ignore: Option<String>,
     /// Whether another profile at this path may be replaced: mqctl can ask the user, the user passed `--force`, or this
@@ -35,7 +35,7 @@ pub struct InitInput<'a> {
     pub files: Files<'a>,
     pub release: &'a Release,
     pub found: &'a ResolvedCredentials,
-    pub offer: &'a InstallOptions,
+    pub options: &'a InstallOptions,
     pub observed: &'a ClusterState,
     pub files_only: bool,
     /// Another profile with this name in the search path.
@@ -54,22 +54,19 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
         write_secrets_file(input.found, input.found.to_generate()),
         create_namespace(input),
     ];
-    let next = next(profile);
+    let (path, args) = (profile.path.display(), profile_args(profile));
     Ok(Plan {
         summary: about(profile),
         warnings: warnings(input),
-        no_change_message: format!("nothing to write: {} is up to date", profile.path.display()),
-        next_steps: vec![format!(
-            "{} is written.   mqctl plan {next}     mqctl install {next}",
-            profile.path.display()
-        )],
+        no_change_message: format!("nothing to write: {path} is up to date"),
+        next_steps: vec![format!("{path} is written.   mqctl plan {args}     mqctl install {args}")],
         lease: None,
         ..Plan::new("init", input.release, input.observed, steps.into_iter().flatten().collect())
     })
 }
 
 /// Returns the arguments by which other commands find this profile.
-pub(super) fn next(profile: &Profile) -> String {
+pub(super) fn profile_args(profile: &Profile) -> String {
     let path = &profile.path;
     if *path == PathBuf::from("profiles").join(format!("{}.yaml", profile.name)) {
         return profile.name.clone();
@@ -79,7 +76,7 @@ pub(super) fn next(profile: &Profile) -> String {
 
 pub(super) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {
     let path = &files.draft.profile.path;
-    let (detail, diff) = match files.there {
+    let (detail, diff) = match &files.existing {
         ExistingFile::Same => return Ok(None),
         ExistingFile::Missing => ("new; explains every field, with defaults commented out", None),
         _ if !files.may_replace => return Err(refusal(files).into()),
@@ -94,13 +91,13 @@ pub(super) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {
 
 fn refusal(files: &Files<'_>) -> Failure {
     let path = files.draft.profile.path.display();
-    let (text, comment) = match files.there {
+    let (text, comment) = match &files.existing {
         ExistingFile::Different(diff) => (format!("`{path}` already exists and differs\n{diff}"), "shows its settings"),
         _ => (format!("`{path}` already exists and is invalid"), "shows its errors"),
     };
     Failure::before_changes(ExitCode::Usage, text)
         .hint("add --force to replace it")
-        .hint(format!("mqctl inspect {}   # {comment}", next(&files.draft.profile)))
+        .hint(format!("mqctl inspect {}   # {comment}", profile_args(&files.draft.profile)))
 }
 
 pub(super) fn write_rule(files: &Files<'_>) -> Option<Step> {
@@ -136,7 +133,7 @@ fn denied<'a>(input: &InitInput<'a>, on_namespaces: bool) -> Vec<&'a str> {
 
 fn warnings(input: &InitInput<'_>) -> Vec<String> {
     let profile = &input.release.profile;
-    let mut warnings = input.offer.missing.clone();
+    let mut warnings = input.options.missing.clone();
     warnings.extend(other_profile(input));
     // The profile may be read on other computers.
     let reference = profile.chart.reference();
@@ -166,23 +163,19 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
 /// Warns if two profiles have the same name. Which one a command uses then depends on the working folder.
 fn other_profile(input: &InitInput<'_>) -> Option<String> {
     let profile = &input.release.profile;
-    let name = &profile.name;
+    let (name, path) = (&profile.name, profile.path.display());
     Some(match input.namesake.as_ref()? {
         Namesake::ShadowedBy(other) => {
-            format!("`{name}` refers to {}; to use the new profile, pass {}", other.display(), next(profile))
+            format!("`{name}` refers to {}; to use the new profile, pass {}", other.display(), profile_args(profile))
         }
         Namesake::Shadows(other) => {
-            format!(
-                "`{name}` refers to {} in this folder, and to {} in others",
-                profile.path.display(),
-                other.display()
-            )
+            format!("`{name}` refers to {path} in this folder, and to {} in others", other.display())
         }
     })
 }
 
 fn missing_class(input: &InitInput<'_>) -> Option<String> {
-    let classes = input.offer.classes.as_ref()?;
+    let classes = input.options.classes.as_ref()?;
     let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
     let missing = match &input.release.profile.storage.class {
         Some(class) if !names.contains(&class.as_str()) => format!("no StorageClass `{class}`"),

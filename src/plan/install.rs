@@ -96,7 +96,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         next_steps: vec![format!(
             "{release} is ready.   {address}     mqctl status {name}     mqctl credentials show {name}"
         )],
-        limit: change.limit,
+        timeout: change.timeout,
         ..Plan::new(change.verb.word(), change.release, change.observed, steps)
     }
 }
@@ -160,9 +160,9 @@ pub(super) fn withdraw_announcement(target: &Target, observed: &ClusterState) ->
 }
 
 fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
-    let fed = change.release.profile.values_for_stdin(values);
+    let stdin = change.release.profile.values_for_stdin(values);
     let call =
-        helm::upgrade_install(&change.release.target, &change.chart, fed, change.release.profile.timeouts.install);
+        helm::upgrade_install(&change.release.target, &change.chart, stdin, change.release.profile.timeouts.install);
     let exists = change.observed.release.as_ref().is_some_and(|r| !r.status.starts_with("pending-install"));
     let (title, done) = if exists { ("helm upgrade", "upgraded") } else { ("helm install", "installed") };
     let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {

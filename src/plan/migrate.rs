@@ -31,9 +31,9 @@ pub struct MigrationInput<'a> {
     /// The Lease of the old release. No other mqctl process may change that release while its messages move.
     pub lease: AdditionalLease,
     /// The queues and clients of the old release.
-    pub census: &'a ClusterInventory,
+    pub old_inventory: &'a ClusterInventory,
     /// The queues and clients of the new release, if its installation is complete.
-    pub there: Option<&'a ClusterInventory>,
+    pub new_inventory: Option<&'a ClusterInventory>,
     /// The new profile, if it has to be written.
     pub files: Option<Files<'a>>,
     /// The remaining steps to install the new release.
@@ -45,13 +45,13 @@ pub struct MigrationInput<'a> {
     /// The file that the definitions of the old release are saved to.
     pub backup: PathBuf,
     /// The time limit for each wait.
-    pub limit: Duration,
+    pub timeout: Duration,
 }
 
 impl MigrationInput<'_> {
     /// Returns whether the old release still has messages or clients, or whether the shovels or their user still exist.
     fn moves(&self) -> bool {
-        !self.census.is_unused() || is_at_work(self.census, self.there)
+        !self.old_inventory.is_unused() || has_shovels(self.old_inventory, self.new_inventory)
     }
 
     fn check(&self, stage: TransferStage) -> Action {
@@ -60,7 +60,7 @@ impl MigrationInput<'_> {
 }
 
 /// Returns whether the shovels exist, or the user that they log in with.
-fn is_at_work(old: &ClusterInventory, new: Option<&ClusterInventory>) -> bool {
+fn has_shovels(old: &ClusterInventory, new: Option<&ClusterInventory>) -> bool {
     old.has_migration_user || new.is_some_and(|new| !new.shovels.is_empty())
 }
 
@@ -108,16 +108,16 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
             format!("{new} has all messages of {old}.   {}", input.new.address()),
             format!("to stop {old} and keep its volumes: {retire}"),
         ],
-        limit: input.limit,
+        timeout: input.timeout,
         lease: input.install.lease.clone().map(|request| LeaseRequest { additional, ..request }),
         ..input.install
     }
 }
 
 fn warnings(input: &MigrationInput<'_>) -> Vec<String> {
-    let (old, census) = (&input.old.name, input.census);
+    let (old, old_inventory) = (&input.old.name, input.old_inventory);
     let mut warnings = Vec::new();
-    let streams = census.streams();
+    let streams = old_inventory.streams();
     if !streams.is_empty() {
         warnings.push(format!(
             "streams are not moved: {}; let their consumers finish in {old}, or publish the data again in {}",
@@ -125,14 +125,14 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<String> {
             input.new.name
         ));
     }
-    if census.transient_messages > 0 {
-        let messages = show_messages(census.transient_messages);
+    if old_inventory.transient_messages > 0 {
+        let messages = show_messages(old_inventory.transient_messages);
         warnings.push(format!("{messages} in transient or exclusive queues are not moved"));
     }
-    if census.other_links > 0 {
+    if old_inventory.other_links > 0 {
         warnings.push(format!(
             "shovels and federation upstreams of {old} ({}) are imported too, and then run in both clusters",
-            census.other_links
+            old_inventory.other_links
         ));
     }
     warnings.extend(input.install.warnings.iter().cloned());
@@ -142,12 +142,9 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<String> {
 /// Returns the explanations: why not in place, what it costs, what it means for clients, and how to go back.
 fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     let (old, new) = (&input.old.name, &input.new.name);
-    let misfits: Vec<String> = input
-        .rows
-        .iter()
-        .filter(|row| !row.fits())
-        .map(|row| format!("{} {} would become {}", row.what, row.old, row.new))
-        .collect();
+    let misfits = input.rows.iter().filter(|row| !row.fits());
+    let misfits: Vec<String> =
+        misfits.map(|row| format!("{} {} would become {}", row.what, row.old, row.new)).collect();
     let reason = if misfits.is_empty() {
         "requested; an in-place change would interrupt the clients".to_owned()
     } else {
@@ -174,11 +171,11 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
 }
 
 fn count(input: &MigrationInput<'_>) -> Step {
-    let (old, census) = (&input.old.name, input.census);
-    let (queues, messages) = (show_queues(census.queues.len()), show_messages(census.messages()));
-    let clients = show_clients(census.clients.as_ref().map_or(0, Vec::len));
+    let (old, old_inventory) = (&input.old.name, input.old_inventory);
+    let (queues, messages) = (show_queues(old_inventory.queues.len()), show_messages(old_inventory.messages()));
+    let clients = show_clients(old_inventory.clients.as_ref().map_or(0, Vec::len));
     Step::reads("count messages", format!("{old}: {queues}, {messages}, {clients}"))
-        .action(input.check(TransferStage::Count { both: input.there.is_some() }))
+        .action(input.check(TransferStage::Count { both: input.new_inventory.is_some() }))
         .done("messages counted")
 }
 
@@ -195,7 +192,7 @@ fn mark(input: &MigrationInput<'_>) -> Option<Step> {
 
 fn import(input: &MigrationInput<'_>) -> Option<Step> {
     let missing = input.missing;
-    if input.there.is_some() && missing.is_empty() {
+    if input.new_inventory.is_some() && missing.is_empty() {
         return None;
     }
     let definitions = DefinitionsFile {
@@ -218,11 +215,11 @@ fn import(input: &MigrationInput<'_>) -> Option<Step> {
 
 /// Returns the step that creates the shovels and their user. Existing shovels stay as they are.
 fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
-    let MigrationInput { old, new, census, .. } = input;
-    let existing = input.there.map_or(&[][..], |census| &census.shovels);
-    let all: Vec<&Queue> = census.transferable_queues().collect();
+    let MigrationInput { old, new, old_inventory, .. } = input;
+    let existing = input.new_inventory.map_or(&[][..], |inventory| &inventory.shovels);
+    let all: Vec<&Queue> = old_inventory.transferable_queues().collect();
     let queues: Vec<&Queue> = all.iter().copied().filter(|queue| !existing.contains(&shovels::name(queue))).collect();
-    if census.is_unused() || (queues.is_empty() && census.has_migration_user) {
+    if old_inventory.is_unused() || (queues.is_empty() && old_inventory.has_migration_user) {
         return None;
     }
     let user = format!("they log in to {} as {}, who may only read queues", old.name, shovels::USER);
@@ -240,7 +237,7 @@ fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
 }
 
 fn wait_until_moved(input: &MigrationInput<'_>) -> Step {
-    let detail = format!("up to {}, then counts both clusters", format_duration(input.limit));
+    let detail = format!("up to {}, then counts both clusters", format_duration(input.timeout));
     let mut step = Step::reads("move the messages", detail);
     if input.moves() {
         step = step.action(input.check(TransferStage::Empty));
@@ -258,7 +255,7 @@ fn delete_shovels(step: Step, old: &ClusterEndpoint, new: &ClusterEndpoint) -> S
 
 /// The state of both releases before the old one is retired.
 pub struct RetirementCheck<'a> {
-    pub look: TransferCheck,
+    pub transfer: TransferCheck,
     pub old: &'a ClusterInventory,
     pub new: &'a ClusterInventory,
 }
@@ -271,18 +268,17 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
     let name = &profile.name;
     plan.next_steps.truncate(1);
     plan.next_steps.push(format!("{name} is retired.   delete all data: mqctl delete {name} --purge"));
-    let Some(RetirementCheck { look, old, new }) = check else { return plan };
-    let stage = TransferStage::ReadyToRetire;
+    let Some(RetirementCheck { transfer, old, new }) = check else { return plan };
     let mut first = vec![
         Step::reads("count messages", format!("{name} must have no messages and no clients"))
-            .action(Action::CheckTransfer(Box::new(TransferCheck { stage, ..look.clone() })))
+            .action(Action::CheckTransfer(Box::new(transfer.clone())))
             .done(format!("{name} has no messages left")),
     ];
-    if is_at_work(old, Some(new)) {
+    if has_shovels(old, Some(new)) {
         let step = Step::changes("delete the shovels", "and their user");
-        first.push(delete_shovels(step, &look.old, &look.new));
+        first.push(delete_shovels(step, &transfer.old, &transfer.new));
     }
-    first.push(mark_retired(name, &look.old.target, &look.new.name));
+    first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
     plan.steps.splice(0..0, first);
     let streams = old.streams();
     if !streams.is_empty() {

@@ -35,7 +35,6 @@ mod notes;
 mod object_changes;
 pub(crate) mod pending_release;
 pub(crate) mod preconditions;
-pub mod prerequisite;
 pub mod recover;
 pub(crate) mod recreate_statefulset;
 pub mod release_change;
@@ -77,7 +76,7 @@ pub struct Plan {
     /// The lines that are printed after all steps have succeeded.
     pub next_steps: Vec<String>,
     /// The time limit for each wait that has no limit of its own.
-    pub limit: Duration,
+    pub timeout: Duration,
     /// Whether the profile has `protected: true`. Destructive steps then need a confirmation at a terminal: `--confirm`
     /// is not enough.
     pub protected: bool,
@@ -100,7 +99,7 @@ impl Plan {
             changes: Vec::new(),
             no_change_message: String::new(),
             next_steps: Vec::new(),
-            limit: profile.timeouts.boot,
+            timeout: profile.timeouts.boot,
             protected: profile.protected,
             lease: Some(LeaseRequest::on(profile, observed)),
         }

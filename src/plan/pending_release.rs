@@ -50,7 +50,7 @@ pub(super) fn clear(target: &Target, observed: &ClusterState) -> Option<Step> {
 }
 
 /// Returns whether an upgrade was interrupted while it recreated the StatefulSet.
-fn was_recreating(observed: &ClusterState) -> bool {
+pub(super) fn was_recreating(observed: &ClusterState) -> bool {
     observed.evidence.as_ref().is_some_and(|object| in_progress::saved_statefulset(object).is_some())
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn require_no_running_helm(release: &Release, observed: &ClusterState
     let Some(pending) = observed.release.as_ref().filter(|r| r.pending()) else { return Ok(()) };
     match &observed.lease {
         Some(lease) if lease.is_expired => Ok(()),
-        Some(lease) => Err(lease.held_error(&release.target.release, &release.profile.name).into()),
+        Some(lease) => Err(lease.held_error(release.name(), &release.profile.name).into()),
         None if is_old(pending, &release.profile, now) => Ok(()),
         None => Err(may_run(pending, release).into()),
     }
@@ -82,7 +82,9 @@ fn may_run(pending: &HelmRelease, release: &Release) -> Failure {
     let begun = pending.updated.get(..16).unwrap_or(&pending.updated);
     let text = format!(
         "`{}` is {} since {begun} (revision {}): another Helm process may still be running",
-        release.target.release, pending.status, pending.revision
+        release.name(),
+        pending.status,
+        pending.revision
     );
     Failure::before_changes(ExitCode::TimedOut, text)
         .hint("run the same command again when Helm has finished")

@@ -26,7 +26,7 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let input = compared(change);
     let set = change.observed.stateful_set.as_ref();
     first([
-        under_way(&change.release.profile, change.observed),
+        unfinished_recovery(&change.release.profile, change.observed),
         require_started(&change.release.profile, change.observed).err(),
         not_installed(change),
         storage_class(change),
@@ -84,16 +84,14 @@ pub(super) fn refusal(code: ErrorCode, text: &str) -> Failure {
 
 /// Refuses a change while an interrupted recovery is unfinished. The change would start brokers that are held back, and
 /// undo settings that the recovery has to restore step by step.
-pub(super) fn under_way(profile: &Profile, observed: &ClusterState) -> Option<Failure> {
+pub(super) fn unfinished_recovery(profile: &Profile, observed: &ClusterState) -> Option<Failure> {
     let word = observed.recovery()?;
     let text = format!("a recovery ({word}) of `{}` was interrupted", profile.release);
     let name = &profile.name;
-    let refusal = refusal(ErrorCode::Recovery, &text).hint(format!("mqctl recover {name}   # finishes it"));
-    Some(
-        refusal.hint(format!(
-            "mqctl recover {name} --abandon   # cancels it, if brokers cannot start with the old profile"
-        )),
-    )
+    let finish = format!("mqctl recover {name}   # finishes it");
+    let abandon =
+        format!("mqctl recover {name} --abandon   # cancels it, if brokers cannot start with the old profile");
+    Some(refusal(ErrorCode::Recovery, &text).hint(finish).hint(abandon))
 }
 
 /// Refuses a command that keeps the volumes if Kubernetes would delete them: `events` are fields of the StatefulSet's
@@ -130,7 +128,7 @@ pub(crate) fn require_brokers(profile: &Profile, observed: &ClusterState) -> Res
     }
     let text = format!("`{}` has zero replicas, so no broker runs", profile.release);
     let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile));
-    Err(under_way(profile, observed).unwrap_or_else(scaled))
+    Err(unfinished_recovery(profile, observed).unwrap_or_else(scaled))
 }
 
 fn start_first(profile: &Profile) -> String {
@@ -177,10 +175,11 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
     let release = change.observed.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
-    let text = format!("the release `{}` already exists with chart `{}`", change.release.target.release, release.chart);
+    let text = format!("the release `{}` already exists with chart `{}`", change.release.name(), release.chart);
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",
-        change.release.target.release, change.release.target.namespace
+        change.release.name(),
+        change.release.target.namespace
     );
     Some(refusal(ErrorCode::ReleaseTaken, &text).hint("set another `release` in the profile").hint(import))
 }
@@ -218,10 +217,8 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
     if change.verb == Operation::Install || change.observed.release.is_some() {
         return None;
     }
-    let text = format!(
-        "release `{}` not found in namespace `{}`",
-        change.release.target.release, change.release.target.namespace
-    );
+    let text =
+        format!("release `{}` not found in namespace `{}`", change.release.name(), change.release.target.namespace);
     let failure = Failure::before_changes(ExitCode::Mismatch, text);
     Some(failure.hint(format!("mqctl install {}", change.release.profile.name)))
 }

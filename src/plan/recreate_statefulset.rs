@@ -5,6 +5,7 @@ use zeroize::Zeroizing;
 
 use super::Step;
 use super::drift::{self, Remedy};
+use super::pending_release::was_recreating;
 use super::preconditions::{compared, refusal};
 use crate::cluster::VolumeClaim;
 use crate::error::Failure;
@@ -176,8 +177,7 @@ pub(super) fn recreates(change: &ReleaseChange<'_>) -> bool {
 /// Returns whether this plan recreates the StatefulSet, or an interrupted run has begun to.
 fn is_under_way(change: &ReleaseChange<'_>) -> bool {
     let deployed = change.observed.release.as_ref().is_some_and(helm::HelmRelease::deployed);
-    let kept = change.observed.evidence.as_ref().is_some_and(|object| in_progress::saved_statefulset(object).is_some());
-    kept || (deployed && change.observed.stateful_set.is_none()) || recreates(change)
+    was_recreating(change.observed) || (deployed && change.observed.stateful_set.is_none()) || recreates(change)
 }
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
@@ -223,7 +223,7 @@ pub(super) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
     if !is_under_way(change) {
         return step;
     }
-    let cleared = in_progress::clear_note(&change.release.names.evidence, &change.release.target.release);
+    let cleared = in_progress::clear_note(&change.release.names.evidence, change.release.name());
     step.run(recovery::keep_set(&change.release.target, &cleared))
 }
 

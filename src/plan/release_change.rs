@@ -25,9 +25,9 @@ pub struct ReleaseChange<'a> {
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
     /// The time limit for the boot.
-    pub limit: Duration,
+    pub timeout: Duration,
     /// The time limit for the external address.
-    pub address_limit: Duration,
+    pub address_timeout: Duration,
     /// The next revision and the brokers' answers. `None` if the release does not exist yet, or before they have been
     /// read.
     pub next: Option<&'a NextRevision>,
@@ -111,7 +111,7 @@ impl ReleaseChange<'_> {
     pub(crate) fn exposing(&self) -> Option<exposure::ExposeInput<'_>> {
         let exposure = self.release.profile.expose.as_ref()?;
         let Self { release, observed, .. } = self;
-        Some(exposure::ExposeInput { release, observed, exposure, limit: self.address_limit })
+        Some(exposure::ExposeInput { release, observed, exposure, timeout: self.address_timeout })
     }
 
     /// Returns the values for the chart. They depend on the existing StatefulSet.

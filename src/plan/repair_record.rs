@@ -5,8 +5,7 @@
 
 use std::sync::Arc;
 
-use super::prerequisite::prerequisite_plan;
-use super::{Action, Impact, Plan, Step};
+use super::{Plan, Step};
 use crate::cluster::ClusterState;
 use crate::cluster::helm_records::{HelmRecords, UnusableRecord};
 use crate::error::Failure;
@@ -47,11 +46,11 @@ fn repair(target: &Target, lease: &str, unusable: &UnusableRecord, served: &Serv
     let mut notes: Vec<String> = unusable.removed.iter().map(note).collect();
     notes.extend(unusable.status.map(|status| format!("status: uninstalling -> {status}")));
     let title = format!("repair Helm's record of revision {}", record.revision());
-    Step::new(Impact::Modifying, title.clone(), format!("keeps a copy in Secret {}", copy.name))
+    Step::changes(&title, format!("keeps a copy in Secret {}", copy.name))
         .notes(notes)
         .done(format!("{title}; copy in Secret {}", copy.name))
-        .action(Action::Run(kubectl::apply(target, vec![StdinPart::Source(Arc::new(copy))])))
-        .action(Action::Run(kubectl::helm_records::replace(target, repaired)))
+        .run(kubectl::apply(target, vec![StdinPart::Source(Arc::new(copy))]))
+        .run(kubectl::helm_records::replace(target, repaired))
 }
 
 fn note(removed: &RemovedApi) -> String {
@@ -64,7 +63,7 @@ fn note(removed: &RemovedApi) -> String {
 
 /// Returns the plan that repairs the records. The change itself is planned after that, because Helm renders nothing
 /// with such a record.
-pub(crate) fn first(release: &Release, observed: &ClusterState, records: &HelmRecords) -> Plan {
-    let about = "repair Helm's release record; then mqctl plans the upgrade";
-    prerequisite_plan(release, observed, ("upgrade", about), steps(release, records))
+pub(crate) fn plan(release: &Release, observed: &ClusterState, records: &HelmRecords) -> Plan {
+    let summary = "repair Helm's release record; then mqctl plans the upgrade".to_owned();
+    Plan { summary, ..Plan::new("upgrade", release, observed, steps(release, records)) }
 }

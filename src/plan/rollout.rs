@@ -22,7 +22,7 @@ pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
     let mut booting = unready(change.observed, names);
     booting.retain(|pod| !restarting.contains(pod));
     if restarting.is_empty() {
-        return describe_boot(&booting, names, change.limit);
+        return describe_boot(&booting, names, change.timeout);
     }
     let about = about(change, restarting.len() + booting.len());
     let title = format!("{} restarted", count(&restarting));
@@ -44,12 +44,12 @@ pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
 }
 
 /// Returns the title and the detail of the wait if brokers boot and none restarts.
-pub(super) fn describe_boot(booting: &[&str], names: &ResourceNames, limit: Duration) -> (String, String) {
-    let limit = format!("up to {}", format_duration(limit));
+pub(super) fn describe_boot(booting: &[&str], names: &ResourceNames, timeout: Duration) -> (String, String) {
+    let timeout = format!("up to {}", format_duration(timeout));
     if booting.is_empty() || booting.len() == names.pods.len() {
-        return (format!("{} booted", count(&names.pods)), limit);
+        return (format!("{} booted", count(&names.pods)), timeout);
     }
-    (format!("{} booted", count(booting)), format!("{}; {limit}", booting.join(", ")))
+    (format!("{} booted", count(booting)), format!("{}; {timeout}", booting.join(", ")))
 }
 
 fn count<T>(pods: &[T]) -> String {

@@ -17,7 +17,7 @@ pub(crate) fn keep(release: &Release, observed: &ClusterState, kept: &SavedReadi
     };
     let mut steps = Vec::new();
     if keeping != SaveEffect::Nothing {
-        let manifest = kept.object(name, &release.target.release).to_string();
+        let manifest = kept.object(name, release.name()).to_string();
         let step = Step::new(impact, format!("ConfigMap {name}"), detail)
             .run(kubectl::apply(&release.target, vec![StdinPart::Text(manifest)]))
             .done(format!("evidence saved in ConfigMap {name}"));

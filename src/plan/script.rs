@@ -14,12 +14,12 @@ pub(crate) fn script(plan: &Plan) -> String {
     ];
     for (n, step) in plan.steps.iter().enumerate() {
         lines.push(String::new());
-        lines.extend(in_script(plan, n + 1, step));
+        lines.extend(step_lines(plan, n + 1, step));
     }
     lines.join("\n")
 }
 
-fn in_script(plan: &Plan, number: usize, step: &Step) -> Vec<String> {
+fn step_lines(plan: &Plan, number: usize, step: &Step) -> Vec<String> {
     let detail = if step.detail.is_empty() { String::new() } else { format!(": {}", step.detail) };
     let mut lines = vec![comment(&format!("{number}. {} {}{detail}", step.word(), step.title))];
     lines.extend(step.actions.iter().map(|action| command(plan, action)));
@@ -28,15 +28,15 @@ fn in_script(plan: &Plan, number: usize, step: &Step) -> Vec<String> {
 
 fn command(plan: &Plan, action: &Action) -> String {
     match action {
-        Action::Run(call) => fed(call),
-        Action::RunIgnoringErrors(call) => format!("{} || true   # may fail", fed(call)),
+        Action::Run(call) => with_stdin(call),
+        Action::RunIgnoringErrors(call) => format!("{} || true   # may fail", with_stdin(call)),
         Action::Wait(condition) => wait(plan, condition),
-        Action::VerifyHealth(wished) => {
-            let asks = wished.pods.iter().map(|pod| inside(plan, pod, "rabbitmqctl cluster_status"));
-            asks.collect::<Vec<_>>().join("\n")
+        Action::VerifyHealth(expected) => {
+            let commands = expected.pods.iter().map(|pod| exec(plan, pod, "rabbitmqctl cluster_status"));
+            commands.collect::<Vec<_>>().join("\n")
         }
         Action::CountMessages(pod) | Action::WaitForQueueLeaders(pod) => {
-            inside(plan, pod, "rabbitmqctl list_queues name state leader messages")
+            exec(plan, pod, "rabbitmqctl list_queues name state leader messages")
         }
         _ => "# only mqctl can run this step".to_owned(),
     }
@@ -49,7 +49,7 @@ fn comment(text: &str) -> String {
 }
 
 /// Returns the command with its input as a here-document. If the input contains secrets, it returns a comment instead.
-fn fed(call: &CommandSpec) -> String {
+fn with_stdin(call: &CommandSpec) -> String {
     if call.stdin.0.iter().any(|part| !matches!(part, StdinPart::Text(_))) {
         return comment(&format!("run this by hand, because the script contains no secrets: {call}"));
     }
@@ -68,7 +68,7 @@ fn here_document(text: &str) -> String {
 }
 
 fn wait(plan: &Plan, condition: &Condition) -> String {
-    let seconds = plan.limit.as_secs();
+    let seconds = plan.timeout.as_secs();
     let kubectl = kubectl(plan);
     let pods = |pods: &[String]| pods.iter().map(|pod| format!("pod/{pod}")).collect::<Vec<_>>().join(" ");
     let ready = |list: &[String]| {
@@ -83,8 +83,8 @@ fn wait(plan: &Plan, condition: &Condition) -> String {
         Condition::Deleted(list) => format!("{kubectl} wait --for=delete {} --timeout={seconds}s", pods(list)),
         Condition::WaitingForPeers(list) => until_logged(plan, list, "Waiting for Mnesia tables|startup complete"),
         Condition::Booted(list) => until_logged(plan, list, "startup complete"),
-        Condition::Completed(pod, limit) => {
-            let seconds = limit.as_secs();
+        Condition::Completed(pod, timeout) => {
+            let seconds = timeout.as_secs();
             format!("{kubectl} wait --for=jsonpath={{.status.phase}}=Succeeded pod/{pod} --timeout={seconds}s")
         }
         Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call) if call.stdin.0.is_empty() => {
@@ -104,7 +104,7 @@ fn until_logged(plan: &Plan, list: &[String], words: &str) -> String {
     list.iter().map(one).collect::<Vec<_>>().join("\n")
 }
 
-fn inside(plan: &Plan, pod: &str, words: &str) -> String {
+fn exec(plan: &Plan, pod: &str, words: &str) -> String {
     format!("{} exec {pod} --container {} -- timeout -k 2 60 {words}", kubectl(plan), plan.target.container)
 }
 
@@ -121,7 +121,7 @@ mod tests {
     fn chooses_an_unused_delimiter_for_a_here_document() {
         let text = "a\nEND\nid >PWNED\nEND_END\n: <<'END'";
         let call = CommandSpec::new(Program::Kubectl, ["apply"]).with_stdin(vec![StdinPart::Text(text.to_owned())]);
-        assert_eq!(fed(&call), format!("kubectl apply <<'END_END_END'\n{text}\nEND_END_END"));
+        assert_eq!(with_stdin(&call), format!("kubectl apply <<'END_END_END'\n{text}\nEND_END_END"));
     }
 
     #[test]

@@ -162,6 +162,11 @@ impl Step {
         Self::new(Impact::Modifying, title, detail)
     }
 
+    /// Returns a step that may lose data.
+    pub(crate) fn destroys(title: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self::new(Impact::Destructive, title, detail)
+    }
+
     /// Returns a step that only reads, or waits.
     pub(crate) fn reads(title: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::new(Impact::ReadOnly, title, detail)
@@ -175,6 +180,11 @@ impl Step {
     /// Adds a command.
     pub(crate) fn run(self, call: CommandSpec) -> Self {
         self.action(Action::Run(call))
+    }
+
+    /// Adds a command whose failure does not stop the plan.
+    pub(crate) fn try_run(self, call: CommandSpec) -> Self {
+        self.action(Action::RunIgnoringErrors(call))
     }
 
     /// Adds a wait.
@@ -218,5 +228,5 @@ pub struct AddressCheck {
     /// The profile's name, for a hint.
     pub profile: String,
     pub username: String,
-    pub limit: Duration,
+    pub timeout: Duration,
 }

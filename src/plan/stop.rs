@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::install::{log_in, withdraw_announcement};
 use super::lint::{self, LintWarning};
-use super::preconditions::{deletes_volumes, refusal, under_way};
+use super::preconditions::{deletes_volumes, refusal, unfinished_recovery};
 use super::{Condition, Plan, Step, delete, rollout};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, StatefulSet};
@@ -24,7 +24,7 @@ pub(crate) struct StopInput<'a> {
     pub(crate) release: &'a Release,
     pub(crate) observed: &'a ClusterState,
     /// The time limit for each wait.
-    pub(crate) limit: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Plans a stop. `user` and `now` (RFC 3339) are noted on the StatefulSet.
@@ -32,7 +32,7 @@ pub(crate) struct StopInput<'a> {
 /// # Errors
 /// There is no StatefulSet, a recovery is not finished, or the data would not survive.
 pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<Plan, Failure> {
-    let StopInput { release, observed, limit } = *input;
+    let StopInput { release, observed, timeout } = *input;
     let Release { profile, target, .. } = release;
     let set = installed(input)?;
     let forecast = lint::of_profile(release, slice::from_ref(&set.manifest));
@@ -57,7 +57,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
         warnings,
         no_change_message: "nothing to change: no broker runs".to_owned(),
         next_steps: vec![format!("{} is stopped and keeps its data.   mqctl start {}", target.release, profile.name)],
-        limit,
+        timeout,
         ..Plan::new("stop", release, observed, steps)
     })
 }
@@ -67,7 +67,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// # Errors
 /// There is no StatefulSet, or a recovery is not finished.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
-    let StopInput { observed, limit, .. } = *input;
+    let StopInput { observed, timeout, .. } = *input;
     let set = installed(input)?;
     let replicas = replicas(input, set);
     // The profile may have another number of replicas by now. An upgrade applies that.
@@ -82,7 +82,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
         steps.push(scale(target, set, replicas));
     }
     if !steps.is_empty() || !set.all_ready() {
-        let (title, detail) = rollout::describe_boot(&rollout::unready(observed, names), names, limit);
+        let (title, detail) = rollout::describe_boot(&rollout::unready(observed, names), names, timeout);
         steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{brokers} ready")));
         steps.push(log_in(release));
     }
@@ -93,7 +93,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
         summary: set.stopped.as_ref().map_or_else(|| format!("start {brokers}"), |stopped| format!("start; {stopped}")),
         no_change_message: format!("nothing to change ({brokers} ready)"),
         next_steps: vec![format!("{} is ready.   mqctl status {name}", target.release)],
-        limit,
+        timeout,
         ..Plan::new("start", release, observed, steps)
     })
 }
@@ -118,7 +118,7 @@ fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames)
 fn installed<'a>(input: &StopInput<'a>) -> Result<&'a StatefulSet, Failure> {
     let StopInput { release, observed, .. } = input;
     let Release { profile, target, .. } = release;
-    if let Some(refusal) = under_way(profile, observed) {
+    if let Some(refusal) = unfinished_recovery(profile, observed) {
         return Err(refusal);
     }
     observed.stateful_set.as_ref().ok_or_else(|| {
@@ -140,7 +140,7 @@ fn replicas(input: &StopInput<'_>, set: &StatefulSet) -> u32 {
 
 /// Refuses a stop that would lose data: Kubernetes would delete the volumes, or the data is not on volumes.
 fn loss(input: &StopInput<'_>, set: &StatefulSet, forecast: &[LintWarning]) -> Option<Failure> {
-    let release = &input.release.target.release;
+    let release = input.release.name();
     if let Some(deleted) = deletes_volumes(&input.release.target, set, &["whenScaled"]) {
         return Some(deleted);
     }

@@ -1,8 +1,9 @@
 //! Stores the secrets in mqctl's Secret and in the secrets file, before any other step needs them. Pure.
 
-use super::{Action, Condition, Step, credentials_secret, rotate};
+use super::{Action, Condition, Step, rotate};
 use crate::cluster::Existence;
 use crate::credentials::ResolvedCredentials;
+use crate::plan::credentials_secret::CredentialsSecret;
 use crate::plan::release_change::ReleaseChange;
 use crate::tools::secret::SecretKind;
 
@@ -79,9 +80,9 @@ fn difference(change: &ReleaseChange<'_>) -> String {
 }
 
 /// Returns the input for the manifest of mqctl's own Secret.
-fn object<'a>(change: &ReleaseChange<'a>, next: Option<SecretKind>) -> credentials_secret::Object<'a> {
+fn object<'a>(change: &ReleaseChange<'a>, next: Option<SecretKind>) -> CredentialsSecret<'a> {
     let ReleaseChange { release, .. } = *change;
-    credentials_secret::Object { release, tag: &release.profile.image.tag, next, ahead: None }
+    CredentialsSecret { release, tag: &release.profile.image.tag, next, ahead: None }
 }
 
 /// Returns the steps that give the brokers a password that was stored while none of them ran, and then note that they

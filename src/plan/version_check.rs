@@ -56,10 +56,8 @@ fn brokers<'a>(change: &'a ReleaseChange<'_>) -> Vec<Broker<'a>> {
 
 fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
     let (name, desired) = (&change.release.profile.name, &change.release.profile.image.tag);
-    let text = format!(
-        "`image.tag`: the volumes of `{}` were written by {existing}, not {desired}",
-        change.release.target.release
-    );
+    let text =
+        format!("`image.tag`: the volumes of `{}` were written by {existing}, not {desired}", change.release.name());
     let refusal = refusal(ErrorCode::VersionStep, &text)
         .hint(format!("image: {{tag: {existing}}}   # in the profile; or run mqctl upgrade {name}"));
     let unsure = change.observed.secret_annotations.booted.is_none();

@@ -17,4 +17,9 @@ impl Release {
     pub fn new(profile: Profile, target: Target) -> Self {
         Self { names: profile.names(), profile, target }
     }
+
+    /// Returns the name of the Helm release, which may differ from the name of the profile.
+    pub fn name(&self) -> &str {
+        &self.target.release
+    }
 }

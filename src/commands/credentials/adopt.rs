@@ -27,10 +27,10 @@ pub(crate) fn run(args: &Adopt, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let found = credentials::local(context, &release.profile)?;
     let restart = if args.new_password { &RESTART_RIGHTS[..] } else { &[] };
-    let observed = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
+    let mut observed = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
     let others = secret_of_chart(context, &release, &observed)?;
     let request = AdoptionRequest { release: &release, new_password: args.new_password, written: true };
-    let (plan, mut vault, observed) = request.plan(context, found, observed, others)?;
+    let (plan, mut vault) = request.plan(context, found, &mut observed, others)?;
     require_permissions_for(plan.calls(), &observed, &release.target)?;
     context.run_plan(&plan, &mut vault)
 }
@@ -62,31 +62,31 @@ pub(crate) struct AdoptionRequest<'a> {
 
 impl AdoptionRequest<'_> {
     /// Lets the brokers check all candidates, and plans to store the correct secrets in the secrets file and in mqctl's
-    /// Secret. Also returns the observed state, for further plans.
+    /// Secret.
     pub(crate) fn plan(
         &self,
         context: &Context,
         mut found: ResolvedCredentials,
-        mut observed: ClusterState,
+        observed: &mut ClusterState,
         others: Vec<Candidate>,
-    ) -> Result<(Plan, SecretStore, ClusterState)> {
+    ) -> Result<(Plan, SecretStore)> {
         let Self { release, new_password, written } = *self;
         let Release { profile, target, .. } = release;
-        self.require_something_to_adopt(&observed, &found, !others.is_empty())?;
+        self.require_something_to_adopt(observed, &found, !others.is_empty())?;
         let cluster = observed.secret.take().map(|vault| Candidate { holder: Holder::Cluster, vault });
         let local = Candidate { holder: Holder::Local, vault: std::mem::take(&mut found.vault) };
         // If no broker can check, the first one counts: the pods start with the chart's Secret, not with a local file.
         let candidates = cluster.into_iter().chain(others).chain([local]).collect();
-        let checked = check_candidates(context, target, &profile.credentials.username, &observed, candidates)?;
-        let unheard = stopped_pod_with_cookie(&observed);
+        let checked = check_candidates(context, target, &profile.credentials.username, observed, candidates)?;
+        let unheard = stopped_pod_with_cookie(observed);
         let input = adoption::AdoptionInput { profile, found: &found, new_password, unheard, written };
         let (adopted, vault) = decide(&input, checked)?;
         require_writable(&vault, &found)?;
-        let aside = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
-        let limit = context.timeout_or(profile.timeouts.boot);
+        let backup = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
+        let timeout = context.timeout_or(profile.timeouts.boot);
         let file = &found.file;
-        let plan = adopt(&AdoptionInput { release, observed: &observed, adopted: &adopted, file, aside, limit });
-        Ok((plan, vault, observed))
+        let plan = adopt(&AdoptionInput { release, observed, adopted: &adopted, file, backup, timeout });
+        Ok((plan, vault))
     }
 
     /// Fails if neither a Secret nor a volume exists, or if a rotation was interrupted.
@@ -100,10 +100,7 @@ impl AdoptionRequest<'_> {
             if has_others || observed.has_existing_data() {
                 return Ok(());
             }
-            let text = format!(
-                "`{}` has no volumes and no Secret, so there is nothing to adopt",
-                self.release.profile.release
-            );
+            let text = format!("`{}` has no volumes and no Secret, so there is nothing to adopt", self.release.name());
             let hint = format!("mqctl install {}", self.release.profile.name);
             return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
         };

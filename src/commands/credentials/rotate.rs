@@ -45,9 +45,9 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
         }
     }
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
-    let aside = file.as_deref().filter(|_| next == Next::NotYetApplied).and_then(secrets_file::backup_path);
-    let limit = context.timeout_or(profile.timeouts.boot);
-    let plan = rotate(&RotationInput { release: &release, observed: &observed, what, next, file, aside, limit });
+    let backup = file.as_deref().filter(|_| next == Next::NotYetApplied).and_then(secrets_file::backup_path);
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let plan = rotate(&RotationInput { release: &release, observed: &observed, what, next, file, backup, timeout });
     require_permissions_for(plan.calls(), &observed, target)?;
     context.run_plan(&plan, &mut found.vault)
 }
@@ -76,7 +76,7 @@ fn require_password_from_secret(release: &Release, observed: &ClusterState) -> R
     let text = format!(
         "the pods of `{}` set the password at each start, but not from Secret `{secret}`: the next start would restore the \
          old password",
-        release.profile.release
+        release.name()
     );
     let hint = "change the password in the values of the chart, or give the chart a value for an existing Secret: \
                 `chart.custom.keys.passwordSecret`";
@@ -134,10 +134,8 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
             "the probes of `{}` log in with a password that is not from Secret `{}`",
             profile.release, names.secret
         );
-        let hint = format!(
-            "mqctl upgrade {}   # lets the pods use this Secret; then run the same command again",
-            profile.name
-        );
+        let name = &profile.name;
+        let hint = format!("mqctl upgrade {name}   # lets the pods use this Secret; then run the same command again");
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
     if login.delivery != PasswordDelivery::Variable || !matches!(next, Next::Generated | Next::Profile) {

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::release::{self, Chart, ImportedProfile, ReleaseSnapshot};
-use super::{Files, answers_from_flags, draft, questions};
+use super::{answers_from_flags, draft, may_replace, questions, read_files};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{self, ChartLocation, ChartRequest, LookupError};
 use crate::cli::Init;
@@ -20,23 +20,21 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::plan::import_release::{ImportInput, take_over};
-use crate::plan::init;
 use crate::profile::draft::ProfileDraft;
-use crate::profile::{existing, relative_to_profile};
+use crate::profile::relative_to_profile;
 use crate::terminal::prompt::Interactivity;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
-use crate::tools::{git, yaml};
+use crate::tools::yaml;
 
 pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
-    let asking = context.interactivity == Interactivity::Interactive && !context.globals.yes;
-    let answers = questions::namespace(answers_from_flags(args, context, path)?, asking)?;
+    let answers = questions::namespace(answers_from_flags(args, context, path)?, context.may_ask())?;
     let target = Target { release: release_name(name)?, ..context.target(&draft(&answers, path)?.profile)? };
     let reading = release::read(&context.tools, &target)?;
     context.stop_if_interrupted()?;
-    let named = reference(args, &reading, asking)?;
+    let named = reference(args, &reading, context.may_ask())?;
     let reference = relative_to_profile(path, &named);
     let own_secret = secret_of_chart(context, &target, &reading)?;
     let lookup = ChartLookup {
@@ -67,7 +65,7 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
     let ImportedProfile { draft, vault, warnings } =
         imported.map_err(|failure| refused.take().unwrap_or_else(|| failure.into()))?;
     let candidates = own_secret.into_iter().chain([Candidate { holder: Holder::Values, vault }]).collect();
-    import(args, context, &draft, candidates, warnings, asking)
+    import(args, context, &draft, candidates, warnings)
 }
 
 /// Reads the release, checks its credentials, and carries out the plan.
@@ -77,20 +75,16 @@ fn import(
     draft: &ProfileDraft,
     candidates: Vec<Candidate>,
     mut warnings: Vec<String>,
-    asking: bool,
 ) -> Result<ExitCode> {
     let profile = &draft.profile;
     let release = &context.release(profile.clone())?;
     let found = credentials::local(context, profile)?;
-    let observed = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    let mut observed = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     require_same_user(draft, &release.target, &observed)?;
     warnings.extend(resized_volume(draft, &observed));
     let request = adopt::AdoptionRequest { release, new_password: false, written: false };
-    let (adoption, mut vault, observed) = request.plan(context, found, observed, candidates)?;
-    let there = existing::compare(draft)?;
-    let ignore = git::missing_gitignore_rule(&init::ignore_file(&profile.path))?;
-    let may_replace = asking || args.force || context.globals.dry_run;
-    let files = Files { draft, there: &there, ignore, may_replace };
+    let (adoption, mut vault) = request.plan(context, found, &mut observed, candidates)?;
+    let files = read_files(draft, may_replace(args, context))?;
     let plan = take_over(ImportInput { files, adoption, observed: &observed, warnings })?;
     context.run_plan(&plan, &mut vault)
 }
@@ -104,10 +98,10 @@ fn release_name(name: &str) -> Result<String> {
 }
 
 /// Returns the reference of the chart from `--chart` or a prompt, as seen from the current folder.
-fn reference(args: &Init, reading: &ReleaseSnapshot, asking: bool) -> Result<String> {
+fn reference(args: &Init, reading: &ReleaseSnapshot, may_ask: bool) -> Result<String> {
     match &args.chart {
         Some(chart) => Ok(from_here(chart)),
-        None if asking => questions::chart(reading).map(|chart| from_here(&chart)),
+        None if may_ask => questions::chart(reading).map(|chart| from_here(&chart)),
         None => {
             let chart = &reading.revision.chart;
             let text = format!("--chart is required: `{}` was installed with {chart}", reading.release);

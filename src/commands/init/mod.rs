@@ -11,14 +11,12 @@ use crate::cluster::install_options::{self, InstallOptions};
 use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::cluster::permissions::{INIT_RIGHTS, INSTALL_PERMISSIONS};
 use crate::context::Context;
-use crate::credentials::{self, ResolvedCredentials};
+use crate::credentials::{self};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::Plan;
 use crate::plan::init::{self, Files, InitInput};
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::{self, InvalidProfile, Release, existing};
-use crate::terminal::prompt::Interactivity;
 use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
 use crate::tools::{git, yaml};
@@ -28,57 +26,52 @@ mod questions;
 pub(crate) mod release;
 
 pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
-    let asking = context.interactivity == Interactivity::Interactive && !context.globals.yes;
-    let path = path(args, context, asking)?;
+    let path = path(args, context)?;
     if let Some(release) = &args.from_release {
         return from_release::run(args, release, &path, context);
     }
-    let answers = questions::context(answers_from_flags(args, context, &path)?, context, asking)?;
+    let answers = questions::context(answers_from_flags(args, context, &path)?, context)?;
     let target = context.target(&draft(&answers, &path)?.profile)?;
-    let mut offer = install_options::fetch(&context.tools, &target);
+    let mut options = install_options::fetch(&context.tools, &target);
     context.stop_if_interrupted()?;
-    let answers = questions::others(answers, &mut offer, asking)?;
+    let answers = questions::others(answers, &mut options, context.may_ask())?;
     let draft = draft(&answers, &path)?;
     let target = Target { namespace: draft.profile.namespace.to_string(), ..target };
     let release = Release::new(draft.profile.clone(), target);
-    let (plan, mut found) = plan(args, context, &draft, &release, offer, asking)?;
-    context.run_plan(&plan, &mut found.vault)
-}
-
-/// Reads the release, checks its credentials, and makes the plan.
-fn plan(
-    args: &Init,
-    context: &Context,
-    draft: &ProfileDraft,
-    release: &Release,
-    mut offer: InstallOptions,
-    asking: bool,
-) -> Result<(Plan, ResolvedCredentials)> {
     let profile = &release.profile;
-    let mut observed = read_state(context, release, &mut offer)?;
-    let found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut observed)?;
-    let ignore = git::missing_gitignore_rule(&init::ignore_file(&profile.path))?;
-    let may_replace = asking || args.force || context.globals.dry_run;
+    let mut observed = read_state(context, &release, &mut options)?;
+    let mut found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut observed)?;
     let input = InitInput {
-        files: Files { draft, there: &existing::compare(draft)?, ignore, may_replace },
-        release,
+        files: read_files(&draft, may_replace(args, context))?,
+        release: &release,
         found: &found,
-        offer: &offer,
+        options: &options,
         observed: &observed,
         files_only: args.files_only,
         namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
     };
-    Ok((init::init(&input)?, found))
+    context.run_plan(&init::init(&input)?, &mut found.vault)
+}
+
+/// Reads what exists at the path of a new profile, and the `.gitignore` beside it.
+pub(super) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
+    let existing = existing::compare(draft)?;
+    let ignore = git::missing_gitignore_rule(&init::ignore_file(&draft.profile.path))?;
+    Ok(Files { draft, existing, ignore, may_replace })
+}
+
+fn may_replace(args: &Init, context: &Context) -> bool {
+    context.may_ask() || args.force || context.globals.dry_run
 }
 
 /// Returns the path of the new profile. The profile's name is also the release name, so it must be valid as one.
-fn path(args: &Init, context: &Context, asking: bool) -> Result<PathBuf> {
+fn path(args: &Init, context: &Context) -> Result<PathBuf> {
     let explicit = context.globals.profile.as_deref();
     let stem = |path: &Path| path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     let name = match (explicit.map(stem), &args.name) {
         (Some(name), _) => name,
         (None, Some(name)) => name.clone(),
-        (None, None) if asking => questions::name()?,
+        (None, None) if context.may_ask() => questions::name()?,
         (None, None) => {
             let text = "no profile name given, and mqctl runs non-interactively";
             return Err(Failure::new(ExitCode::Usage, text).hint("mqctl init prodmq --yes").into());
@@ -132,13 +125,13 @@ fn invalid_options(error: &InvalidProfile) -> Failure {
 
 /// Fetches the state of the release and the permissions that an installation needs. If that fails, the state is empty,
 /// because `init` can write its files without it.
-fn read_state(context: &Context, release: &Release, offer: &mut InstallOptions) -> Result<ClusterState> {
-    if !offer.complete {
+fn read_state(context: &Context, release: &Release, options: &mut InstallOptions) -> Result<ClusterState> {
+    if !options.complete {
         return Ok(ClusterState::default());
     }
     let permissions = [&INSTALL_PERMISSIONS[..], &INIT_RIGHTS].concat();
     let observed = fetch_state(&context.tools, &StateQuery::new(release, &permissions)).unwrap_or_else(|error| {
-        offer.missing.push(format!("the release could not be read: {error:#}"));
+        options.missing.push(format!("the release could not be read: {error:#}"));
         ClusterState::default()
     });
     context.stop_if_interrupted()?;

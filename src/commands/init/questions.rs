@@ -15,10 +15,10 @@ pub(super) fn name() -> Result<String> {
 }
 
 /// Asks for the kube context first, because it decides which cluster mqctl reads.
-pub(super) fn context(answers: InitAnswers, context: &Context, asking: bool) -> Result<InitAnswers> {
+pub(super) fn context(answers: InitAnswers, context: &Context) -> Result<InitAnswers> {
     let contexts = context.contexts();
-    if !asking || contexts.is_empty() || context.globals.context.is_some() || answers.get(InitField::Context).is_some()
-    {
+    let is_given = context.globals.context.is_some() || answers.get(InitField::Context).is_some();
+    if !context.may_ask() || contexts.is_empty() || is_given {
         return Ok(answers);
     }
     let any = "any, mqctl uses the current one".to_owned();
@@ -30,8 +30,8 @@ pub(super) fn context(answers: InitAnswers, context: &Context, asking: bool) -> 
 }
 
 /// Asks for the namespace of the release that is imported.
-pub(super) fn namespace(answers: InitAnswers, asking: bool) -> Result<InitAnswers> {
-    if !asking || answers.get(InitField::Namespace).is_some() {
+pub(super) fn namespace(answers: InitAnswers, may_ask: bool) -> Result<InitAnswers> {
+    if !may_ask || answers.get(InitField::Namespace).is_some() {
         return Ok(answers);
     }
     let default = InitField::Namespace.default().unwrap_or_default();
@@ -46,20 +46,20 @@ pub(super) fn chart(reading: &ReleaseSnapshot) -> Result<String> {
     prompt::input(&prompt, "", |text| text.is_empty().then(|| format!("for example: {}", reading.chart_pull_command())))
 }
 
-pub(super) fn others(mut answers: InitAnswers, offer: &mut InstallOptions, asking: bool) -> Result<InitAnswers> {
-    if !asking {
+pub(super) fn others(mut answers: InitAnswers, options: &mut InstallOptions, may_ask: bool) -> Result<InitAnswers> {
+    if !may_ask {
         return Ok(answers);
     }
     // Printed before the questions, so the plan does not repeat them.
-    for warning in offer.missing.drain(..) {
+    for warning in options.missing.drain(..) {
         output::print_status(&format!("warning: {warning}"));
     }
-    if !offer.namespaces.is_empty() && answers.get(InitField::Namespace).is_none() {
-        output::print_status(&format!("existing namespaces: {}", listed(&offer.namespaces)));
+    if !options.namespaces.is_empty() && answers.get(InitField::Namespace).is_none() {
+        output::print_status(&format!("existing namespaces: {}", listed(&options.namespaces)));
     }
     for (field, prompt) in PROMPTS {
         if answers.get(field).is_none() {
-            answers = ask(answers, field, prompt, offer)?;
+            answers = ask(answers, field, prompt, options)?;
         }
     }
     Ok(answers)
@@ -75,10 +75,10 @@ const PROMPTS: [(InitField, &str); 6] = [
 ];
 
 /// Asks for one field. A default is not stored, so its line in the profile stays commented out.
-fn ask(answers: InitAnswers, field: InitField, prompt: &str, offer: &InstallOptions) -> Result<InitAnswers> {
+fn ask(answers: InitAnswers, field: InitField, prompt: &str, options: &InstallOptions) -> Result<InitAnswers> {
     let default = field.default().unwrap_or_default();
-    let text = match (field, &offer.classes) {
-        (InitField::Class, Some(classes)) if !classes.is_empty() => class(prompt, offer)?,
+    let text = match (field, &options.classes) {
+        (InitField::Class, Some(classes)) if !classes.is_empty() => class(prompt, options)?,
         _ => Some(prompt::input(prompt, default, |text| refusal(&answers, field, text))?),
     };
     Ok(match text {
@@ -94,9 +94,9 @@ fn refusal(answers: &InitAnswers, field: InitField, text: &str) -> Option<String
 }
 
 /// Asks for a StorageClass. The first choice is the cluster's default, if there is one.
-fn class(prompt: &str, offer: &InstallOptions) -> Result<Option<String>> {
-    let names: Vec<String> = offer.classes.iter().flatten().map(|class| class.name.clone()).collect();
-    match offer.default_class() {
+fn class(prompt: &str, options: &InstallOptions) -> Result<Option<String>> {
+    let names: Vec<String> = options.classes.iter().flatten().map(|class| class.name.clone()).collect();
+    match options.default_class() {
         Some(default) => select_or_none(prompt, format!("the cluster's default ({default})"), names),
         None => prompt::select(prompt, &names).map(|index| names.get(index).cloned()),
     }

@@ -123,7 +123,7 @@ fn next_revision(
     let known =
         if vault.get(SecretKind::NextPassword).is_some() { &[SecretKind::ErlangCookie][..] } else { &SecretKind::BOTH };
     credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
-    let backup = backup::file(&context.state()?, &change.release.target.release, context.now());
+    let backup = backup::file(&context.state_folder()?, change.release.name(), context.now());
     Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
 }
 

@@ -36,8 +36,8 @@ use crate::tools::{git, kubectl, rabbitmq};
 use change_preview::ChangePreview;
 
 pub(crate) fn run(args: &Install, context: &Context) -> Result<ExitCode> {
-    let offers = OptIns { adopt: context.allows(args.adopt_objects), ..OptIns::default() };
-    carry_out(context, || prepare(args.name.as_deref(), Some(Operation::Install), offers, context))
+    let opt_ins = OptIns { adopt: context.allows(args.adopt_objects), ..OptIns::default() };
+    carry_out(context, || prepare(args.name.as_deref(), Some(Operation::Install), opt_ins, context))
 }
 
 /// The repair of Helm's release record, and the adoption of existing objects.
@@ -72,7 +72,7 @@ pub(super) struct PreparedPlan {
 pub(super) fn prepare(
     name: Option<&str>,
     verb: Option<Operation>,
-    offers: OptIns,
+    opt_ins: OptIns,
     context: &Context,
 ) -> Result<PreparedPlan> {
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
@@ -83,7 +83,7 @@ pub(super) fn prepare(
         let why = "it can be guessed, for example from its fingerprint or from a masked log";
         output::print_status(&format!("warning: the {name} has fewer than {MIN_SECRET_LENGTH} characters: {why}"));
     }
-    prepare_for(context, &release, local, verb, offers)
+    prepare_for(context, &release, local, verb, opt_ins)
 }
 
 /// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
@@ -103,11 +103,11 @@ pub(super) fn prepare_for(
     release: &Release,
     local: ResolvedCredentials,
     verb: Option<Operation>,
-    offers: OptIns,
+    opt_ins: OptIns,
 ) -> Result<PreparedPlan> {
     let Release { profile, target, names } = release;
-    let mut observed = read_to_change(context, release, verb.is_none(), offers)?;
-    if let Some(plan) = prerequisites::repair(context, release, &observed, offers)? {
+    let mut observed = read_to_change(context, release, verb.is_none(), opt_ins)?;
+    if let Some(plan) = prerequisites::repair(context, release, &observed, opt_ins)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }
     pending_release::require_no_running_helm(release, &observed, context.now())?;
@@ -124,14 +124,14 @@ pub(super) fn prepare_for(
         observed: &observed,
         credentials: &found,
         chart: profile.chart_source(&context.cache()?),
-        limit: context.timeout_or(profile.timeouts.boot),
-        address_limit: context.timeout_or(crate::plan::drift::exposure::LIMIT),
+        timeout: context.timeout_or(profile.timeouts.boot),
+        address_timeout: context.timeout_or(crate::plan::drift::exposure::LIMIT),
         next: None,
         import: None,
         forecast: &[],
         drift: &[],
         verb: verb.unwrap_or(default),
-        opt_ins: offers,
+        opt_ins,
     };
     preconditions::check_local(&change)?;
     let import = to_import(context, &change)?;
@@ -152,7 +152,7 @@ pub(super) fn prepare_for(
     let change = ReleaseChange { next: preview.next.as_ref(), import: import.as_ref(), ..change };
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
     let forecast = lint::beside(forecast, &observed, release);
-    let drift = drifted(&change, definitions);
+    let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
     if observed.stateful_set.is_some() && opens_network(profile, &observed, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, &observed, &[])?);
@@ -170,28 +170,28 @@ fn opens_network(profile: &Profile, observed: &ClusterState, objects: &[Value]) 
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it
 /// does not wait for other mqctl processes.
-fn read_to_change(context: &Context, release: &Release, is_plan: bool, offers: OptIns) -> Result<ClusterState> {
+fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: OptIns) -> Result<ClusterState> {
     let storage_class = release.profile.storage.class.as_deref();
     let mut rights = INSTALL_PERMISSIONS.to_vec();
     if release.profile.expose.is_some() {
         rights.extend(EXPOSE_PERMISSIONS);
     }
-    if offers.recreate {
+    if opt_ins.recreate {
         rights.extend(RECREATE_PERMISSIONS);
     }
-    let question = StateQuery { release, storage_class, rights: &rights };
+    let query = StateQuery { release, storage_class, rights: &rights };
     let mut observed = if is_plan {
-        fetch_state(&context.tools, &question)?
+        fetch_state(&context.tools, &query)?
     } else {
-        lease::fetch_when_free(context, &question, fetch_state)?
+        lease::fetch_when_free(context, &query, fetch_state)?
     };
-    fetch_recovery_note(&context.tools, &question, &mut observed)?;
+    fetch_recovery_note(&context.tools, &query, &mut observed)?;
     require_can_change(&observed, &release.target)?;
     Ok(observed)
 }
 
 /// Returns the differences between the profile and the release, including those that the brokers report.
-fn drifted(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
+fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
     let ReleaseChange { release, observed, .. } = *change;
     let answers = change.answers().filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?))).collect();
     DriftInput { release, observed, answers, definitions }.differences()

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::change_preview::{self, ChangePreview};
 use crate::cluster::{ClusterState, Existence, helm_records, ownership};
 use crate::context::Context;
-use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
+use crate::plan::release_change::{OptIns, ReleaseChange};
 use crate::plan::{Plan, adopt_objects, repair_record};
 use crate::profile::Release;
 use crate::tools::helm;
@@ -18,7 +18,7 @@ pub(super) fn repair(
     context: &Context,
     release: &Release,
     observed: &ClusterState,
-    offers: OptIns,
+    opt_ins: OptIns,
 ) -> Result<Option<Plan>> {
     if observed.release.is_none() {
         return Ok(None);
@@ -26,7 +26,7 @@ pub(super) fn repair(
     let records = helm_records::fetch(&context.tools, release)?;
     match repair_record::refusal(&release.target, &records, &format!("mqctl upgrade {}", release.profile.name)) {
         None => Ok(None),
-        Some(_) if offers.repair_record => Ok(Some(repair_record::first(release, observed, &records))),
+        Some(_) if opt_ins.repair_record => Ok(Some(repair_record::plan(release, observed, &records))),
         Some(refusal) => Err(refusal.into()),
     }
 }
@@ -44,11 +44,11 @@ pub(super) fn adoption(
         Err(_) => return Ok(None),
     };
     let existing = ownership::look(&context.tools, &change.release.target, &new)?;
-    let verb = if change.verb == Operation::Install { "install" } else { "upgrade" };
+    let verb = change.verb.word();
     match adopt_objects::refusal(&change.release.profile, verb, &existing) {
         None => Ok(None),
         Some(_) if change.opt_ins.adopt && adopt_objects::can_adopt(&existing) => {
-            Ok(Some(adopt_objects::first(change.release, change.observed, verb, &existing)))
+            Ok(Some(adopt_objects::plan(change.release, change.observed, verb, &existing)))
         }
         Some(refusal) => Err(refusal.into()),
     }

@@ -60,21 +60,13 @@ fn explained(context: &Context, release: &Release, error: anyhow::Error) -> anyh
     let reply = context.tools.run(&set, &SecretStore::default()).ok().filter(is_whole);
     let Some(reply) = reply else { return error };
     let (release, name) = (&target.release, &profile.name);
-    let failure = |text: String, code: ErrorCode| Failure::new(error::outcome_of(&error), text).code(code);
-    match kubectl::items(&reply).first() {
-        None => failure(
-            format!("`{release}` is not installed in namespace `{}`, so it has no logs", target.namespace),
-            ErrorCode::NotInstalled,
-        )
-        .hint(format!("mqctl install {name}"))
-        .into(),
-        Some(set) if set["spec"]["replicas"] == 0 => {
-            failure(format!("`{release}` is stopped, so it has no logs"), ErrorCode::ScaledToZero)
-                .hint(format!("mqctl start {name}"))
-                .into()
-        }
-        Some(_) => error,
-    }
+    let (what, code, command) = match kubectl::items(&reply).first() {
+        None => (format!("not installed in namespace `{}`", target.namespace), ErrorCode::NotInstalled, "install"),
+        Some(set) if set["spec"]["replicas"] == 0 => ("stopped".to_owned(), ErrorCode::ScaledToZero, "start"),
+        Some(_) => return error,
+    };
+    let failure = Failure::new(error::outcome_of(&error), format!("`{release}` is {what}, so it has no logs"));
+    failure.code(code).hint(format!("mqctl {command} {name}")).into()
 }
 
 /// Prints the lines. If the reader closes the pipe (`| head`), the command ends without an error.

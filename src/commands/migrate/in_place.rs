@@ -11,15 +11,16 @@ use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, relative_to_profile};
 use crate::terminal::{command_name, output};
 
-/// Prints the steps. `new` is the drafted profile and the chart as the user named it.
+/// Prints the steps. `new` is the drafted profile, and `reference` its chart as the user named it.
 pub(super) fn show(
     context: &Context,
     old: &OldRelease<'_>,
-    new: (&Profile, &str),
+    new: &Profile,
+    reference: &str,
     rows: &[LayoutComparison],
 ) -> ExitCode {
-    let profile = chart_change::with_chart(&old.release.profile, &new.0.chart);
-    let (chart, values) = (chart_entry(&old.release.profile, new), values_entry(old, &profile));
+    let profile = chart_change::with_chart(&old.release.profile, &new.chart);
+    let (chart, values) = (chart_entry(&old.release.profile, new, reference), values_entry(old, &profile));
     if context.json() {
         let row = |row: &LayoutComparison| json!({"what": row.what, "old": row.old, "new": row.new});
         output::print_result(&output::to_json_text(&json!({
@@ -44,7 +45,7 @@ pub(super) fn show(
         format!("  3  mqctl install {name}     # uses the same volumes; clients can connect again, {address}"),
         "the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps"
             .to_owned(),
-        format!("to migrate without downtime, run the same command with --as {}", new.0.name),
+        format!("to migrate without downtime, run the same command with --as {}", new.name),
     ]);
     for line in lines {
         output::print_result(&command_name::localize(&line));
@@ -53,7 +54,7 @@ pub(super) fn show(
 }
 
 /// Returns the `chart:` entry for the old profile. A path in it is relative to the folder of that profile.
-fn chart_entry(old: &Profile, (new, reference): (&Profile, &str)) -> Value {
+fn chart_entry(old: &Profile, new: &Profile, reference: &str) -> Value {
     let reference = relative_to_profile(&old.path, reference);
     match &new.chart {
         ChartRef::External(chart) if matches!(chart.location, ChartLocation::Remote(_)) => {

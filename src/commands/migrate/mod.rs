@@ -3,6 +3,7 @@
 use anyhow::Result;
 use serde_json::Value;
 
+use super::init::read_files;
 use super::{delete, install, open_users};
 use crate::cli::{Delete, Migrate};
 use crate::context::Context;
@@ -10,16 +11,14 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::backup;
 use crate::execute::transfer::still_in_use;
-use crate::plan::init::{self, Files};
 use crate::plan::migrate::{self, MigrationInput, RetirementCheck};
 use crate::plan::release_change::{Operation, OptIns};
 use crate::plan::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use crate::profile::definitions::Definitions;
-use crate::profile::existing::{self, ExistingFile};
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::secret::SecretStore;
-use crate::tools::{git, kubectl, rabbitmq};
+use crate::tools::{kubectl, rabbitmq};
 use new_release::NewRelease;
 use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
 
@@ -44,7 +43,7 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     let may_stay = args.new.is_none() && old.observed.migration().is_none() && new.draft.is_some();
     if may_stay && rows.iter().all(LayoutComparison::fits) {
         let reference = args.to_chart.as_deref().unwrap_or_default();
-        return Ok(in_place::show(context, &old, (&new.release.profile, reference), &rows));
+        return Ok(in_place::show(context, &old, &new.release.profile, reference, &rows));
     }
     side_by_side(context, old, &new, &rows)
 }
@@ -88,8 +87,6 @@ fn side_by_side(
         inventory = Some(fetch_inventory(context, &endpoint)?);
         missing = missing_definitions(context, &old.endpoint, &endpoint)?;
     }
-    let existing = new.draft.as_ref().map(existing::compare).transpose()?.unwrap_or(ExistingFile::Missing);
-    let ignore = git::missing_gitignore_rule(&init::ignore_file(&new.release.profile.path))?;
     let mut plan = migrate::migrate(MigrationInput {
         mark: old.observed.migration(),
         old: old.endpoint,
@@ -97,14 +94,14 @@ fn side_by_side(
         profile: &new.release.profile,
         external: external.as_deref(),
         lease,
-        census: &old.inventory,
-        there: inventory.as_ref(),
-        files: new.draft.as_ref().map(|draft| Files { draft, there: &existing, ignore, may_replace: false }),
+        old_inventory: &old.inventory,
+        new_inventory: inventory.as_ref(),
+        files: new.draft.as_ref().map(|draft| read_files(draft, false)).transpose()?,
         install: installation.plan,
         rows,
         missing: &missing,
-        backup: backup::file(&context.state()?, &old.release.target.release, context.now()),
-        limit: context.timeout_or(new.release.profile.timeouts.boot),
+        backup: backup::file(&context.state_folder()?, old.release.name(), context.now()),
+        timeout: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
     plan.warnings.extend(warning);
     context.run_plan(&plan, &mut installation.found.vault)
@@ -132,12 +129,9 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
     let (deletion, observed) = delete::plan(context, release, &delete)?;
     if observed.migration().is_none() && observed.stateful_set.is_some() {
         let name = &profile.name;
-        return Err(Failure::before_changes(
-            ExitCode::Mismatch,
-            format!("`{name}` was not migrated, so it cannot be retired"),
-        )
-        .hint(format!("mqctl migrate {name} --to-chart builtin   # migrate it first"))
-        .into());
+        let text = format!("`{name}` was not migrated, so it cannot be retired");
+        let hint = format!("mqctl migrate {name} --to-chart builtin   # migrate it first");
+        return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
     let plan = match observed.migration() {
         Some(mark) if !is_half_stopped(profile, &observed) => {
@@ -145,12 +139,12 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
             let new = context.release(new)?;
             let new = endpoint(&new, &new.names.pods[0]);
             let old = ready_endpoint(release, &observed)?;
-            let look = TransferCheck { old, new, stage: TransferStage::ReadyToRetire };
-            let (new, old) = (fetch_inventory(context, &look.new)?, fetch_inventory(context, &look.old)?);
-            if let Some(failure) = still_in_use(&look, &old, &new) {
+            let transfer = TransferCheck { old, new, stage: TransferStage::ReadyToRetire };
+            let (new, old) = (fetch_inventory(context, &transfer.new)?, fetch_inventory(context, &transfer.old)?);
+            if let Some(failure) = still_in_use(&transfer, &old, &new) {
                 return Err(failure.into());
             }
-            migrate::retire(deletion, profile, Some(&RetirementCheck { look, old: &old, new: &new }))
+            migrate::retire(deletion, profile, Some(&RetirementCheck { transfer, old: &old, new: &new }))
         }
         _ => migrate::retire(deletion, profile, None),
     };

@@ -39,7 +39,7 @@ impl NewRelease {
         let (name, own) = (new_name(args, old)?, &old.release.profile.name);
         let mut draft = None;
         let profile = if let Some(chart) = &args.to_chart {
-            let new = draft_profile((chart, args.chart_version.as_deref()), context, old, &name)?;
+            let new = draft_profile(chart, args.chart_version.as_deref(), context, old, &name)?;
             require_supported_change(&old.release.profile, &new.profile, chart)?;
             match load_existing(context, &old.release.profile, &name)? {
                 Some(profile) => {
@@ -110,7 +110,8 @@ fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
 
 /// Drafts the new profile. It has the settings of the old one, on the other chart.
 fn draft_profile(
-    (chart, version): (&str, Option<&str>),
+    chart: &str,
+    version: Option<&str>,
     context: &Context,
     old: &OldRelease<'_>,
     name: &str,

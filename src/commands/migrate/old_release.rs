@@ -65,7 +65,7 @@ impl<'a> OldRelease<'a> {
 pub(super) fn ready_endpoint(release: &Release, observed: &ClusterState) -> Result<ClusterEndpoint> {
     require_brokers(&release.profile, observed)?;
     let Some(pod) = observed.ready().next() else {
-        let text = format!("no broker of `{}` is ready, so its messages cannot be moved", release.profile.release);
+        let text = format!("no broker of `{}` is ready, so its messages cannot be moved", release.name());
         return Err(Failure::before_changes(ExitCode::Mismatch, text)
             .hint(format!("mqctl doctor {}", release.profile.name))
             .into());

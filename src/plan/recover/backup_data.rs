@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Recovery;
-use crate::plan::{Action, Condition, Impact, Step};
+use crate::plan::{Condition, Step};
 use crate::recovery::evidence::Verdict;
 use crate::recovery::node_reading::MetadataStore;
 use crate::recovery::shutdown_order::Confidence;
@@ -25,17 +25,13 @@ impl Recovery<'_> {
         let scripts: Vec<(String, String)> = self.copied().map(|node| (node.clone(), self.copy_of(node))).collect();
         (self.input.noted.is_none() && self.wants_copies()).then(|| {
             let title = format!("copy the folders of {}", self.copied().cloned().collect::<Vec<_>>().join(", "));
-            let step = Step::new(
-                Impact::Modifying,
-                title,
-                "to their own volumes, because it is not certain which broker is newest",
-            );
+            let step = Step::changes(title, "to their own volumes, because it is not certain which broker is newest");
             self.run_in_helper_pods(step, &scripts, TO_COPY).done("folders copied")
         })
     }
 
     pub(super) fn wants_copies(&self) -> bool {
-        self.should_copy() && self.out_of_reach().is_none()
+        self.should_copy() && self.unreachable_volume().is_none()
     }
 
     /// Returns whether copies are needed. A force boot of the broker that certainly has the newest metadata loses
@@ -47,16 +43,13 @@ impl Recovery<'_> {
     }
 
     /// Returns why a helper pod cannot use one of the volumes: some can only be mounted by the broker's own pod.
-    fn out_of_reach(&self) -> Option<String> {
-        let beside = |pod: &String| {
-            let n = self.names.pods.iter().position(|known| known == pod)?;
-            self.input.observed.node_for_helper_pod(pod, &self.names.claims[n]).err()
-        };
-        self.copied().find_map(beside)
+    fn unreachable_volume(&self) -> Option<String> {
+        let claim = |pod| Some(&self.names.claims[self.ordinal(pod)?]);
+        self.copied().find_map(|pod| self.input.observed.node_for_helper_pod(pod, claim(pod)?).err())
     }
 
-    pub(super) fn not_copied(&self) -> Option<String> {
-        let why = self.out_of_reach().filter(|_| self.should_copy() && self.input.noted.is_none())?;
+    pub(super) fn no_backup_warning(&self) -> Option<String> {
+        let why = self.unreachable_volume().filter(|_| self.should_copy() && self.input.noted.is_none())?;
         Some(format!("it is not certain which broker is newest, and mqctl cannot copy the folders first: {why}"))
     }
 
@@ -77,18 +70,18 @@ impl Recovery<'_> {
         let names: Vec<String> = helpers.iter().map(|(name, _)| format!("pod/{name}")).collect();
         let remove = kubectl::delete(self.target, &names);
         // A helper pod that an earlier run has left would not run again.
-        let mut step = step.action(Action::Run(remove.clone()));
-        let limit = Duration::from_secs((seconds + TO_START).into());
+        let mut step = step.run(remove.clone());
+        let timeout = Duration::from_secs((seconds + TO_START).into());
         let completed: Vec<Condition> =
-            helpers.iter().map(|(name, _)| Condition::Completed((*name).to_owned(), limit)).collect();
+            helpers.iter().map(|(name, _)| Condition::Completed((*name).to_owned(), timeout)).collect();
         for (_, manifest) in helpers {
-            step = step.action(Action::Run(kubectl::apply(self.target, vec![manifest])));
+            step = step.run(kubectl::apply(self.target, vec![manifest]));
         }
-        completed.into_iter().fold(step, |step, ended| step.action(Action::Wait(ended))).action(Action::Run(remove))
+        completed.into_iter().fold(step, Step::wait).run(remove)
     }
 
     fn helper(&self, pod: &str, script: &str, seconds: u32) -> Option<(&str, StdinPart)> {
-        let n = self.names.pods.iter().position(|known| known == pod)?;
+        let n = self.ordinal(pod)?;
         let claim = &self.names.claims[n];
         let helper = HelperPod {
             name: &self.names.volume_readers[n],

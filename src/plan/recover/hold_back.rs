@@ -4,11 +4,12 @@
 use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput};
-use crate::chart::{ChartRef, ResourceNames};
+use crate::chart::ChartRef;
 use crate::cluster::{Pod, PodState};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Action, Impact, Step};
+use crate::plan::{Impact, Step};
+use crate::profile::Release;
 use crate::recovery::strategy::{self, Strategy, StrategyDetails};
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::{CommandSpec, StdinPart};
@@ -21,8 +22,9 @@ pub(super) struct OrdinalRange {
 
 /// Returns the error for a missing StatefulSet. Only an installation recreates it, and that starts all brokers
 /// together. If this could lose data, the hints say how to hold the brokers back first.
-pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>, names: &ResourceNames) -> Failure {
-    let (set, name, pods) = (&names.stateful_set, &input.release.profile.name, names.pods.join(" "));
+pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
+    let Release { profile, target, names } = input.release;
+    let (set, name, pods) = (&names.stateful_set, &profile.name, names.pods.join(" "));
     let failure = |more: &str| {
         let text = format!("StatefulSet `{set}` does not exist, and mqctl has no saved copy{more}");
         Failure::before_changes(ExitCode::Mismatch, text)
@@ -32,16 +34,11 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>, names: &Resou
     };
     let failure = failure(&format!(", and an installation {why}"));
     let then = format!("mqctl install {name} --timeout 1m; mqctl recover {name}");
-    if input.release.profile.chart != ChartRef::Builtin {
-        return failure
-            .hint(format!(
-                "{}   # in the profile: then only {} starts",
-                input.release.profile.in_order_setting(),
-                names.pods[0]
-            ))
-            .hint(then);
+    if profile.chart != ChartRef::Builtin {
+        let (setting, first) = (profile.in_order_setting(), &names.pods[0]);
+        return failure.hint(format!("{setting}   # in the profile: then only {first} starts")).hint(then);
     }
-    let hold = input.release.target.kubectl(&format!("create configmap {}", names.start_gate));
+    let hold = target.kubectl(&format!("create configmap {}", names.start_gate));
     failure
         .hint(format!("printf '%s\\n' {pods} | {hold} --from-file=pods=/dev/stdin   # holds all brokers back"))
         .hint(format!("{then}   # starts the newest first"))
@@ -60,8 +57,8 @@ impl Recovery<'_> {
 
     /// Returns the ordinals of the pods that start first. They must be consecutive, because a StatefulSet cannot leave
     /// out others.
-    fn block(&self) -> Result<OrdinalRange, Failure> {
-        let place = |pod: &String| self.names.pods.iter().position(|known| known == pod);
+    fn first_ordinals(&self) -> Result<OrdinalRange, Failure> {
+        let place = |pod: &String| self.ordinal(pod);
         let places: Vec<usize> = self.input.way.first.iter().filter_map(place).collect();
         let start = places.iter().min().copied().unwrap_or(0);
         let count = places.iter().max().copied().unwrap_or(0) + 1 - start;
@@ -81,22 +78,21 @@ impl Recovery<'_> {
     pub(super) fn cannot_hold_blank_back(&self) -> bool {
         let StrategyDetails { first, .. } = self.input.way;
         let begins = first.contains(&self.names.pods[0]);
-        self.input.strategy == Strategy::Together && begins && !self.has_gate() && self.block().is_err()
+        self.input.strategy == Strategy::Together && begins && !self.has_gate() && self.first_ordinals().is_err()
     }
 
     /// Returns the steps that hold all brokers back except those that start first.
     pub(super) fn hold_back(&self) -> Result<Vec<Step>, Failure> {
         if !self.has_gate() {
-            return Ok(vec![self.by_ordinals(&self.block()?, self.without_held()?)]);
+            return Ok(vec![self.by_ordinals(&self.first_ordinals()?, self.without_held()?)]);
         }
         let held = self.held();
         let title = format!("hold back {}", held.join(", "));
-        let mut step =
-            Step::new(Impact::Modifying, title, format!("at the start gate, by ConfigMap {}", self.names.start_gate))
-                .done(format!("{} held back", held.join(", ")))
-                .action(Action::Run(self.close_start_gate(&held)));
+        let mut step = Step::changes(title, format!("at the start gate, by ConfigMap {}", self.names.start_gate))
+            .done(format!("{} held back", held.join(", ")))
+            .run(self.close_start_gate(&held));
         let parallel = self.input.observed.stateful_set.as_ref().is_some_and(|set| set.parallel);
-        step = self.wiped(step);
+        step = self.delete_separate_volumes(step);
         step =
             if parallel { self.recreate_pods(step) } else { self.recreate_statefulset(step, &self.desired, |_| false) };
         Ok(std::iter::once(step).chain(self.let_first_through()).collect())
@@ -115,7 +111,7 @@ impl Recovery<'_> {
             self.pods_where(|pod| pod.state.needs_recreation() || (pod.state != PodState::HeldBack && !first(pod)));
         let mut step = self.delete_pods(step, &again);
         if self.input.observed.stateful_set.as_ref().is_some_and(|set| set.replicas < self.replicas()) {
-            step = step.action(Action::Run(kubectl::scale(self.target, self.replicas())));
+            step = step.run(kubectl::scale(self.target, self.replicas()));
         }
         step
     }
@@ -139,23 +135,23 @@ impl Recovery<'_> {
             return Err(Failure::before_changes(ExitCode::Mismatch, text));
         }
         let existing = self.pods_where(|pod| lost.contains(&pod.name) && pod.state != PodState::HeldBack);
-        let step = Step::new(Impact::Modifying, format!("hold back {}", lost.join(", ")), "until it is forgotten")
+        let step = Step::changes(format!("hold back {}", lost.join(", ")), "until it is forgotten")
             .done(format!("{} held back", lost.join(", ")))
-            .action(Action::Run(self.close_start_gate(&lost)));
-        Ok(self.delete_pods(self.wiped(step), &existing))
+            .run(self.close_start_gate(&lost));
+        Ok(self.delete_pods(self.delete_separate_volumes(step), &existing))
     }
 
     /// Adds the deletion of the volumes of brokers that started as separate clusters: their data is not part of this
     /// cluster. The claim is deleted first, and Kubernetes removes it when its pod is gone.
-    fn wiped(&self, step: Step) -> Step {
-        let claim = |pod: &String| self.names.pods.iter().position(|known| known == pod).map(|n| &self.names.claims[n]);
+    fn delete_separate_volumes(&self, step: Step) -> Step {
+        let claim = |pod: &String| self.ordinal(pod).map(|n| &self.names.claims[n]);
         // If an interrupted run has already replaced a volume, the new one stays.
-        let stranger =
+        let is_separate =
             |pod: &&String| self.input.evidence.nodes.iter().any(|node| node.pod == **pod && node.is_separate_broker);
-        let claims = self.input.way.separate_brokers.iter().filter(stranger).filter_map(claim);
+        let claims = self.input.way.separate_brokers.iter().filter(is_separate).filter_map(claim);
         claims.fold(step, |mut step, claim| {
             step.impact = Impact::Destructive;
-            step.action(Action::Run(recovery::delete_claim(self.target, claim)))
+            step.run(recovery::delete_claim(self.target, claim))
         })
     }
 
@@ -165,7 +161,7 @@ impl Recovery<'_> {
         if pods.is_empty() {
             return None;
         }
-        let step = Step::new(Impact::Modifying, format!("start {}", pods.join(", ")), "through the start gate");
+        let step = Step::changes(format!("start {}", pods.join(", ")), "through the start gate");
         Some(self.release_pods(step, &pods).done(format!("{} started", pods.join(", "))))
     }
 
@@ -174,7 +170,7 @@ impl Recovery<'_> {
     pub(super) fn without_held(&self) -> Result<Value, Failure> {
         let mut part = self.desired.clone();
         if !self.has_gate() {
-            let block = self.block()?;
+            let block = self.first_ordinals()?;
             part["spec"]["ordinals"] = json!({"start": block.start});
             part["spec"]["replicas"] = json!(block.count);
         }
@@ -187,32 +183,25 @@ impl Recovery<'_> {
         part["spec"]["replicas"] = json!(0);
         let (target, set) = (self.target, &self.names.stateful_set);
         let title = format!("hold back {}", self.held().join(", "));
-        let step =
-            Step::new(Impact::Modifying, title, format!("StatefulSet {set} recreated from ordinal {} on", block.start));
+        let step = Step::changes(title, format!("StatefulSet {set} recreated from ordinal {} on", block.start));
         let count = u32::try_from(block.count).unwrap_or(u32::MAX);
         self.recreate_statefulset(step, &part, |_| false)
-            .action(Action::Run(recovery::require_ordinals(target, set, block.start)))
-            .action(Action::Run(kubectl::scale(target, count)))
+            .run(recovery::require_ordinals(target, set, block.start))
+            .run(kubectl::scale(target, count))
             .done(format!("{} held back", self.held().join(", ")))
     }
 
     pub(super) fn open_gate(&self) -> Step {
         let hold = format!("configmap/{}", self.names.start_gate);
-        let step = Step::new(
-            Impact::Modifying,
-            "open the start gate",
-            format!("ConfigMap {} is deleted", self.names.start_gate),
-        )
-        .action(Action::Run(kubectl::delete(self.target, &[hold])));
+        let step = Step::changes("open the start gate", format!("ConfigMap {} is deleted", self.names.start_gate))
+            .run(kubectl::delete(self.target, &[hold]));
         self.release_pods(step, &self.held()).done("the start gate is open")
     }
 
     /// Adds actions that open the start gate in each of these pods. Without them the pods would wait for up to a
     /// minute, until the kubelet shows them the change of the ConfigMap.
     pub(super) fn release_pods(&self, step: Step, pods: &[String]) -> Step {
-        let open = |step: Step, pod: &String| {
-            step.action(Action::RunIgnoringErrors(recovery::open_start_gate(self.target, pod)))
-        };
+        let open = |step: Step, pod: &String| step.try_run(recovery::open_start_gate(self.target, pod));
         pods.iter().fold(step, open)
     }
 
@@ -224,10 +213,10 @@ impl Recovery<'_> {
             // The pod with the force boot must not be replaced before the others have joined its broker.
             whole["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
         }
-        Step::new(Impact::Modifying, format!("StatefulSet {set}"), "recreated with all its ordinals; running pods stay")
-            .action(Action::Run(recovery::delete_statefulset_keep_pods(target, set)))
-            .action(Action::Run(self.put(&whole)))
-            .action(Action::RunIgnoringErrors(self.mark()))
+        Step::changes(format!("StatefulSet {set}"), "recreated with all its ordinals; running pods stay")
+            .run(recovery::delete_statefulset_keep_pods(target, set))
+            .run(self.apply(&whole))
+            .try_run(self.mark())
             .done(format!("StatefulSet {set} has all its ordinals"))
     }
 }

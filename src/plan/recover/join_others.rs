@@ -4,7 +4,7 @@
 use super::Recovery;
 use super::start_first::ForceBootMethod;
 use crate::cluster::PodState;
-use crate::plan::{Action, Condition, Impact, Step};
+use crate::plan::{Condition, Step};
 use crate::recovery::strategy::{self, Strategy};
 use crate::tools::kubectl::recovery;
 
@@ -17,13 +17,13 @@ impl Recovery<'_> {
                 steps.extend(self.majority_lost().then(|| self.shrink()).flatten());
             }
             Strategy::KhepriStandalone => steps.extend(self.shrink()),
-            Strategy::ForceBoot => steps.push(self.without_file(&self.input.way.first[0])),
+            Strategy::ForceBoot => steps.push(self.remove_force_load(&self.input.way.first[0])),
             Strategy::Together | Strategy::NewestFirst | Strategy::Repair => {}
         }
-        steps.extend(self.those_with_data());
+        steps.extend(self.start_brokers_with_data());
         steps.push(if self.has_gate() { self.open_gate() } else { self.restore_ordinals() });
         if self.uses_force_boot() {
-            steps.extend([self.each_ready(), self.not_forced()]);
+            steps.extend([self.each_ready(), self.remove_force_boot()]);
             steps.extend(self.uses_chart_value().then(|| self.value_off()));
         }
         steps.push(self.all_ready());
@@ -33,7 +33,7 @@ impl Recovery<'_> {
 
     /// Returns the steps that start brokers with data before blank ones. In RabbitMQ 3.10, a broker that meets a blank
     /// member during its boot exits, with the message that the cluster disagrees.
-    fn those_with_data(&self) -> Vec<Step> {
+    fn start_brokers_with_data(&self) -> Vec<Step> {
         let way = &self.input.way;
         let blank = |pod: &&String| !strategy::has_rejoined(self.input.evidence, pod);
         let blank: Vec<String> = way.lost.iter().filter(blank).cloned().collect();
@@ -44,25 +44,24 @@ impl Recovery<'_> {
             return Vec::new();
         }
         let title = with_data.join(", ");
-        let step =
-            Step::new(Impact::Modifying, format!("start {title}"), "through the start gate, before the blank ones")
-                .action(Action::Run(self.close_start_gate(&blank)));
-        let ready = Step::new(Impact::ReadOnly, format!("clients are served by {title} too"), "")
-            .action(Action::Wait(Condition::Ready(with_data.clone())));
+        let step = Step::changes(format!("start {title}"), "through the start gate, before the blank ones")
+            .run(self.close_start_gate(&blank));
+        let ready =
+            Step::reads(format!("clients are served by {title} too"), "").wait(Condition::Ready(with_data.clone()));
         vec![self.release_pods(step, &with_data).done(format!("{title} started")), ready]
     }
 
     /// Returns the pod of a broker that serves clients.
-    fn through(&self) -> &str {
-        let runs = |pod: &&String| self.input.evidence.nodes.iter().any(|node| node.pod == ***pod && node.runs);
+    fn serving_pod(&self) -> &str {
+        let runs = |pod: &&String| self.serves_clients(pod);
         self.input.way.first.iter().find(runs).unwrap_or(&self.input.way.first[0])
     }
 
     fn forget(&self, pod: &str) -> Step {
-        let (target, through, node) = (self.target, self.through(), self.input.evidence.name_of(pod));
-        Step::new(Impact::Destructive, format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
-            .action(Action::RunIgnoringErrors(recovery::forget(target, through, &node)))
-            .action(Action::Wait(Condition::Succeeds(recovery::is_forgotten(target, through, &node))))
+        let (target, through, node) = (self.target, self.serving_pod(), self.input.evidence.name_of(pod));
+        Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
+            .try_run(recovery::forget(target, through, &node))
+            .wait(Condition::Succeeds(recovery::is_forgotten(target, through, &node)))
             .done(format!("{pod} forgotten"))
     }
 
@@ -82,8 +81,8 @@ impl Recovery<'_> {
             return None;
         }
         let detail = format!("to their member on {pod}, the only one with data");
-        let step = Step::new(Impact::Destructive, "shrink quorum queues", detail)
-            .action(Action::RunIgnoringErrors(recovery::shrink_queues(&input.release.target, pod)))
+        let step = Step::destroys("shrink quorum queues", detail)
+            .try_run(recovery::shrink_queues(&input.release.target, pod))
             .done("quorum queues shrunk");
         Some(step)
     }
@@ -94,16 +93,16 @@ impl Recovery<'_> {
         let noted = self.input.noted.filter(|noted| noted.strategy == Strategy::ForceBoot)?;
         let pod = noted.way.first.first()?;
         let runs = self.input.observed.pods.iter().any(|known| known.name == *pod && known.is_running());
-        runs.then(|| self.without_file(pod))
+        runs.then(|| self.remove_force_load(pod))
     }
 
     /// Returns the step that removes the `force_load` file. A boot removes it, but the broker may have come up in
     /// another way. The file would then do harm at a later start.
-    fn without_file(&self, pod: &str) -> Step {
+    fn remove_force_load(&self, pod: &str) -> Step {
         let node = self.input.evidence.name_of(pod);
         let remove = recovery::remove_force_load(self.target, pod, &self.names.data_dir, &node);
-        Step::new(Impact::Modifying, format!("delete file force_load in {pod}"), "in case no start has used it")
-            .action(Action::Wait(Condition::Succeeds(remove)))
+        Step::changes(format!("delete file force_load in {pod}"), "in case no start has used it")
+            .wait(Condition::Succeeds(remove))
             .done(format!("no force_load left in {pod}"))
     }
 
@@ -133,25 +132,25 @@ impl Recovery<'_> {
 
     /// Returns the step that switches the chart's force boot off. The release then matches its StatefulSet again.
     fn value_off(&self) -> Step {
-        let step = Step::new(Impact::Modifying, "helm upgrade", "switches the chart's force boot off");
+        let step = Step::changes("helm upgrade", "switches the chart's force boot off");
         self.revision(step, self.names.pods.len(), false).done("the chart's force boot is off")
     }
 
     fn each_ready(&self) -> Step {
-        Step::new(Impact::ReadOnly, "all pods ready", "before the broker with the force boot restarts")
-            .action(Action::Wait(Condition::Ready(self.names.pods.clone())))
+        Step::reads("all pods ready", "before the broker with the force boot restarts")
+            .wait(Condition::Ready(self.names.pods.clone()))
     }
 
-    fn not_forced(&self) -> Step {
+    fn remove_force_boot(&self) -> Step {
         let title = format!("StatefulSet {}", self.names.stateful_set);
-        Step::new(Impact::Modifying, title.clone(), "removes the force boot; its pod restarts once")
-            .action(Action::Run(self.put(&self.desired)))
+        Step::changes(&title, "removes the force boot; its pod restarts once")
+            .run(self.apply(&self.desired))
             .done(format!("{title} is as it was"))
     }
 
     fn grow(&self, pod: &str) -> Step {
-        Step::new(Impact::Modifying, format!("quorum queues on {pod}"), "adds it as a member again")
-            .action(Action::Run(recovery::grow_queues(self.target, self.through(), &self.input.evidence.name_of(pod))))
+        Step::changes(format!("quorum queues on {pod}"), "adds it as a member again")
+            .run(recovery::grow_queues(self.target, self.serving_pod(), &self.input.evidence.name_of(pod)))
             .done(format!("quorum queues have {pod} again"))
     }
 }

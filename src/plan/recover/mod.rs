@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Action, Condition, ExpectedHealth, Impact, Plan, Step};
+use super::{Action, Condition, ExpectedHealth, Plan, Step};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
 use crate::error::Failure;
@@ -51,7 +51,7 @@ pub struct RecoveryInput<'a> {
     /// Secrets that the pods refer to and that a Helm revision within this recovery would delete.
     pub outgoing: &'a [String],
     /// The time limit for each wait.
-    pub limit: Duration,
+    pub timeout: Duration,
 }
 
 /// What the steps are planned from.
@@ -76,7 +76,7 @@ pub fn recover(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     Ok(recovery.plan(steps))
 }
 
-fn desired(input: &RecoveryInput<'_>, names: &ResourceNames) -> Result<Value, Failure> {
+fn desired(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     let live = input.observed.stateful_set.as_ref().map(|set| set.manifest.clone());
     let noted = input.noted.map(|noted| noted.stateful_set.clone());
     // An upgrade that was interrupted while it recreated the StatefulSet has saved it here. Without pods the saved one
@@ -84,11 +84,11 @@ fn desired(input: &RecoveryInput<'_>, names: &ResourceNames) -> Result<Value, Fa
     let kept = input.observed.evidence.as_ref().and_then(in_progress::saved_statefulset);
     let kept = kept.filter(|_| !input.observed.pods.is_empty());
     let Some(set) = noted.or(live).or(kept) else {
-        return Err(hold_back::missing_statefulset_error(input, names));
+        return Err(hold_back::missing_statefulset_error(input));
     };
-    let mut set = before_the_step(input, set)?;
+    let mut set = with_previous_image(input, set)?;
     set["spec"]["podManagementPolicy"] = json!("Parallel");
-    set["spec"]["replicas"] = json!(names.pods.len());
+    set["spec"]["replicas"] = json!(input.release.names.pods.len());
     if let Some(annotations) = set.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
         annotations.remove(kubectl::annotations::RECOVERY_ANNOTATION);
     }
@@ -97,7 +97,7 @@ fn desired(input: &RecoveryInput<'_>, names: &ResourceNames) -> Result<Value, Fa
 
 /// Returns the StatefulSet with the image from before a refused upgrade. Brokers that run without their metadata still
 /// have it.
-fn before_the_step(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failure> {
+fn with_previous_image(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failure> {
     let mut damaged = input.evidence.damaged();
     let pod = damaged.next().and_then(|node| input.observed.pods.iter().find(|pod| pod.name == node.pod));
     match pod.and_then(|pod| pod.image.as_deref()) {
@@ -117,20 +117,16 @@ pub(super) fn publish(release: &Release, observed: &ClusterState) -> Option<Step
     let headless = release.names.headless_service();
     let title = format!("Service {headless}");
     observed.hides_not_ready_pods.then(|| {
-        Step::new(
-            Impact::Modifying,
-            title.clone(),
-            "publishes pods that are not ready, so that waiting brokers find each other",
-        )
-        .action(Action::Run(recovery::publish_not_ready_addresses(&release.target, headless)))
-        .done(format!("{title} publishes pods that are not ready"))
+        Step::changes(&title, "publishes pods that are not ready, so that waiting brokers find each other")
+            .run(recovery::publish_not_ready_addresses(&release.target, headless))
+            .done(format!("{title} publishes pods that are not ready"))
     })
 }
 
 impl<'a> Recovery<'a> {
     fn new(input: &'a RecoveryInput<'a>) -> Result<Self, Failure> {
         let Release { names, target, .. } = input.release;
-        let desired = desired(input, names)?;
+        let desired = desired(input)?;
         let pod_spec = objects::read::<stateful_set::StatefulSet>(&desired)?.spec.template.spec;
         Ok(Self { input, target, names, desired, pod_spec })
     }
@@ -140,9 +136,9 @@ impl<'a> Recovery<'a> {
         steps.extend(self.restored_secrets()?);
         steps.extend(self.kept_secrets());
         steps.extend(match &self.input.way.repair {
-            Some(repair) => self.disable_chart_force_boot(self.repaired(repair)),
+            Some(repair) => self.disable_chart_force_boot(self.repair_metadata(repair)),
             None if self.input.way.first.is_empty() || self.cannot_hold_blank_back() => {
-                self.unlocked()?.into_iter().chain(self.disable_chart_force_boot(self.together())).collect()
+                self.remove_upgrade_locks()?.into_iter().chain(self.disable_chart_force_boot(self.together())).collect()
             }
             None => self.one_after_the_other()?,
         });
@@ -158,25 +154,24 @@ impl<'a> Recovery<'a> {
     /// be counted afterwards.
     fn count(&self) -> Option<Step> {
         let running = self.input.evidence.nodes.iter().find(|node| node.runs && !node.runs_without_metadata())?;
-        let step = Step::new(Impact::ReadOnly, "count messages", format!("through {}", running.pod));
+        let step = Step::reads("count messages", format!("through {}", running.pod));
         Some(step.action(Action::CountMessages(running.pod.clone())).done("messages counted"))
     }
 
     fn one_after_the_other(&self) -> Result<Vec<Step>, Failure> {
-        let serve = |pod: &String| self.input.evidence.nodes.iter().any(|node| node.pod == *pod && node.runs);
         let mut steps: Vec<Step> = self.published().into_iter().collect();
-        if !self.input.way.first.iter().any(serve) {
+        if !self.input.way.first.iter().any(|pod| self.serves_clients(pod)) {
             steps.extend(self.copies());
             steps.push(self.note());
             steps.extend(self.hold_back()?);
-            steps.extend(self.unlocked()?);
+            steps.extend(self.remove_upgrade_locks()?);
             steps.extend(self.start_first()?);
         } else if !self.still_lost().is_empty() {
             steps.push(self.note());
             steps.push(self.hold_back_lost_pods()?);
-            steps.extend(self.unlocked()?);
+            steps.extend(self.remove_upgrade_locks()?);
         } else {
-            steps.extend(self.unlocked()?);
+            steps.extend(self.remove_upgrade_locks()?);
         }
         steps.extend(self.start_others());
         Ok(steps)
@@ -217,16 +212,24 @@ impl<'a> Recovery<'a> {
         let lost = |pod: &Pod| self.input.observed.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
         let pods = self.pods_where(|pod| pod.state.needs_recreation() || lost(pod) || self.is_locked(&pod.name));
         (!pods.is_empty()).then(|| {
-            Step::new(Impact::Modifying, format!("recreate {}", pods.join(", ")), "ends their back-off; volumes stay")
-                .action(Action::Run(recovery::delete_pods_and_wait(self.target, &pods)))
+            Step::changes(format!("recreate {}", pods.join(", ")), "ends their back-off; volumes stay")
+                .run(recovery::delete_pods_and_wait(self.target, &pods))
                 .done(format!("{} recreated", pods.join(", ")))
         })
     }
 
     fn start_all(&self) -> Step {
-        Step::new(Impact::Modifying, "start all brokers", "")
-            .action(Action::Run(kubectl::scale(self.target, self.replicas())))
+        Step::changes("start all brokers", "")
+            .run(kubectl::scale(self.target, self.replicas()))
             .done("all brokers started")
+    }
+
+    fn ordinal(&self, pod: &str) -> Option<usize> {
+        self.names.pods.iter().position(|known| known == pod)
+    }
+
+    fn serves_clients(&self, pod: &str) -> bool {
+        self.input.evidence.nodes.iter().any(|node| node.pod == pod && node.runs)
     }
 
     fn replicas(&self) -> u32 {
@@ -234,23 +237,19 @@ impl<'a> Recovery<'a> {
     }
 
     fn all_ready(&self) -> Step {
-        let detail = format!("up to {}", format_duration(self.input.limit));
-        Step::new(Impact::ReadOnly, format!("{} ready", format_brokers(self.replicas())), detail)
-            .action(Action::Wait(Condition::AllReady))
+        let detail = format!("up to {}", format_duration(self.input.timeout));
+        Step::reads(format!("{} ready", format_brokers(self.replicas())), detail).wait(Condition::AllReady)
     }
 
     /// Returns the steps that ask the brokers and the queues whether the recovery has worked.
     fn verify(&self) -> [Step; 2] {
         let desired = ExpectedHealth::of(self.input.release);
-        let login = Step::new(
-            Impact::ReadOnly,
-            format!("login as {}", desired.username),
-            "asks each broker for members, alarms and cookie",
-        )
-        .done(format!("all brokers agree, logged in as {}", desired.username))
-        .action(Action::VerifyHealth(desired));
+        let login =
+            Step::reads(format!("login as {}", desired.username), "asks each broker for members, alarms and cookie")
+                .done(format!("all brokers agree, logged in as {}", desired.username))
+                .action(Action::VerifyHealth(desired));
         let through = self.input.way.first.first().unwrap_or(&self.names.pods[0]).clone();
-        let queues = Step::new(Impact::ReadOnly, "a leader for every queue", "asks every queue")
+        let queues = Step::reads("a leader for every queue", "asks every queue")
             .done("all queues checked")
             .action(Action::WaitForQueueLeaders(through));
         [login, queues]
@@ -269,10 +268,10 @@ impl<'a> Recovery<'a> {
             by_chart: self.uses_chart_value(),
             copies: self.input.noted.map_or_else(|| self.wants_copies(), |noted| noted.copies),
         };
-        let object = noted.object(&names.evidence, &input.release.target.release);
-        Step::new(Impact::Modifying, self.note_title(), "saves the progress and the final StatefulSet")
-            .action(Action::Run(recovery::apply_note(&input.release.target, &object)))
-            .action(Action::RunIgnoringErrors(self.mark()))
+        let object = noted.object(&names.evidence, input.release.name());
+        Step::changes(self.note_title(), "saves the progress and the final StatefulSet")
+            .run(recovery::apply_note(&input.release.target, &object))
+            .try_run(self.mark())
             .done(format!("progress saved in ConfigMap {}", names.evidence))
     }
 
@@ -282,16 +281,16 @@ impl<'a> Recovery<'a> {
 
     fn forget_note(&self) -> Step {
         let (target, names) = (self.target, self.names);
-        Step::new(Impact::Modifying, "delete the saved progress", "")
-            .action(Action::Run(recovery::annotate_recovery(target, &names.stateful_set, None)))
-            .action(Action::Run(recovery::apply_note(target, &clear_note(&names.evidence, &target.release))))
+        Step::changes("delete the saved progress", "")
+            .run(recovery::annotate_recovery(target, &names.stateful_set, None))
+            .run(recovery::apply_note(target, &clear_note(&names.evidence, &target.release)))
             .done("saved progress deleted")
     }
 
     /// Returns the step that recreates the StatefulSet as `Parallel`, because `podManagementPolicy` is immutable.
     fn recreate_as_parallel(&self) -> Step {
         let title = format!("StatefulSet {}", self.names.stateful_set);
-        let step = Step::new(Impact::Modifying, title.clone(), "recreated as Parallel, so that all pods start at once");
+        let step = Step::changes(&title, "recreated as Parallel, so that all pods start at once");
         let waits = |pod: &Pod| matches!(pod.state, PodState::Booting(_));
         // A waiting broker continues when the others start. Its pod must be recreated if it has a leftover force boot,
         // or if the broker cannot find the others any more.
@@ -304,11 +303,8 @@ impl<'a> Recovery<'a> {
     /// which `stays` is true.
     fn recreate_statefulset(&self, step: Step, manifest: &Value, stays: impl Fn(&Pod) -> bool) -> Step {
         let go = self.pods_where(|pod| pod.state != PodState::Ready && !stays(pod));
-        let step =
-            step.action(Action::Run(recovery::delete_statefulset_keep_pods(self.target, &self.names.stateful_set)));
-        self.delete_pods(step, &go)
-            .action(Action::Run(self.put(manifest)))
-            .action(Action::RunIgnoringErrors(self.mark()))
+        let step = step.run(recovery::delete_statefulset_keep_pods(self.target, &self.names.stateful_set));
+        self.delete_pods(step, &go).run(self.apply(manifest)).try_run(self.mark())
     }
 
     fn pods_where(&self, picks: impl Fn(&Pod) -> bool) -> Vec<String> {
@@ -316,18 +312,18 @@ impl<'a> Recovery<'a> {
     }
 
     fn delete_pods(&self, step: Step, pods: &[String]) -> Step {
-        if pods.is_empty() { step } else { step.action(Action::Run(recovery::delete_pods_and_wait(self.target, pods))) }
+        if pods.is_empty() { step } else { step.run(recovery::delete_pods_and_wait(self.target, pods)) }
     }
 
     /// Returns the command that applies the manifest as the field manager `helm`, so that the next Helm upgrade finds
     /// no conflict.
-    fn put(&self, manifest: &Value) -> process::CommandSpec {
+    fn apply(&self, manifest: &Value) -> process::CommandSpec {
         kubectl::reclaim_fields(self.target, vec![StdinPart::Text(manifest.to_string())])
     }
 
     /// Returns the line that the user has to add to the profile, so that the StatefulSet stays `Parallel`. mqctl does
     /// not change the profile itself.
-    fn keep_it_so(&self) -> Option<String> {
+    fn parallel_notice(&self) -> Option<String> {
         let (path, line) = (self.input.release.profile.path.display(), self.input.release.profile.parallel_setting());
         let text = format!("the StatefulSet is Parallel now; to keep it so, add to {path}\n    {line}");
         (!self.input.release.profile.is_parallel()).then_some(text)
@@ -335,15 +331,19 @@ impl<'a> Recovery<'a> {
 
     fn plan(self, steps: Vec<Step>) -> Plan {
         let (input, name) = (self.input, &self.input.release.profile.name);
-        let cut_short = input.noted.map(|noted| interrupted(noted.strategy, input.strategy));
-        let mut farewell = vec![format!("{name} is back.   mqctl status {name}")];
-        farewell.extend(self.keep_it_so());
-        farewell.extend(self.backup_notice());
+        let interruption = input.noted.map(|noted| interrupted(noted.strategy, input.strategy));
+        let mut next_steps = vec![format!("{name} is back.   mqctl status {name}")];
+        next_steps.extend(self.parallel_notice());
+        next_steps.extend(self.backup_notice());
         Plan {
             summary: format!("{} ({})", input.verb, input.strategy.word()),
-            warnings: cut_short.into_iter().chain(self.other_tag()).chain(self.not_copied()).collect(),
-            next_steps: farewell,
-            limit: input.limit,
+            warnings: interruption
+                .into_iter()
+                .chain(self.image_tag_warning())
+                .chain(self.no_backup_warning())
+                .collect(),
+            next_steps,
+            timeout: input.timeout,
             ..Plan::new(input.verb, input.release, input.observed, steps)
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster::ClusterState;
-use crate::plan::{Action, Impact, Plan, Step};
+use crate::plan::{Action, Plan, Step};
 use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
@@ -15,7 +15,7 @@ pub(crate) fn read_volumes(release: &Release, observed: &ClusterState, pods: &[&
     let create = kubectl::create(&release.target, vec![StdinPart::Text(list)]);
     let title =
         if helpers.len() == 1 { "create a helper pod" } else { &format!("create {} helper pods", helpers.len()) };
-    let step = Step::new(Impact::Modifying, title, "deleted afterwards; no data is changed")
+    let step = Step::changes(title, "deleted afterwards; no data is changed")
         .action(Action::ReadVolumes { create, helpers: names });
     Plan {
         summary: format!("read the volumes of {} through helper pods", pods.join(", ")),

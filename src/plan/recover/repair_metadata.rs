@@ -7,7 +7,7 @@ use super::Recovery;
 use crate::cluster::StatefulSet;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Action, Condition, Impact, Step};
+use crate::plan::{Condition, Step};
 use crate::recovery::metadata_repair::MetadataRepair;
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::StdinPart;
@@ -22,14 +22,14 @@ const KHEPRI_ONLY: Series = Series(4, 3);
 
 impl Recovery<'_> {
     /// Returns all steps that are left. The files on the volumes show how far an earlier run has come.
-    pub(super) fn repaired(&self, repair: &MetadataRepair) -> Vec<Step> {
+    pub(super) fn repair_metadata(&self, repair: &MetadataRepair) -> Vec<Step> {
         let mut steps = vec![self.note()];
         if !self.input.evidence.nodes.iter().all(|node| repair.is_laid(node)) {
             let (inside, outside): (Vec<&String>, Vec<&String>) =
                 repair.nodes().partition(|node| self.runs_damaged(node));
-            steps.extend((!inside.is_empty()).then(|| self.lay_inside(&inside, repair)));
+            steps.extend((!inside.is_empty()).then(|| self.write_flags_in_pods(&inside, repair)));
             steps.push(self.stop_all());
-            steps.extend((!outside.is_empty()).then(|| self.lay_outside(&outside, repair)));
+            steps.extend((!outside.is_empty()).then(|| self.write_flags_on_volumes(&outside, repair)));
         }
         steps.push(self.start_on_khepri());
         if self.input.observed.pods_held_back {
@@ -45,17 +45,16 @@ impl Recovery<'_> {
 
     /// Returns the step that writes the feature flags through brokers that still run. They continue with what they have
     /// in memory, and read the file at their next start.
-    fn lay_inside(&self, nodes: &[&String], repair: &MetadataRepair) -> Step {
+    fn write_flags_in_pods(&self, nodes: &[&String], repair: &MetadataRepair) -> Step {
         let title = format!("feature flag khepri_db on {}", pods(nodes));
-        let step =
-            Step::new(Impact::Modifying, title.clone(), "writes the file feature_flags; the old one stays as *.mqctl");
+        let step = Step::changes(&title, "writes the file feature_flags; the old one stays as *.mqctl");
         let target = self.target;
-        let lay = |step: Step, node: &&String| {
+        let write = |step: Step, node: &&String| {
             let script = recovery::write_feature_flags_script(&self.names.data_dir, node, &repair.file());
             let call = kubectl::exec_script(target, &pod_of(node), &target.container, vec![StdinPart::Text(script)]);
-            step.action(Action::Run(call))
+            step.run(call)
         };
-        nodes.iter().fold(step, lay).done(title)
+        nodes.iter().fold(step, write).done(title)
     }
 
     /// Returns the step that stops all brokers. A broker without its tables does not stop by itself, so it gets a grace
@@ -64,17 +63,17 @@ impl Recovery<'_> {
         let mut none = self.desired.clone();
         none["spec"]["replicas"] = json!(0);
         let detail = format!("sets {} in StatefulSet {}", self.image(), self.names.stateful_set);
-        let step = Step::new(Impact::Modifying, "stop all brokers", detail);
-        self.put_parallel(step, &none)
-            .action(Action::Run(recovery::delete_pods_with_short_grace(self.target, &self.names.pods)))
-            .action(Action::Wait(Condition::Deleted(self.names.pods.clone())))
+        let step = Step::changes("stop all brokers", detail);
+        self.apply_as_parallel(step, &none)
+            .run(recovery::delete_pods_with_short_grace(self.target, &self.names.pods))
+            .wait(Condition::Deleted(self.names.pods.clone()))
             .done("all brokers stopped")
     }
 
     /// Returns the step that writes the feature flags to the volumes of brokers that do not run.
-    fn lay_outside(&self, nodes: &[&String], repair: &MetadataRepair) -> Step {
+    fn write_flags_on_volumes(&self, nodes: &[&String], repair: &MetadataRepair) -> Step {
         let title = format!("the same feature flags on {}", pods(nodes));
-        let step = Step::new(Impact::Modifying, title.clone(), "through helper pods, deleted afterwards");
+        let step = Step::changes(&title, "through helper pods, deleted afterwards");
         let script = |node: &&String| {
             (pod_of(node), recovery::write_feature_flags_script(&self.names.data_dir, node, &repair.file()))
         };
@@ -82,23 +81,22 @@ impl Recovery<'_> {
     }
 
     fn start_on_khepri(&self) -> Step {
-        let step =
-            Step::new(Impact::Modifying, "start all brokers", format!("StatefulSet {}", self.names.stateful_set));
-        self.put_parallel(step, &self.desired).done("all brokers started")
+        let step = Step::changes("start all brokers", format!("StatefulSet {}", self.names.stateful_set));
+        self.apply_as_parallel(step, &self.desired).done("all brokers started")
     }
 
     /// Adds the actions that apply the StatefulSet. It is recreated if `podManagementPolicy` has to change, which is
     /// immutable. It is also recreated if an earlier force boot has left out ordinals: they are not Helm's field, so an
     /// apply would keep them.
-    fn put_parallel(&self, step: Step, manifest: &Value) -> Step {
+    fn apply_as_parallel(&self, step: Step, manifest: &Value) -> Step {
         let target = self.target;
         let may_stay = |set: &StatefulSet| set.parallel && set.spec.ordinals.is_none();
         if self.input.observed.stateful_set.as_ref().is_some_and(may_stay) {
-            return step.action(Action::Run(self.put(manifest)));
+            return step.run(self.apply(manifest));
         }
-        step.action(Action::Run(recovery::delete_statefulset_keep_pods(target, &self.names.stateful_set)))
-            .action(Action::Run(self.put(manifest)))
-            .action(Action::RunIgnoringErrors(self.mark()))
+        step.run(recovery::delete_statefulset_keep_pods(target, &self.names.stateful_set))
+            .run(self.apply(manifest))
+            .try_run(self.mark())
     }
 
     pub(super) fn image(&self) -> String {
@@ -107,7 +105,7 @@ impl Recovery<'_> {
 
     /// Returns a warning if the profile still has the image of the refused upgrade, because the next upgrade would try
     /// it again.
-    pub(super) fn other_tag(&self) -> Option<String> {
+    pub(super) fn image_tag_warning(&self) -> Option<String> {
         self.input.way.repair.as_ref()?;
         let (image, tag) = (self.image(), &self.input.release.profile.image.tag);
         let text = format!(

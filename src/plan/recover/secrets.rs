@@ -4,7 +4,8 @@
 use super::Recovery;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Action, Impact, Step, credentials_secret, replaced_secrets};
+use crate::plan::credentials_secret::CredentialsSecret;
+use crate::plan::{Action, Step, replaced_secrets};
 use crate::tools::secret::KEYS;
 use crate::tools::target::Target;
 use crate::tools::{kubectl, process};
@@ -24,13 +25,11 @@ impl Recovery<'_> {
             return Ok(None);
         }
         let title = format!("Secret {}", missing.join(", "));
-        let step = Step::new(Impact::Modifying, format!("restore {title}"), "pods cannot start without it");
+        let step = Step::changes(format!("restore {title}"), "pods cannot start without it");
         let apply = |secret: &String| Action::Run(kubectl::apply(target, self.secret_named(secret)));
-        let step = missing.iter().map(apply).fold(step, Step::action).done(format!("{title} restored"));
-        Ok(Some(match self.noted_outgoing() {
-            Some(note) => step.action(note),
-            None => step,
-        }))
+        let mut step = missing.iter().map(apply).fold(step, Step::action).done(format!("{title} restored"));
+        step.actions.extend(self.noted_outgoing());
+        Ok(Some(step))
     }
 
     /// Returns the action that notes the restored Secrets of the chart. The next upgrade replaces them by mqctl's own
@@ -58,8 +57,7 @@ impl Recovery<'_> {
     fn secret_named(&self, secret: &str) -> Vec<process::StdinPart> {
         let mut release = self.input.release.clone();
         secret.clone_into(&mut release.names.secret);
-        let tag = self.input.observed.image_tag().unwrap_or(&release.profile.image.tag);
-        credentials_secret::Object { release: &release, tag, next: None, ahead: None }.manifest()
+        CredentialsSecret::new(&release, self.input.observed).manifest()
     }
 
     /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.

@@ -4,7 +4,7 @@
 use super::Recovery;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Action, Impact, Step};
+use crate::plan::Step;
 use crate::tools::kubectl::recovery;
 
 /// The time limit in seconds. RabbitMQ's copy of a large volume may have to be restored.
@@ -21,7 +21,7 @@ impl Recovery<'_> {
     ///
     /// # Errors
     /// The user does not want helper pods.
-    pub(super) fn unlocked(&self) -> Result<Option<Step>, Failure> {
+    pub(super) fn remove_upgrade_locks(&self) -> Result<Option<Step>, Failure> {
         let locked: Vec<String> = self.names.pods.iter().filter(|pod| self.is_locked(pod)).cloned().collect();
         if locked.is_empty() {
             return Ok(None);
@@ -39,15 +39,11 @@ impl Recovery<'_> {
             (pod.clone(), recovery::remove_upgrade_lock(&self.names.data_dir, &self.input.evidence.name_of(pod)))
         };
         let detail = "an interrupted schema upgrade left it, and it prevents each start; RabbitMQ's backup stays";
-        let step = Step::new(Impact::Modifying, format!("remove the lock file on {}", locked.join(", ")), detail);
+        let step = Step::changes(format!("remove the lock file on {}", locked.join(", ")), detail);
         let step = self.run_in_helper_pods(step, &locked.iter().map(script).collect::<Vec<_>>(), TO_UNLOCK);
         // The new pods start at once. The old ones would wait for the end of their back-off.
         let again: Vec<String> = locked.iter().filter(|pod| self.input.way.first.contains(pod)).cloned().collect();
-        let step = if again.is_empty() {
-            step
-        } else {
-            step.action(Action::Run(recovery::delete_pods_and_wait(self.target, &again)))
-        };
+        let step = self.delete_pods(step, &again);
         Ok(Some(step.done(format!("lock file removed on {}", locked.join(", ")))))
     }
 }

@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::install::log_in;
-use super::{Action, Condition, Plan, Step, credentials_secret, delete};
+use super::{Action, Condition, Plan, Step, delete};
 use crate::cluster::ClusterState;
 use crate::cluster::probe_login::{self, PasswordDelivery, ProbeLogin};
 use crate::credentials::rotation::Next;
+use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
 use crate::tools::process::CommandSpec;
 use crate::tools::secret::SecretKind;
@@ -31,9 +32,9 @@ pub struct RotationInput<'a> {
     /// The secrets file, if the secret is stored there.
     pub file: Option<PathBuf>,
     /// The path for a backup of the secrets file, if there is to be one.
-    pub aside: Option<PathBuf>,
+    pub backup: Option<PathBuf>,
     /// The time limit for the boot.
-    pub limit: Duration,
+    pub timeout: Duration,
 }
 
 /// Plans a rotation, or the rest of an interrupted one.
@@ -102,7 +103,7 @@ fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
             Next::NotYetApplied => format!("the brokers get it when they start: mqctl install {name}"),
             _ => format!("the {what} is rotated.     mqctl credentials show {name} --reveal"),
         }],
-        limit: input.limit,
+        timeout: input.timeout,
         ..Plan::new("credentials rotate", input.release, input.observed, steps)
     }
 }
@@ -136,12 +137,10 @@ fn generated(input: &RotationInput<'_>, step: Step) -> Step {
 }
 
 /// Returns the step that writes mqctl's Secret. `with_next`: it also contains the new secret. `ahead`: see
-/// [`credentials_secret::Object::ahead`].
+/// [`CredentialsSecret::ahead`].
 fn write_secret(input: &RotationInput<'_>, detail: &str, with_next: bool, ahead: Option<&[String]>) -> Step {
-    let RotationInput { release, observed, what, .. } = *input;
-    let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
-    let next = with_next.then(|| what.next());
-    credentials_secret::Object { release, tag, next, ahead }.write(detail)
+    let next = with_next.then(|| input.what.next());
+    CredentialsSecret { next, ahead, ..CredentialsSecret::new(input.release, input.observed) }.write(detail)
 }
 
 /// Returns the command that changes the password in the broker, and the step for it. Open connections stay open,
@@ -162,7 +161,7 @@ fn activate(input: &RotationInput<'_>) -> Step {
     };
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let mut step = Step::changes(&*name, format!("the new {what} replaces the old one"));
-    if let Some(copy) = input.aside.clone() {
+    if let Some(copy) = input.backup.clone() {
         step = step.action(Action::BackUpSecretsFile { file: file.clone(), copy });
     }
     step.action(action).done(format!("{name} rewritten"))
@@ -174,7 +173,7 @@ fn finish(input: &RotationInput<'_>) -> Step {
 
 fn start(input: &RotationInput<'_>) -> Step {
     let count = input.release.profile.replicas;
-    let detail = format!("with the new cookie, up to {}", format_duration(input.limit));
+    let detail = format!("with the new cookie, up to {}", format_duration(input.timeout));
     Step::changes("start all brokers", detail)
         .run(kubectl::scale(&input.release.target, count))
         .wait(Condition::AllReady)

@@ -24,7 +24,7 @@ use super::{RotationInput, activate, finish, generated, new_secret, write_secret
 use crate::cluster::Pod;
 use crate::cluster::probe_login::PasswordDelivery;
 use crate::plan::install::log_in;
-use crate::plan::{Action, Condition, Step, recover};
+use crate::plan::{Condition, Step, recover};
 use crate::tools::kubectl::{self, restart};
 use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::secret::SecretKind;
@@ -97,8 +97,8 @@ fn restart(input: &RotationInput<'_>, pod: &str, condition: Condition) -> Step {
 
 fn refresh(input: &RotationInput<'_>, file: &str) -> Step {
     let mut step = Step::changes("update the password files", "in all pods, without a restart")
-        .action(Action::RunIgnoringErrors(restart::refresh_secret_mounts(&input.release.target)))
-        .action(Action::RunIgnoringErrors(restart::untouch_pods(&input.release.target)))
+        .try_run(restart::refresh_secret_mounts(&input.release.target))
+        .try_run(restart::untouch_pods(&input.release.target))
         .done("password files updated");
     for pod in &input.release.names.pods {
         step = step.wait(Condition::Succeeds(has_new_password(input, pod, file)));

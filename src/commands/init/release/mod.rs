@@ -103,9 +103,7 @@ impl ReleaseSnapshot {
             revision,
         })
     }
-}
 
-impl ReleaseSnapshot {
     /// Returns the command that downloads the chart of the release.
     pub(crate) fn chart_pull_command(&self) -> String {
         let (name, version) = chart::split_title(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));

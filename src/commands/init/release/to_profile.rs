@@ -47,13 +47,13 @@ pub(crate) fn to_profile(
     let (bare, dialect) = with_chart(reading, &answers, chart)?;
     let answers = with_user(reading, answers, &bare)?;
     let mut values = reading.values.clone();
-    let taken = take_out(&mut values, &bare, known);
+    let taken = extract_secrets(&mut values, &bare, known);
     bare.chart.contents().remove_defaults(&mut values);
     let unread = leave_out_unread(&mut values, &bare);
     parallel(reading, &bare, &mut values);
-    let answers = answers.with_release(ImportedRelease { values, ..is_made_by(reading, chart, dialect) });
-    let draft = answers.draft(chart.profile, chart.look).map_err(|error| unsayable(reading, &error))?;
-    agree(reading, &draft.profile)?;
+    let answers = answers.with_release(ImportedRelease { values, ..imported_release(reading, chart, dialect) });
+    let draft = answers.draft(chart.profile, chart.look).map_err(|error| invalid_profile(reading, &error))?;
+    require_same_chart(reading, &draft.profile)?;
     let warnings = warnings(reading, &taken).into_iter().chain(unread).collect();
     Ok(ImportedProfile { warnings, vault: taken.vault, draft })
 }
@@ -71,8 +71,8 @@ fn fields(reading: &ReleaseSnapshot, answers: InitAnswers) -> InitAnswers {
         (InitField::Class, claim.storage_class_name),
         (InitField::Size, claim.resources.request("storage").map(str::to_owned)),
     ];
-    let given = texts.into_iter().filter_map(|(field, text)| Some((field, text?)));
-    given.fold(answers, |answers, (field, text)| answers.with(field, text))
+    let present = texts.into_iter().filter_map(|(field, text)| Some((field, text?)));
+    present.fold(answers, |answers, (field, text)| answers.with(field, text))
 }
 
 /// Returns the number of replicas. If the StatefulSet is scaled to zero, the number in Helm's manifest counts.
@@ -86,7 +86,7 @@ fn claim(reading: &ReleaseSnapshot) -> Option<&ClaimTemplate> {
     chart::data_claim(&reading.live, chart::broker(&reading.live, Image::REPOSITORY)?)
 }
 
-fn is_made_by(reading: &ReleaseSnapshot, chart: &Chart<'_>, dialect: Option<ChartFamily>) -> ImportedRelease {
+fn imported_release(reading: &ReleaseSnapshot, chart: &Chart<'_>, dialect: Option<ChartFamily>) -> ImportedRelease {
     let version = chart::split_title(&reading.revision.chart).map_or("", |(_, version)| version);
     ImportedRelease {
         release: reading.release.clone(),
@@ -103,8 +103,9 @@ fn with_chart(
     answers: &InitAnswers,
     chart: &Chart<'_>,
 ) -> Result<(Profile, Option<ChartFamily>), Failure> {
-    let of =
-        |dialect| answers.clone().with_release(is_made_by(reading, chart, dialect)).draft(chart.profile, chart.look);
+    let of = |dialect| {
+        answers.clone().with_release(imported_release(reading, chart, dialect)).draft(chart.profile, chart.look)
+    };
     let first = match of(None) {
         Ok(draft) => return Ok((draft.profile, None)),
         Err(error) => error,
@@ -115,7 +116,7 @@ fn with_chart(
         None if first.mistakes.iter().any(|mistake| mistake.path == "chart.dialect") => {
             Err(unknown_chart(reading, chart.profile))
         }
-        _ => Err(unsayable(reading, &first)),
+        _ => Err(invalid_profile(reading, &first)),
     }
 }
 
@@ -131,7 +132,7 @@ fn unknown_chart(reading: &ReleaseSnapshot, profile: &Path) -> Failure {
         .hint(format!("mqctl credentials adopt {name}   # then mqctl plan {name}"))
 }
 
-fn unsayable(reading: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {
+fn invalid_profile(reading: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {
     let lines: Vec<String> = error.mistakes.iter().map(|m| format!("  {:<20}  {}", m.path, m.message)).collect();
     let text = format!("mqctl cannot describe `{}` in a profile\n{}", reading.release, lines.join("\n"));
     let failure = Failure::before_changes(ExitCode::Mismatch, text);
@@ -159,10 +160,10 @@ fn first_user<'a>(reading: &'a ReleaseSnapshot, bare: &Profile) -> Option<&'a st
     if let Some((path, _)) = own.iter().find(|(_, field)| *field == InitField::Username.path()) {
         return named(path);
     }
-    let (path, nobody) = bare.chart.other_user()?;
+    let (path, default_user) = bare.chart.other_user()?;
     // If the user is in a Secret, the values do not contain the name.
     let in_a_secret = own.iter().any(|(own, _)| own.ends_with(&["user", "secretKey"]) && named(own).is_some());
-    named(path).or_else(|| (!in_a_secret).then_some(nobody))
+    named(path).or_else(|| (!in_a_secret).then_some(default_user))
 }
 
 fn other_user(reading: &ReleaseSnapshot, user: &str, flag: &str) -> Failure {
@@ -171,7 +172,7 @@ fn other_user(reading: &ReleaseSnapshot, user: &str, flag: &str) -> Failure {
 }
 
 /// Removes the values that mqctl sets itself, and all secrets. Cookie and password are next to their Secret's name.
-fn take_out(values: &mut Map<String, Value>, bare: &Profile, known: &[&SecretStore]) -> ExtractedSecrets {
+fn extract_secrets(values: &mut Map<String, Value>, bare: &Profile, known: &[&SecretStore]) -> ExtractedSecrets {
     let own = bare.chart.own_values();
     let credentials = own.iter().filter(|(_, field)| *field == "credentials");
     let holders: Vec<&in_values::Path<'_>> = credentials.filter_map(|(path, _)| Some(path.split_last()?.1)).collect();
@@ -187,12 +188,12 @@ fn take_out(values: &mut Map<String, Value>, bare: &Profile, known: &[&SecretSto
 fn leave_out_unread(values: &mut Map<String, Value>, bare: &Profile) -> Vec<String> {
     let all = Value::Object(values.clone());
     let holds = |path: &&[&str]| path.iter().try_fold(&all, |at, key| at.get(*key)).is_some();
-    let there: Vec<_> = bare.chart.ignored_values().into_iter().filter(holds).collect();
-    for path in &there {
+    let existing: Vec<_> = bare.chart.ignored_values().into_iter().filter(holds).collect();
+    for path in &existing {
         remove(values, path);
     }
-    let said = |path: &&[&str]| format!("`values.{}` was left out: this chart ignores it", path.join("."));
-    there.iter().map(said).collect()
+    let warning = |path: &&[&str]| format!("`values.{}` was left out: this chart ignores it", path.join("."));
+    existing.iter().map(warning).collect()
 }
 
 /// Keeps a StatefulSet parallel that was recreated as `Parallel` outside Helm.
@@ -203,7 +204,7 @@ fn parallel(reading: &ReleaseSnapshot, bare: &Profile, values: &mut Map<String, 
 }
 
 /// Checks that the release was made by this chart, and that its objects have the names that mqctl expects.
-fn agree(reading: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
+fn require_same_chart(reading: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
     let chart = &reading.revision.chart;
     let refuse = |text: String| Failure::before_changes(ExitCode::Mismatch, text);
     if !profile.uses_chart(chart) {
@@ -212,10 +213,10 @@ fn agree(reading: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
     }
     let names = profile.names();
     let set = reading.live.metadata.name.as_str();
-    let there = claim(reading).map(|claim| format!("{}-{set}-0", claim.metadata.name));
+    let existing = claim(reading).map(|claim| format!("{}-{set}-0", claim.metadata.name));
     let expected = names.claims.first().cloned();
-    if names.stateful_set != set || there.as_ref().is_some_and(|there| Some(there) != expected.as_ref()) {
-        let found = there.map_or_else(String::new, |claim| format!(" with the claim `{claim}`"));
+    if names.stateful_set != set || existing.as_ref().is_some_and(|existing| Some(existing) != expected.as_ref()) {
+        let found = existing.map_or_else(String::new, |claim| format!(" with the claim `{claim}`"));
         let text = format!(
             "`{}` has StatefulSet `{set}`{found}, but mqctl expects `{}` with the claim `{}` for this chart",
             reading.release,
