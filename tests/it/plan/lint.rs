@@ -328,3 +328,9 @@ fn rejects_a_chart_that_does_not_render() {
     run.assert_unchanged();
     assert!(run.stderr.contains("nothing was changed"), "{run}");
 }
+
+#[test]
+fn reports_a_malformed_statefulset() {
+    let warnings = changed("StatefulSet", |set| set["spec"]["replicas"] = "three".into());
+    assert!(matches!(warnings[..], [(ErrorCode::Admission, _)]), "{warnings:?}");
+}
