@@ -5,6 +5,7 @@ Volumes: a default StorageClass `standard`, whose volumes are folders in FOLDER,
 removed with the claim; and `small`, whose volumes are the folders in SMALL, which can become full: one that is used is emptied and
 given again. Addresses: PREFIX.1, PREFIX.2, ... for Services of type LoadBalancer. It looks twice a second and keeps no state.
 """
+import http.client
 import json
 import os
 import re
@@ -12,26 +13,37 @@ import shutil
 import ssl
 import sys
 import time
-import urllib.error
-import urllib.request
 
 PROVISIONER = "e2e.local/path"
 CLASSES, VOLUMES, CLAIMS = "/apis/storage.k8s.io/v1/storageclasses", "/api/v1/persistentvolumes", "/api/v1/persistentvolumeclaims"
 
 
+class Conflict(Exception):
+    """Another writer was first."""
+
+
 class Api:
+    """Keeps one connection open: a TLS handshake for each request takes a tenth of a core."""
+
     def __init__(self, kubeconfig, ca):
         with open(kubeconfig) as file:
             text = file.read()
-        self.server, self.token = re.search(r'server: "([^"]+)"', text)[1], re.search(r"token: (\w+)", text)[1]
-        self.tls = ssl.create_default_context(cafile=ca)
+        server, self.token = re.search(r'server: "https://([^"]+)"', text)[1], re.search(r"token: (\w+)", text)[1]
+        self.connection = http.client.HTTPSConnection(server, timeout=5, context=ssl.create_default_context(cafile=ca))
 
     def call(self, path, body=None, method=None, kind="application/json"):
         data = None if body is None else json.dumps(body).encode()
         headers = {"Authorization": "Bearer " + self.token, "Content-Type": kind}
-        request = urllib.request.Request(self.server + path, method=method, data=data, headers=headers)
-        with urllib.request.urlopen(request, context=self.tls, timeout=5) as answer:
-            return json.load(answer)
+        try:
+            self.connection.request(method or ("POST" if data else "GET"), path, data, headers)
+            answer = self.connection.getresponse()
+            text = answer.read()
+        except Exception:
+            self.connection.close()  # the next request connects again
+            raise
+        if answer.status >= 400:
+            raise Conflict() if answer.status == 409 else RuntimeError(answer.status, text[:300])
+        return json.loads(text)
 
     def items(self, path):
         return self.call(path)["items"]
@@ -133,10 +145,8 @@ def attempt(task, *arguments):
     try:
         task(*arguments)
         return True
-    except urllib.error.HTTPError as error:
-        if error.code == 409:
-            return True
-        print(task.__name__, error, error.read()[:300], flush=True)
+    except Conflict:
+        return True
     except Exception as error:  # the API server may be restarting; a claim may lack a field for a moment
         print(task.__name__, repr(error), flush=True)
     return False
