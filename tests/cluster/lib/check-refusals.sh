@@ -5,9 +5,9 @@ check_refusals() {
   local up=("$here/up" --name mqcheck) prepare=(env "MQCTL_E2E_CACHE=$WORK/empty" "$here/prepare")
   expect "not root: one sentence" refuses "not root: " with_program id 'echo 1000' "${up[@]}"
   expect "not Linux: one sentence" refuses "this is Darwin: the test cluster needs Linux" with_program uname 'echo Darwin' "${up[@]}"
-  expect "too little disk: one sentence" refuses "too little disk for building Kubernetes: " on_small_disk "$here/prepare"
+  expect "too little disk: one sentence" refuses "too little disk for " on_small_disk "$here/prepare"
   expect "a missing tool: its package is named" refuses "apt-get install iproute2" without_program ip "${up[@]}"
-  expect "no Go: one sentence" refuses "Go is missing: " without_program go "${prepare[@]}"
+  expect "no Go: one sentence" refuses "Go is missing: " without_program go env MQCTL_E2E_FROM_SOURCE=1 "${prepare[@]}"
   expect "no C compiler: its package is named" refuses "apt-get install gcc" without_program gcc "${prepare[@]}"
   expect "a folder that the cluster would hide: one sentence" refuses "would be hidden" env MQCTL_E2E_STATE=/run/mqcheck "${up[@]}"
   expect "a wrong option: exit code 2" exits_with 2 "$here/up" --noodles 3

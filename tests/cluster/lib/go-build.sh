@@ -10,7 +10,7 @@ go_build() { # FOLDER OUT LINKER_FLAG...
   (cd "$1" && go build "${GO_FLAGS[@]}" -ldflags "-s -w ${*:3}" -o "$2" .)
 }
 
-build_helm() { # MAJOR VERSION OUT : the helm of that version, as helmMAJOR, and in bin/ under its own name
+build_helm() { # MAJOR VERSION OUT : the helm of that version, as OUT/bin/helm
   local module=helm.sh/helm/v$1 flags kube
   kube=$(cd / && awk '$1 == "k8s.io/client-go" {split($2, v, "."); print v[2]}' "$(go mod download -json "$module@v$2" | jq -r .GoMod)")
   flags="-s -w -X $module/internal/version.version=v$2 -X $module/internal/version.gitTreeState=clean"
@@ -20,5 +20,4 @@ build_helm() { # MAJOR VERSION OUT : the helm of that version, as helmMAJOR, and
     done
   fi
   (cd / && GOBIN=$3/bin go install "${GO_FLAGS[@]}" -ldflags "$flags" "$module/cmd/helm@v$2")
-  ln "$3/bin/helm" "$3/helm$1"
 }

@@ -2,15 +2,20 @@
 # The parts that a cluster is made of. Each lies in the cache under a hash of what it was made from, so a changed version or source
 # file gives a new folder, and a folder that is there is whole (it is built as FOLDER.new and renamed at its end).
 
-PARTS=(debian kube coredns helm4 helm3 pause rabbitmq-trixie rabbitmq-sid rabbitmq-bookworm images shellcheck)
+if [ "${MQCTL_E2E_MINIMAL:-}" = 1 ]; then # only what the demo needs
+  RABBITMQ_PARTS=(rabbitmq-sid) TEST_TOOLS=()
+else
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
+fi
+PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
 SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
   case $1 in
     debian | shellcheck) echo lib/debian-packages.sh ;;
-    kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh" ;;
-    helm3 | helm4) echo "lib/go-build.sh" ;;
+    kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
+    helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
     images) echo image/import-images ;;
@@ -20,7 +25,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
 part_needs() { # PART : the parts that it takes something out of
   case $1 in
     rabbitmq-*) echo debian ;;
-    images) echo debian pause rabbitmq-trixie rabbitmq-sid rabbitmq-bookworm ;;
+    images) echo debian pause "${RABBITMQ_PARTS[@]}" ;;
   esac
 }
 
@@ -32,7 +37,7 @@ part_key() { # PART : sets KEYS[PART]; the key of `images` holds those of its pa
   fi
   # shellcheck disable=SC2046  # a list of names without blanks
   KEYS[$1]=$(cd "$SOURCES" && {
-    echo "$1 $needed $(uname -m) $(os_release VERSION_CODENAME)"
+    echo "$1 $needed $(uname -m) $(os_release VERSION_CODENAME)${MQCTL_E2E_FROM_SOURCE:-}"
     find "parts/$1" $(part_files "$1") -type f -print0 | sort -z | xargs -0 sha256sum
   } | sha256sum | cut -c1-12)
 }

@@ -29,7 +29,7 @@ need_tools() { # TOOL...
 }
 
 need_go() { # the newest module asks for 1.26; an older Go that may fetch a newer toolchain will do so by itself
-  command -v go >/dev/null || die "Go is missing: Kubernetes and Helm are built here" "install Go 1.26 or later" "$ELSEWHERE"
+  command -v go >/dev/null || die "Go is missing: Kubernetes and Helm are built here" "install micromamba, or Go 1.26 or later" "$ELSEWHERE"
   local minor
   minor=$(go env GOVERSION | sed -n 's/^go1\.\([0-9]*\).*/\1/p')
   [ "${minor:-0}" -ge 26 ] && return
@@ -68,7 +68,12 @@ preflight_up() {
 preflight_prepare() { # PART... : the parts to be made
   need_linux && need_debian && need_tools apt-get dpkg flock
   [ "$*" = shellcheck ] && return
-  need_root && need_tools gcc python3 perl jq curl unshare setpriv && need_go && need_visible "$CACHE" MQCTL_E2E_CACHE
+  need_root && need_tools gcc python3 perl jq curl unshare setpriv && need_visible "$CACHE" MQCTL_E2E_CACHE
+  if can_download; then
+    need_disk "$CACHE" 4000 "the missing parts"
+    return
+  fi
+  need_go
   case " $* " in
     *" kube "*) need_disk "$CACHE" 10000 "building Kubernetes" ;;
     *) need_disk "$CACHE" 4000 "the missing parts" ;;
