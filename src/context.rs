@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::settings::ProfileKeys;
 use crate::chart::{self, refusal};
 use crate::cli::{Color, Globals, Output};
 use crate::error::Failure;
@@ -35,8 +36,8 @@ pub(crate) struct Context {
     home: Option<PathBuf>,
     kubeconfig: OnceLock<Kubeconfig>,
     pub(crate) known: OnceLock<KnownCluster>,
-    /// The chart family, the number of replicas and the target of the profile that was loaded.
-    loaded: OnceLock<(&'static str, usize, Target)>,
+    /// The keys, the number of replicas and the target of the profile that was loaded.
+    loaded: OnceLock<(ProfileKeys, usize, Target)>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: the environment is read here")]
@@ -101,7 +102,7 @@ impl Context {
             self.read_names(&mut profile, &target)?;
             target = self.target(&profile)?;
         }
-        self.loaded.set((profile.chart_family(), profile.replicas as usize, target.clone())).ok();
+        self.loaded.set((profile.keys(), profile.replicas as usize, target.clone())).ok();
         self.require_known_cluster(&profile)?;
         Ok(Release::new(profile, target))
     }
@@ -145,9 +146,8 @@ impl Context {
     /// Replaces the hints of an error if the cluster rejected an object and the error says what the cluster accepts.
     /// The new hint says what to change.
     pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
-        if let (Some((family, replicas, target)), Some(failure)) = (self.loaded.get(), error.downcast_mut::<Failure>())
-        {
-            refusal::advise(failure, family, *replicas, target);
+        if let (Some((keys, replicas, target)), Some(failure)) = (self.loaded.get(), error.downcast_mut::<Failure>()) {
+            refusal::advise(failure, *keys, *replicas, target);
         }
         error
     }
@@ -226,9 +226,12 @@ impl Context {
         self.kubeconfig.get_or_init(|| Kubeconfig::read(&self.kubeconfigs()))
     }
 
-    /// Returns the names of all contexts in the kubeconfig.
+    /// Returns the names of all contexts in the kubeconfig. The current context is the first one.
     pub(crate) fn contexts(&self) -> Vec<String> {
-        self.kubeconfig().contexts()
+        let current = self.kubeconfig().current_context();
+        let mut contexts = self.kubeconfig().contexts();
+        contexts.sort_by_key(|name| Some(name) != current.as_ref());
+        contexts
     }
 
     /// Checks that the `context` of the profile leads to the same cluster as before. Several clusters may have a

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::families::table::Path;
+use crate::chart::families::table::{BUILTIN_SHORTCUTS, Path, ShortcutValues};
 use crate::chart::{
     BUILTIN_VERSION, ChartFamily, Contents, CustomChart, ExternalChart, VALUES_DIGEST, ValuesLayout, builtin_contents,
     builtin_digest,
@@ -12,7 +12,7 @@ use crate::tools::secret::SecretKind;
 /// The chart of a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartRef {
-    /// The chart that is embedded in mqctl.
+    /// The chart that is embedded in mqctl, or the copy of it in `Profile::exported`.
     Builtin,
     /// An external chart, on this computer or remote.
     External(ExternalChart),
@@ -42,6 +42,14 @@ impl ChartRef {
     /// Returns `None` for the built-in chart and for a custom chart.
     pub(crate) fn family(&self) -> Option<ChartFamily> {
         self.external()?.family()
+    }
+
+    /// Returns `None` for a custom chart, because mqctl does not know its values.
+    pub(crate) fn shortcuts(&self) -> Option<&'static ShortcutValues> {
+        match self {
+            Self::Builtin => Some(&BUILTIN_SHORTCUTS),
+            Self::External(chart) => Some(&chart.family()?.table().shortcuts),
+        }
     }
 
     /// Returns the chart if it belongs to no known family.

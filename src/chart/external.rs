@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::POLICY;
 use super::custom::steps;
 use super::default_values::{Contents, family_defaults};
+use super::exported::{BUILTIN_NAME, folder_digest};
 use super::families::table::ForceBoot;
 use super::families::{ChartFamily, ProfileField, ValuesLayout};
 use super::reference::ChartLocation;
@@ -119,6 +120,8 @@ pub struct ChartMetadata {
     pub dialect: Option<ChartFamily>,
     /// The error of Helm if the metadata had to be inferred from the reference.
     pub metadata_error: Option<String>,
+    /// The digest of the files, if the chart is a folder with a copy of the built-in chart.
+    pub exported_digest: Option<String>,
     pub contents: Contents,
 }
 
@@ -134,6 +137,7 @@ impl ChartMetadata {
             version,
             dialect: ChartFamily::detect_from_chart(chart_yaml, &contents.defaults),
             metadata_error: None,
+            exported_digest: None,
             contents,
         })
     }
@@ -152,10 +156,14 @@ pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Value::Null),
         content => content.map_err(|error| unreadable(file, &error)),
     };
-    ChartMetadata::read(
+    let mut metadata = ChartMetadata::read(
         &chart_yaml,
         Contents { defaults: read_optional("values.yaml")?, schema: read_optional("values.schema.json")? },
-    )
+    )?;
+    if metadata.name == BUILTIN_NAME {
+        metadata.exported_digest = Some(folder_digest(path).map_err(|error| error.to_string())?);
+    }
+    Ok(metadata)
 }
 
 /// Returns the first document of a YAML text, or null if it has none.

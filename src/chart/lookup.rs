@@ -136,7 +136,7 @@ pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, Lo
 /// Returns why the family of the chart is unclear. The chart's default values must show a family, and the reference
 /// must not name another one. If the profile names the family, nothing is unclear.
 fn family_ambiguity(request: &ChartRequest, metadata: &ChartMetadata) -> Option<String> {
-    if request.declared.is_some() {
+    if request.declared.is_some() || metadata.exported_digest.is_some() {
         return None;
     }
     let by_name = request.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);

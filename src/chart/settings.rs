@@ -128,8 +128,27 @@ const FAMILIES: [(&str, Values); 5] = [
     ),
 ];
 
-fn path(family: &str, place: Place) -> Option<Path> {
-    let own = FAMILIES.iter().find(|(word, _)| *word == family).map(|(_, values)| *values);
+/// Decides which keys a hint names. A profile with `resources` or `configuration` at its top level must not set the same
+/// under `values:`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProfileKeys {
+    pub(crate) family: &'static str,
+    pub(crate) has_resources: bool,
+    pub(crate) has_configuration: bool,
+}
+
+#[cfg(test)]
+pub(crate) fn family_keys(family: &'static str) -> ProfileKeys {
+    ProfileKeys { family, has_resources: false, has_configuration: false }
+}
+
+fn path(keys: ProfileKeys, place: Place) -> Option<Path> {
+    match place {
+        Resources if keys.has_resources => return Some(&["resources"]),
+        Configuration if keys.has_configuration => return Some(&["configuration"]),
+        _ => {}
+    }
+    let own = FAMILIES.iter().find(|(word, _)| *word == keys.family).map(|(_, values)| *values);
     let all = own.unwrap_or_default().iter().chain(COMMON);
     // The values of a chart of no known family are unknown here. Only the fields of the profile can be used.
     let mut known = all.filter(|(_, path)| own.is_some() || path[0] != "values");
@@ -137,16 +156,16 @@ fn path(family: &str, place: Place) -> Option<Path> {
 }
 
 /// Returns the name of the value that sets this place, such as `values.configuration`.
-pub(crate) fn name(family: &str, place: Place) -> String {
-    path(family, place).map_or_else(|| place.field().to_owned(), |path| path.join("."))
+pub(crate) fn name(keys: ProfileKeys, place: Place) -> String {
+    path(keys, place).map_or_else(|| place.field().to_owned(), |path| path.join("."))
 }
 
 /// Returns the lines for the profile that apply these settings, such as `values: {resources: {limits: {cpu: 1}}}`. If
 /// no value of the chart is known for a setting, the text names the field of Kubernetes or RabbitMQ.
-pub(crate) fn lines(family: &str, settings: &[Setting]) -> String {
+pub(crate) fn lines(keys: ProfileKeys, settings: &[Setting]) -> String {
     let (mut profile, mut others) = (json!({}), Vec::new());
     for Setting { place, below, value } in settings {
-        let path = path(family, *place);
+        let path = path(keys, *place);
         if path == Some(ALWAYS) {
             continue;
         }
@@ -199,11 +218,11 @@ mod tests {
         let user = Setting::new(User, &["runAsUser"], Value::Null);
         let group = Setting::new(Pod, &["fsGroup"], Value::Null);
         assert_eq!(
-            lines("builtin", &[user.clone(), group.clone(), cpu()]),
+            lines(family_keys("builtin"), &[user.clone(), group.clone(), cpu()]),
             "values: {podSecurityContext: {fsGroup: null, runAsUser: null}, resources: {limits: {cpu: 500m}}}"
         );
         assert_eq!(
-            lines("bitnami", &[user, group]),
+            lines(family_keys("bitnami"), &[user, group]),
             "values: {containerSecurityContext: {runAsUser: null}, podSecurityContext: {fsGroup: null}}"
         );
     }
@@ -212,7 +231,7 @@ mod tests {
     fn names_a_field_without_a_value() {
         let escalation = Setting::new(Container, &["allowPrivilegeEscalation"], false);
         let named = "this chart's value for securityContext.allowPrivilegeEscalation: false";
-        assert_eq!(lines("stable", &[escalation]), named);
-        assert_eq!(lines("custom", &[cpu()]), "this chart's value for resources.limits.cpu: 500m");
+        assert_eq!(lines(family_keys("stable"), &[escalation]), named);
+        assert_eq!(lines(family_keys("custom"), &[cpu()]), "this chart's value for resources.limits.cpu: 500m");
     }
 }

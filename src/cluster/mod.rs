@@ -39,6 +39,7 @@ mod readable;
 mod scaled_to_zero;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tls_secret;
 mod volume_claim;
 
 /// Whether an object exists. `Unknown` if the user lacks the permission to read it.

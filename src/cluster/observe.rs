@@ -189,7 +189,11 @@ pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Optio
 }
 
 /// Fetches one object by its name, such as `secret/q`.
-fn fetch_object<T: DeserializeOwned>(tools: &CommandRunner, target: &Target, name: String) -> Result<Option<T>> {
+pub(super) fn fetch_object<T: DeserializeOwned>(
+    tools: &CommandRunner,
+    target: &Target,
+    name: String,
+) -> Result<Option<T>> {
     let reply = tools.run(&kubectl::get(target, &[name]), &SecretStore::default())?;
     if reply.success() {
         Ok(objects::read_all(&reply)?.pop())

@@ -23,7 +23,9 @@ fn to_text(args: &Export, written: bool) -> String {
     let verb = if written { "written" } else { "would be written" };
     let folder = args.folder.display();
     let count = chart::files().len();
-    format!("chart {BUILTIN_VERSION} {verb} to {folder}: {count} files; README.md lists the requirements")
+    format!(
+        "chart {BUILTIN_VERSION} {verb} to {folder}: {count} files; README.md lists the requirements\nto use it, set `chart.ref` to this folder, relative to the profile"
+    )
 }
 
 fn to_json(args: &Export, written: bool) -> String {

@@ -31,12 +31,17 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
     require_brokers(&input.release.profile, input.observed)?;
-    let steps: Vec<Step> = apply(input)?.into_iter().chain(reach(input)).collect();
+    let mut service = apply(input)?;
+    if input.release.profile.expose.is_none() {
+        let note = "the profile has no `expose`, so install and upgrade keep this Service as it is";
+        service = service.map(|step| step.notes(vec![note.to_owned()]));
+    }
+    let steps: Vec<Step> = service.into_iter().chain(reach(input)).collect();
     let about = format!("expose as {}", describe(input.exposure));
     let mut warnings: Vec<String> =
         input.exposure.warnings().into_iter().map(|(field, text)| format!("`{field}`: {text}")).collect();
     if input.release.profile.expose.as_ref().is_some_and(|own| own != input.exposure) {
-        warnings.push("the next install reverts this, because `expose` in the profile differs".to_owned());
+        warnings.push("the next install or upgrade reverts this, because `expose` in the profile differs".to_owned());
     }
     let address = input.observed.external_address();
     let urls = address.map(|address| address.urls(&input.release.profile.credentials.username).join("   "));
@@ -53,7 +58,7 @@ pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
     let steps = delete_service(input.release, input.observed).into_iter().collect();
     let mut warnings = Vec::new();
     if input.release.profile.expose.is_some() {
-        warnings.push("the next install creates it again, because the profile contains `expose`".to_owned());
+        warnings.push("the next install or upgrade creates it again, because the profile contains `expose`".to_owned());
     }
     Ok(Plan {
         warnings,

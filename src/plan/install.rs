@@ -179,7 +179,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     notes.extend(notes::unseen(change).map(|one| format!("~ {}", one.message)));
     notes.extend(replaced_secrets::why(change));
     let mut step = Step::changes(title, detail).notes(notes);
-    if change.release.profile.chart == ChartRef::Builtin {
+    if change.release.profile.uses_embedded_chart() {
         step = step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)));
     }
     if change.scaled() {

@@ -109,6 +109,9 @@ fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Optio
     let queues: Vec<String> = queues.iter().map(|name| format!("`{name}`")).collect();
     let reason = "the new brokers may refuse to boot with queues that are neither durable nor exclusive";
     let hint = match change.release.profile.chart {
+        _ if change.release.profile.has_shortcut("configuration") => {
+            format!("{PERMIT}   # add this line to `configuration`")
+        }
         ChartRef::Builtin => format!("values: {{configuration: \"{PERMIT}\"}}   # in the profile"),
         ChartRef::External(_) => format!("{PERMIT}   # in rabbitmq.conf, through `values` in the profile"),
     };

@@ -126,6 +126,25 @@ impl InitAnswers {
         error.mistakes.into_iter().find(|mistake| mistake.path == field.path()).map(|mistake| mistake.message)
     }
 
+    /// Returns the beginnings of the commented lines that would be mistakes in this profile.
+    fn hidden_examples(&self) -> Vec<&'static str> {
+        let mut hidden = vec!["#   version", "#   dialect"];
+        hidden.push(if self.get(InitField::Tag).is_some() { "# version" } else { "#   tag" });
+        // The values of an imported release may contain the same settings.
+        if self.imported.is_some() {
+            hidden.extend([
+                "# resources",
+                "#   requests",
+                "#   limits",
+                "# plugins",
+                "# configuration",
+                "# tls",
+                "#   secret",
+            ]);
+        }
+        hidden
+    }
+
     /// Returns the text of the file. To set a field that is commented out, the user removes `# ` from the beginning of
     /// its line.
     fn text(&self, name: &str) -> String {
@@ -159,8 +178,8 @@ impl InitAnswers {
                 values = yaml::block(&imported.values, 2);
             }
         }
-        // These two have no default to show.
-        lines.retain(|(line, _)| !line.starts_with("#   version") && !line.starts_with("#   dialect"));
+        let hidden = self.hidden_examples();
+        lines.retain(|(line, _)| !hidden.iter().any(|start| line.starts_with(start)));
         let lines = lines.iter().map(|(line, comment)| {
             let below = if line == "values:" { values.as_str() } else { "" };
             format!("{line:<36} # {}\n{below}", comment.replace("NAME", name))
@@ -193,7 +212,7 @@ fn set(lines: &mut [(String, &str)], path: &str, value: &str, is_active: bool) {
 }
 
 /// The lines of a new profile, each with a comment. NAME stands for the name of the profile.
-const LINES: [(&str, &str); 28] = [
+const LINES: [(&str, &str); 36] = [
     ("format: 1", "version of the file format"),
     ("# release: NAME", "Helm release; StatefulSet, Services and pods are named after it"),
     ("namespace: rabbitmq", "mqctl creates it if it does not exist"),
@@ -206,7 +225,15 @@ const LINES: [(&str, &str); 28] = [
     ("# image:", "container image of the brokers"),
     ("#   repository: rabbitmq", "without the tag; the built-in chart needs the layout of the official image"),
     ("#   tag: 4.0.5", "the built-in chart supports RabbitMQ 3.10 to 4.3"),
+    ("# version: 4.3.6", "RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead"),
     ("# replicas: 3", "number of brokers, 1 to 9; use an odd number"),
+    ("# resources:", "CPU and memory of each broker"),
+    ("#   requests: {memory: 512Mi}", "reserved on the node; also cpu: 100m"),
+    ("#   limits: {memory: 1Gi}", "a broker blocks publishers at about half of this"),
+    ("# plugins: [rabbitmq_mqtt]", "in addition to management and Prometheus; the Service gets their ports"),
+    ("# configuration: heartbeat = 30", "lines of rabbitmq.conf; write several lines below `configuration: |`"),
+    ("# tls:", "TLS listeners beside the plain ones; default: none"),
+    ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls in the namespace"),
     ("# storage:", "volume of each broker"),
     ("#   class: standard", "StorageClass; default: the default class of the cluster"),
     ("#   size: 8Gi", "at least 64Mi"),

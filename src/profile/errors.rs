@@ -110,6 +110,11 @@ impl<'a> Diagnostics<'a> {
         self.at_value(path, text);
     }
 
+    /// Returns the number of the line with this key.
+    pub(super) fn line_of(&self, path: &[&str]) -> usize {
+        self.document.key_place(path).map_or(1, |(line, _)| line)
+    }
+
     pub(super) fn has(&self, path: &[&str]) -> bool {
         let path = dotted(path);
         self.list.iter().any(|mistake| mistake.path == path)

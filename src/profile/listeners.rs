@@ -51,7 +51,8 @@ const SERVICE: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port
 
 impl Listeners {
     pub(crate) fn from_profile(profile: &Profile) -> Self {
-        Self::from_values(&profile.values)
+        let found = Self::from_values(&profile.values);
+        Self { by_chart: found.by_chart || profile.tls_secret().is_some(), ..found }
     }
 
     pub(super) fn from_values(values: &Map<String, Value>) -> Self {
@@ -113,16 +114,18 @@ pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
     let found = Listeners::from_profile(profile);
     let closed: Vec<PortSetting> = texts(&profile.values).flat_map(ports::closed).collect();
     let is_builtin = profile.chart == ChartRef::Builtin;
+    let field = if profile.has_shortcut("configuration") { "configuration" } else { "values" };
     let mut warnings = Vec::new();
     let mut warn = |path: &str, text: String| warnings.push(Warning { path: path.to_owned(), text });
     for listener in &found.opened {
         let Listener { setting, port, .. } = listener;
-        let by_chart = found.by_chart && *port == ExposedPort::AMQPS.number();
+        let by_chart =
+            (found.by_chart && *port == ExposedPort::AMQPS.number()) || is_added_by_builtin(profile, listener);
         let refuses = |closed: &PortSetting| closed.refusal(&profile.chart, &profile.values).is_some();
         let is_refused = closed.iter().any(|closed| closed.setting == *setting && refuses(closed));
         if !SERVED.contains(port) && !by_chart && !has_number(&profile.values, *port) && !is_refused {
             let fix = more_ports(&profile.chart, listener);
-            warn("values", format!("`{setting}` opens port {port}, but no Service has this port; {fix}"));
+            warn(field, format!("`{setting}` opens port {port}, but no Service has this port; {fix}"));
         }
     }
     if let Some(listener) = found.opened.iter().find(|listener| listener.tls)
@@ -130,11 +133,11 @@ pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
         && !mounts_files(&profile.values)
     {
         let why = if is_builtin {
-            "the built-in chart mounts none, and the brokers do not start without it"
+            "the brokers do not start without it; set `tls: {secret: NAME}`"
         } else {
             "turn on TLS with the chart's own values, or mount the Secret with the certificate"
         };
-        warn("values", format!("`{}` needs a certificate: {why}", listener.setting));
+        warn(field, format!("`{}` needs a certificate: {why}", listener.setting));
     }
     if found.amqp().0 == ExposedPort::AMQPS {
         if profile.expose.as_ref().is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
@@ -144,10 +147,22 @@ pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
         if !is_builtin {
             let text =
                 "AMQP without TLS is off (`listeners.tcp = none`): `mqctl migrate` cannot move messages from here";
-            warn("values", text.to_owned());
+            warn(field, text.to_owned());
         }
     }
     warnings
+}
+
+/// Returns whether the built-in chart adds the listener's port to its Service, as it does for the default ports of
+/// enabled plugins. Source: `templates/_ports.tpl`.
+fn is_added_by_builtin(profile: &Profile, listener: &Listener) -> bool {
+    let protocol = listener.setting.split('.').next().unwrap_or_default();
+    let is_default =
+        |port: &ExposedPort| port.number() == listener.port && port.name().starts_with(&protocol.replace('_', "-"));
+    profile.chart == ChartRef::Builtin
+        && ExposedPort::ALL.iter().any(is_default)
+        && profile.builtin_plugins().iter().any(|plugin| plugin.contains(protocol))
+        && (!listener.tls || profile.tls_secret().is_some())
 }
 
 /// Returns whether the values contain this port, as a number or as a text. Charts use both forms.

@@ -18,6 +18,7 @@ mod relative_path;
 mod release;
 mod schema;
 pub(crate) mod secret_variables;
+pub mod shortcuts;
 pub mod spec;
 #[cfg(test)]
 mod tests;
@@ -36,4 +37,5 @@ pub use release::Release;
 pub use schema::schema;
 pub use spec::{Credentials, FORMAT, Image, Profile, SecretSource, Storage, Timeouts, Warning};
 pub use validate::chart::ChartLookupFn;
+pub(crate) use validate::even_replicas_warning;
 pub(crate) use validate::values::remove;

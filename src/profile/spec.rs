@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::chart::ChartRef;
+use crate::chart::{ChartRef, ExportedChart};
 use crate::profile::exposure::Exposure;
+use crate::profile::shortcuts::Shortcut;
 use crate::tools::units::{DnsLabel, Quantity, ReleaseName};
 
 /// The version of the file format that this program reads: `format: 1`.
@@ -27,6 +28,8 @@ pub struct Profile {
     /// replace this. Default: no.
     pub protected: bool,
     pub chart: ChartRef,
+    /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded files.
+    pub exported: Option<ExportedChart>,
     pub image: Image,
     /// The number of brokers, 1 to 9. Default: 3.
     pub replicas: u32,
@@ -37,8 +40,9 @@ pub struct Profile {
     /// The definitions file that mqctl imports after the first installation. Its path is joined to the profile's
     /// folder. Default: none.
     pub definitions: Option<PathBuf>,
-    /// Additional values, which mqctl passes to the chart unchanged.
+    /// The content of `values:`, and the values that the shortcuts stand for.
     pub values: Map<String, Value>,
+    pub shortcuts: Vec<Shortcut>,
     pub timeouts: Timeouts,
     /// Warnings about settings that are allowed, but may have unwanted effects.
     pub warnings: Vec<Warning>,

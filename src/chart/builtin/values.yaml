@@ -43,10 +43,18 @@ resources:
 # "" takes an eighth of storage.size, at most 4 GiB.
 diskFreeLimit: ""
 
-# Plugins to enable. The readiness probe and the Services want none of them in particular.
+# The default plugins. Another list replaces them.
 plugins:
   - rabbitmq_management
   - rabbitmq_prometheus
+
+# More plugins. The Service gets the ports of MQTT, STOMP, streams, Web MQTT and Web STOMP.
+extraPlugins: []
+
+tls:
+  # A Secret with tls.crt and tls.key, mounted at /mqctl/tls. It adds TLS listeners for AMQP,
+  # management, MQTT, STOMP and streams. The plain listeners stay open.
+  existingSecret: ""
 
 # More lines for rabbitmq.conf. They are read last and win over the chart's own.
 configuration: ""
@@ -69,11 +77,12 @@ affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# The Service for clients: 5672 amqp, 15672 management, 15692 prometheus.
+# The Service for clients: 5672 amqp, 15672 management, 15692 prometheus, and the ports of plugins and TLS.
 service:
   type: ClusterIP
   annotations: {}
-  # More ports that the brokers listen on, as {name: mqtt, port: 1883}.
+  # More ports that the brokers listen on, as {name: mqtt, port: 1884}. An entry replaces the
+  # port of a plugin or of TLS that has the same name or number.
   extraPorts: []
 
 # How long Kubernetes waits for a node to stop before it kills it. A broker that writes out much

@@ -4,7 +4,7 @@
 use super::ProfileField;
 use super::table::{
     DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
-    OverrideValue, PasswordRule, VolumePaths, ignored, key, reserved,
+    OverrideValue, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
@@ -79,6 +79,14 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         // From 15.2.0 on, the chart fails to render with an image of another vendor unless this value is set.
         key(from(15, 2, 0), &["global", "security", "allowInsecureImages"], ProfileField::AllowAnyImage),
     ],
+    shortcuts: ShortcutValues {
+        resources: &["resources"],
+        plugins: &["extraPlugins"],
+        plugin_format: PluginFormat::Text { default: "rabbitmq_auth_backend_ldap" },
+        configuration: &["extraConfiguration"],
+        tls_secret: Err("`auth: {tls: {enabled: true, existingSecret: NAME}}`"),
+        runs_official_image: false,
+    },
     passwords: &[
         unquoted_password(PROBE_LOGS_IN[0]),
         unquoted_password(PROBE_LOGS_IN[1]),

@@ -4,7 +4,7 @@
 use super::ProfileField;
 use super::table::{
     DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
-    OverrideValue, VolumePaths, ignored, key, reserved,
+    OverrideValue, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
@@ -32,6 +32,14 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["auth", "username"], ProfileField::Username),
         key(ALL, &["auth", "existingSecret"], ProfileField::Secret),
     ],
+    shortcuts: ShortcutValues {
+        resources: &["resources"],
+        plugins: &["additionalPlugins"],
+        plugin_format: PluginFormat::List,
+        configuration: &["config", "extraConfiguration"],
+        tls_secret: Err("a volume and its mount for the Secret; set the listeners in `configuration`"),
+        runs_official_image: true,
+    },
     passwords: &[],
     force_boot: ForceBoot::Useless("has no value for a force boot"),
     publishes_unready: ALL,

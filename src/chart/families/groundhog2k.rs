@@ -3,8 +3,8 @@
 
 use super::ProfileField;
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES, OverrideValue, VolumePaths,
-    ignored, key, reserved,
+    DefaultOverride, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES, OverrideValue,
+    PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, between};
 
@@ -31,6 +31,14 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["authentication", "password", "secretKey"], ProfileField::SecretKey("password")),
         key(ALL, &["authentication", "erlangCookie", "secretKey"], ProfileField::SecretKey("erlang-cookie")),
     ],
+    shortcuts: ShortcutValues {
+        resources: &["resources"],
+        plugins: &["plugins"],
+        plugin_format: PluginFormat::List,
+        configuration: &["customConfig"],
+        tls_secret: Err("`options.ssl`, and `extraSecrets` for the Secret"),
+        runs_official_image: true,
+    },
     passwords: &[],
     force_boot: ForceBoot::Useless(
         "forces a boot by a postStart hook, which runs too late and kills the pod if it fails",

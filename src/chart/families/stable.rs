@@ -5,7 +5,7 @@
 use super::ProfileField;
 use super::table::{
     DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES,
-    PasswordRule, VolumePaths, ignored, key, reserved,
+    PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
 };
 use crate::chart::version::{ALL, NONE, between};
 
@@ -41,6 +41,14 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["rabbitmq", "existingPasswordSecret"], ProfileField::Secret),
         key(ALL, &["rabbitmq", "existingErlangSecret"], ProfileField::Secret),
     ],
+    shortcuts: ShortcutValues {
+        resources: &["resources"],
+        plugins: &["rabbitmq", "extraPlugins"],
+        plugin_format: PluginFormat::Text { default: "rabbitmq_auth_backend_ldap" },
+        configuration: &["rabbitmq", "extraConfiguration"],
+        tls_secret: Err("`rabbitmq: {tls: {enabled: true, existingSecret: NAME}}`"),
+        runs_official_image: false,
+    },
     passwords: &[PasswordRule {
         versions: ALL,
         fits: is_url_safe,

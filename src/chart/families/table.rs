@@ -35,6 +35,7 @@ pub(crate) struct FamilySpec {
     /// The id of the user that the broker runs as.
     pub(crate) user: u32,
     pub(crate) mapped: &'static [ValueMapping],
+    pub(crate) shortcuts: ShortcutValues,
     /// The characters that a password may contain, if the chart does not accept all.
     pub(crate) passwords: &'static [PasswordRule],
     pub(crate) force_boot: ForceBoot,
@@ -72,6 +73,38 @@ pub(crate) struct ValueMapping {
     pub(crate) path: Path,
     pub(crate) field: ProfileField,
 }
+
+/// The values of a chart for the fields `resources`, `plugins`, `configuration`, `tls` and `version` of a profile.
+#[derive(Debug)]
+pub(crate) struct ShortcutValues {
+    pub(crate) resources: Path,
+    /// The value for plugins in addition to those that the chart needs.
+    pub(crate) plugins: Path,
+    pub(crate) plugin_format: PluginFormat,
+    pub(crate) configuration: Path,
+    /// The value for the name of the Secret, or what the user has to write under `values:` instead.
+    pub(crate) tls_secret: Result<Path, &'static str>,
+    /// mqctl derives a tag from `version` only for the official image.
+    pub(crate) runs_official_image: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PluginFormat {
+    List,
+    /// Names with blanks between them. The chart's default is this plugin.
+    Text {
+        default: &'static str,
+    },
+}
+
+pub(crate) const BUILTIN_SHORTCUTS: ShortcutValues = ShortcutValues {
+    resources: &["resources"],
+    plugins: &["extraPlugins"],
+    plugin_format: PluginFormat::List,
+    configuration: &["configuration"],
+    tls_secret: Ok(&["tls", "existingSecret"]),
+    runs_official_image: true,
+};
 
 /// A limit for passwords in a chart that does not quote them.
 #[derive(Debug)]

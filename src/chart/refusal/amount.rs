@@ -214,7 +214,7 @@ fn shown(name: &str, thousandths: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::settings::lines;
+    use crate::chart::settings::{family_keys, lines};
 
     fn fix(words: &str) -> String {
         let resources =
@@ -223,7 +223,7 @@ mod tests {
             wanted(words, &Pods { desired: 3, existing: 2, resources: &serde_json::from_value(resources).unwrap() });
         let room = wanted.room.into_iter().flat_map(|room| room.hard);
         let room: Vec<String> = room.map(|(of, amount)| format!("{of}: {}", amount.as_str().unwrap())).collect();
-        lines("builtin", &wanted.settings) + &room.join(", ")
+        lines(family_keys("builtin"), &wanted.settings) + &room.join(", ")
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
-use super::settings::{Place, Setting, lines};
+use super::settings::{Place, ProfileKeys, Setting, lines};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::tools::kubectl::objects::container::Resources;
@@ -37,7 +37,7 @@ pub(crate) fn wanted(words: &str, pods: &Pods<'_>) -> Wanted {
 }
 
 /// Replaces the general hints of a failure with the value that the cluster accepts, if the error message shows one.
-pub(crate) fn advise(failure: &mut Failure, family: &str, replicas: usize, target: &Target) {
+pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys, replicas: usize, target: &Target) {
     let pods = Pods { desired: replicas, existing: 0, resources: &Resources::default() };
     let refused = failure.code == Some(ErrorCode::Admission);
     let Wanted { mut settings, room } = if refused { wanted(&failure.message, &pods) } else { Wanted::default() };
@@ -48,7 +48,7 @@ pub(crate) fn advise(failure: &mut Failure, family: &str, replicas: usize, targe
     let in_dry_run = failure.unchanged;
     settings.retain(|setting| in_dry_run || !matches!(setting.place, Place::Labels | Place::Annotations));
     if !settings.is_empty() {
-        let line = lines(family, &settings);
+        let line = lines(keys, &settings);
         failure.hints = vec![format!("{line}   # in the profile; then run the same command again")];
     }
 }

@@ -151,7 +151,7 @@ fn labels(words: &str) -> Vec<Setting> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::settings::lines;
+    use crate::chart::settings::{family_keys, lines};
 
     #[test]
     fn suggests_a_line_for_each_field_that_a_policy_names() {
@@ -164,7 +164,7 @@ mod tests {
             ),
             ("limits.ephemeral-storage is required", "values: {resources: {limits: {ephemeral-storage: 1Gi}}}"),
         ] {
-            assert_eq!(lines("builtin", &named(message)), line, "{message}");
+            assert_eq!(lines(family_keys("builtin"), &named(message)), line, "{message}");
         }
     }
 }

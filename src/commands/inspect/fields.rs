@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::page::Page;
 use crate::chart::{self, ChartRef};
 use crate::profile::SecretSource;
+use crate::profile::shortcuts::path_in_profile;
 use crate::tools::secret::{self, SecretKind};
 use crate::tools::secrets_file;
 use crate::tools::units::format_duration;
@@ -99,7 +100,7 @@ impl Page<'_> {
         let mut fields = self.target_fields();
         fields.extend([
             self.field("protected", p.protected.into(), Destination::None),
-            self.field("chart.ref", p.chart.reference().into(), helm("chart")),
+            self.field("chart.ref", p.chart_reference().into(), helm("chart")),
         ]);
         if let ChartRef::External(chart) = &p.chart {
             let version = if chart.location.is_remote() { helm("--version") } else { Destination::None };
@@ -110,7 +111,7 @@ impl Page<'_> {
         }
         fields.extend([
             own("image.repository", p.image.repository.as_str().into()),
-            own("image.tag", p.image.tag.as_str().into()),
+            self.image_tag(),
             own("replicas", p.replicas.into()),
             own("storage.class", p.storage.class.as_deref().unwrap_or("(the cluster's default)").into()),
             own("storage.size", p.storage.size.as_str().into()),
@@ -126,6 +127,12 @@ impl Page<'_> {
         fields.extend(self.values());
         fields.extend(self.added_values());
         fields
+    }
+
+    fn image_tag(&self) -> Field {
+        let field =
+            self.field("image.tag", self.release.profile.image.tag.as_str().into(), self.destination("image.tag"));
+        if self.places.key_place(&["version"]).is_some() { field.derived("version") } else { field }
     }
 
     /// Returns how a field of the profile reaches the chart.
@@ -210,14 +217,14 @@ impl Page<'_> {
         fields.into_iter().map(|(path, value)| self.field(path, value, Destination::Service)).collect()
     }
 
-    /// Returns a field for each leaf under `values:`.
+    /// Returns a field for each leaf under `values:` and under the shortcuts.
     fn values(&self) -> Vec<Field> {
         let values = secret::in_values::masked(&Value::Object(self.release.profile.values.clone()));
         let leaves = values.as_object().map(|values| yaml::leaves("values", values)).unwrap_or_default();
         let field = |(path, value): (Vec<String>, Value)| {
-            let steps: Vec<&str> = path.iter().map(String::as_str).collect();
+            let steps = path_in_profile(&self.release.profile.shortcuts, &path[1..]);
             let passed_as = Destination::Value { path: path[1..].join(".") };
-            Field { path: path.join("."), value, from: self.origin(&steps), passed_as }
+            Field { path: steps.join("."), value, from: self.origin(&steps), passed_as }
         };
         leaves.into_iter().map(field).collect()
     }

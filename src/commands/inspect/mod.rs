@@ -50,7 +50,7 @@ fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
         return Ok(ObjectSource::Unreached(why.clone()));
     }
     let located = profile.chart_source(&context.cache()?);
-    if profile.chart == ChartRef::Builtin {
+    if profile.uses_embedded_chart() {
         chart::extract(Path::new(&located.reference)).context("cannot write the built-in chart")?;
     }
     let call = helm::template(target, &located, vec![StdinPart::Text(profile.chart_values().to_string())]);

@@ -49,10 +49,14 @@ struct Object {
 
 impl Page<'_> {
     pub(super) fn to_json(&self) -> Value {
-        let Profile { path, chart, .. } = &self.release.profile;
+        let Profile { path, chart, exported, .. } = &self.release.profile;
+        let chart = match exported {
+            Some(copy) => json!({"ref": copy.reference, "version": copy.version, "digest": copy.digest}),
+            None => chart::in_json(chart),
+        };
         json!({
             "apiVersion": "mqctl/v1", "kind": "Inspection", "target": &self.release.target, "profile": path,
-            "chart": chart::in_json(chart), "image": self.image(),
+            "chart": chart, "image": self.image(),
             "fields": self.fields(), "values": self.masked_values(), "objects": self.objects(),
             "rendered": matches!(self.rendered, ObjectSource::ByHelm(_)),
             "forecast": lint::to_json(&self.forecast()), "warnings": self.warnings(),
@@ -105,7 +109,9 @@ impl Page<'_> {
 
     fn chart(&self) -> String {
         match self.release.profile.chart {
-            ChartRef::Builtin => format!("{}, digest {}", self.release.profile.chart_title(), chart::builtin_digest()),
+            ChartRef::Builtin => {
+                format!("{}, digest {}", self.release.profile.chart_title(), self.release.profile.chart_digest())
+            }
             ChartRef::External(_) => self.release.profile.chart_title(),
         }
     }

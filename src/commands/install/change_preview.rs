@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use serde_json::Value;
 
-use crate::chart::{self, ChartRef};
+use crate::chart;
 use crate::cluster::preview::{UpgradePreview, preview};
 use crate::context::Context;
 use crate::credentials;
@@ -52,7 +52,7 @@ impl ChangePreview {
 fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -> Result<Vec<Value>> {
     let (profile, observed) = (&change.release.profile, change.observed);
     let anything = observed.stateful_set.is_some() || !observed.services.is_empty();
-    let plain = profile.chart == ChartRef::Builtin && !anything && profile.values.is_empty() && !is_plan;
+    let plain = profile.uses_embedded_chart() && !anything && profile.values.is_empty() && !is_plan;
     if plain || observed.release.is_some() {
         return Ok(Vec::new());
     }
@@ -93,7 +93,7 @@ fn render(change: &ReleaseChange<'_>) -> Result<CommandSpec> {
 }
 
 fn extract_chart(change: &ReleaseChange<'_>) -> Result<()> {
-    if change.release.profile.chart == ChartRef::Builtin {
+    if change.release.profile.uses_embedded_chart() {
         chart::extract(Path::new(&change.chart.reference))
     } else {
         Ok(())
@@ -149,7 +149,7 @@ fn compare_revisions(
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
     // Unlike external charts, the built-in chart generates no passwords or certificates.
-    let render = (render(change)?, change.release.profile.chart != ChartRef::Builtin);
+    let render = (render(change)?, !change.release.profile.uses_embedded_chart());
     let (preview, replies) =
         preview(&context.tools, &change.release.target, change.observed.stateful_set.as_ref(), render, brokers, vault)?;
     Ok((Some(preview), replies))

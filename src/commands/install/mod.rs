@@ -9,7 +9,6 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::open_users;
-use crate::chart::ChartRef;
 use crate::chart::lookup::LookupPolicy;
 use crate::cli::Install;
 use crate::cluster::observe::{
@@ -17,7 +16,7 @@ use crate::cluster::observe::{
 };
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, RECREATE_PERMISSIONS};
 use crate::cluster::preview::require_accepted;
-use crate::cluster::{ClusterState, chart_match};
+use crate::cluster::{ClusterState, chart_match, tls_secret};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
@@ -145,7 +144,7 @@ pub(super) fn prepare_for(
     let rendered = StatefulSet::find(&preview.objects, &names.stateful_set).ok().flatten().map(|set| set.spec);
     chart_match::require_match(release, observed.stateful_set_spec(), rendered.as_ref())?;
     // Without values, the built-in chart has no risks to report.
-    let by_default = profile.chart == ChartRef::Builtin && profile.values.is_empty() && observed.release.is_none();
+    let by_default = profile.uses_embedded_chart() && profile.values.is_empty() && observed.release.is_none();
     if observed.release.is_none() && observed.stateful_set.is_none() {
         require_accepted(&context.tools, target, observed.namespace, &preview.objects)?;
     }
@@ -187,6 +186,7 @@ fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: 
     };
     fetch_recovery_note(&context.tools, &query, &mut observed)?;
     require_can_change(&observed, &release.target)?;
+    tls_secret::require_certificate(&context.tools, release, observed.namespace)?;
     Ok(observed)
 }
 

@@ -53,7 +53,7 @@ fn require_listeners(old: &Profile, to_builtin: bool) -> Result<()> {
     let (name, listeners) = (&old.name, listeners::Listeners::from_profile(old));
     let (text, hint) = if to_builtin && listeners.have_tls() {
         (
-            format!("`{name}` has listeners with TLS, which the built-in chart does not support"),
+            format!("`{name}` has listeners with TLS, which mqctl cannot migrate to the built-in chart"),
             "choose another chart: --to-chart groundhog2k",
         )
     } else if listeners.plain_is_off() {

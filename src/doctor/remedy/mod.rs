@@ -51,7 +51,7 @@ pub(super) fn fix(rules: &[Rule], lines: &[String], snapshot: &Snapshot, broker:
 pub(super) fn more_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> String {
     let doubled = broker.memory_limit().unwrap_or(512 << 20) >> 19;
     let limit = Setting::new(Place::Resources, &["limits", "memory"], format!("{doubled}Mi"));
-    lines(snapshot.profile.chart_family(), &[limit])
+    lines(snapshot.profile.keys(), &[limit])
 }
 
 /// A pod, and the match of a pattern in its messages.
@@ -76,7 +76,7 @@ const TOKENS: [(&str, Token); 16] = [
     }),
     ("{after}", |_| "     in the profile{then}".to_owned()),
     ("{then}", |_| ", then: mqctl upgrade {name}".to_owned()),
-    ("{conf}", |case| settings::name(case.snapshot.profile.chart_family(), Place::Configuration)),
+    ("{conf}", |case| settings::name(case.snapshot.profile.keys(), Place::Configuration)),
     ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.spec.volume_name.clone()).unwrap_or_default()),
     ("{account}", |case| {
         let account = case.broker.pod.object.spec.service_account_name.as_deref().unwrap_or("default");
@@ -103,7 +103,7 @@ impl Case<'_> {
     }
 
     fn value(&self, place: Place, below: &[&str], value: impl Into<Value>) -> String {
-        lines(self.snapshot.profile.chart_family(), &[Setting::new(place, below, value)])
+        lines(self.snapshot.profile.keys(), &[Setting::new(place, below, value)])
     }
 
     /// Returns the user that the broker runs as. The default is 1001 in Bitnami's images and 999 in the official one.
@@ -128,7 +128,7 @@ impl Case<'_> {
     fn less(&self) -> String {
         let more = format!("add a node with more free {}", &self.found["resource"]);
         match refusal::less(&self.found["resource"], &self.broker.container.resources) {
-            Some(setting) => format!("{}{{after}}; or {more}", lines(self.snapshot.profile.chart_family(), &[setting])),
+            Some(setting) => format!("{}{{after}}; or {more}", lines(self.snapshot.profile.keys(), &[setting])),
             None => more,
         }
     }

@@ -143,7 +143,7 @@ fn ignored_limit(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<Fin
         Finding::warning(ErrorCode::Mem, format!("{assume} more memory than the container's limit"))
             .subjects(pods)
             .evidence(format!("assumed: {}; limit: {}", format_bytes(assumed), format_bytes(limit)))
-            .fix(snapshot.upgrade_with(&lines(snapshot.profile.chart_family(), &[setting]))),
+            .fix(snapshot.upgrade_with(&lines(snapshot.profile.keys(), &[setting]))),
     )
 }
 

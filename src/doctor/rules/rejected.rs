@@ -101,7 +101,7 @@ fn permitting(snapshot: &Snapshot, finding: Finding, features: &BTreeSet<&str>) 
         features.iter().map(|feature| format!("deprecated_features.permit.{feature} = true")).collect();
     let setting = Setting::new(Place::Configuration, &[], permits.join("\n"));
     finding
-        .fix(snapshot.upgrade_with(&lines(snapshot.profile.chart_family(), &[setting])))
+        .fix(snapshot.upgrade_with(&lines(snapshot.profile.keys(), &[setting])))
         .risk("none; but a later version removes the feature, so change the clients before that")
 }
 

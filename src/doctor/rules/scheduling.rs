@@ -48,7 +48,7 @@ fn accepted_settings(snapshot: &Snapshot, message: &str) -> String {
         return "change the profile until the cluster accepts the pod, or ask an administrator for an exception"
             .to_owned();
     }
-    snapshot.upgrade_with(&lines(snapshot.profile.chart_family(), &wanted.settings))
+    snapshot.upgrade_with(&lines(snapshot.profile.keys(), &wanted.settings))
 }
 
 /// Returns why the scheduler finds no node for the pod.

@@ -53,7 +53,7 @@ impl CheckedDefinitions {
         let error = InvalidProfile { path, mistakes: self.mistakes.clone(), warnings: Vec::new() };
         let failure = Failure::new(ExitCode::InvalidProfile, error.to_string());
         Some(match &self.plugins {
-            Some(all) => failure.hint(format!("values: {{plugins: [{}]}}   # in the profile", all.join(", "))),
+            Some(all) => failure.hint(format!("plugins: [{}]   # in the profile", all.join(", "))),
             None => failure,
         })
     }

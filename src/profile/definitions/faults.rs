@@ -49,17 +49,17 @@ struct Checker<'a> {
     missing_plugins: BTreeSet<&'static str>,
 }
 
-/// Returns all faults, and the complete list of plugins for the profile if the profile lists plugins and lacks some.
+/// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks some.
 pub(super) fn find(
     content: &Map<String, Value>,
     own_user: &str,
     profile: &Profile,
 ) -> (Vec<Fault>, Option<Vec<String>>) {
     let lists_plugins = profile.chart == ChartRef::Builtin;
-    let plugins = match profile.values.get("plugins").and_then(Value::as_array) {
-        _ if !lists_plugins => vec![Value::Object(profile.values.clone()).to_string()],
-        Some(listed) => listed.iter().map(|plugin| plugin.as_str().unwrap_or_default().to_owned()).collect(),
-        None => chart_change::BUILTIN_PLUGINS.map(str::to_owned).to_vec(),
+    let plugins = if lists_plugins {
+        profile.builtin_plugins().into_iter().map(str::to_owned).collect()
+    } else {
+        vec![Value::Object(profile.values.clone()).to_string()]
     };
     let filter = ImportFilter::new(content, own_user, false);
     let series = Series::parse(&profile.image.tag);
@@ -76,6 +76,7 @@ pub(super) fn find(
     checker.run();
     let lacks_plugins = lists_plugins && !checker.missing_plugins.is_empty();
     checker.plugins.extend(checker.missing_plugins.into_iter().map(str::to_owned));
+    checker.plugins.retain(|plugin| !chart_change::BUILTIN_PLUGINS.contains(&plugin.as_str()));
     (checker.found, lacks_plugins.then_some(checker.plugins))
 }
 

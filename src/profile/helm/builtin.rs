@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::{BUILTIN_VERSION, CONTAINER, RenderedNames, VALUES_DIGEST, builtin_digest, set};
+use crate::chart::{BUILTIN_VERSION, CONTAINER, RenderedNames, VALUES_DIGEST, set};
 use crate::profile::Profile;
 use crate::tools::digest;
 use crate::tools::target::INSTANCE;
@@ -47,7 +47,7 @@ pub(super) fn values(profile: &Profile) -> Value {
     set(&mut values, &["storage", "class"], json!(profile.storage.class.as_deref().unwrap_or_default()));
     set(&mut values, &["storage", "size"], json!(profile.storage.size));
     // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values without running Helm.
-    let text = format!("{BUILTIN_VERSION} {} {values}", builtin_digest());
+    let text = format!("{BUILTIN_VERSION} {} {values}", profile.chart_digest());
     set(&mut values, &["annotations", VALUES_DIGEST], json!(digest::sha256_prefix([text.as_bytes()], 16)));
     values
 }

@@ -43,7 +43,7 @@ pub fn with_chart(old: &Profile, chart: &ChartRef) -> Profile {
         ChartRef::Builtin => Map::new(),
         ChartRef::External(_) => Map::from_iter([("fullnameOverride".to_owned(), json!(old.names().stateful_set))]),
     };
-    Profile { chart: chart.clone(), values, ..old.clone() }
+    Profile { chart: chart.clone(), exported: None, values, shortcuts: Vec::new(), ..old.clone() }
 }
 
 /// Returns whether a release may migrate to this chart: it is still maintained and uses the official image.
@@ -79,6 +79,9 @@ pub fn with_plugins(chart: &ChartRef, wanted: &[&str]) -> Map<String, Value> {
 /// Returns the key that should list this plugin, if the profile's values do not list it.
 pub fn lacks_plugin(profile: &Profile, plugin: &str) -> Option<&'static str> {
     let (key, _) = plugins(&profile.chart);
+    if profile.chart == ChartRef::Builtin {
+        return (!profile.builtin_plugins().contains(&plugin)).then_some(key);
+    }
     let listed = profile.values.get(key).and_then(Value::as_array);
     (!listed.is_some_and(|all| all.iter().any(|one| one == plugin))).then_some(key)
 }
@@ -96,7 +99,7 @@ pub fn image(old: &Profile, version: &str) -> (String, String) {
 /// Plugins of the RabbitMQ distribution that clients may need. Some queues and exchanges of an old cluster do not work
 /// without them.
 /// Source: RabbitMQ documentation, Plugins, "Plugins in this distribution".
-const NEEDED: [&str; 15] = [
+pub(crate) const NEEDED: [&str; 15] = [
     "rabbitmq_amqp1_0",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_event_exchange",

@@ -50,6 +50,9 @@ impl Profile {
 impl Profile {
     /// Returns chart and version for messages.
     pub fn chart_title(&self) -> String {
+        if let Some(copy) = &self.exported {
+            return format!("{} {}", copy.reference, copy.version);
+        }
         match &self.chart {
             ChartRef::Builtin => format!("builtin {BUILTIN_VERSION}"),
             ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
@@ -64,12 +67,30 @@ impl Profile {
     /// Returns whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
-        let name = self.chart.external().map_or("mqctl-rabbitmq", |chart| &chart.name);
+        let name = self.chart.external().map_or(chart::BUILTIN_NAME, |chart| &chart.name);
         title.strip_prefix(name).is_some_and(|rest| rest.starts_with('-'))
+    }
+
+    /// Returns whether Helm gets the files that are embedded in mqctl. Only then may mqctl write to the chart's folder.
+    pub(crate) fn uses_embedded_chart(&self) -> bool {
+        self.chart == ChartRef::Builtin && self.exported.is_none()
+    }
+
+    /// Returns the digest of the built-in chart, or of the profile's copy of it.
+    pub(crate) fn chart_digest(&self) -> String {
+        self.exported.as_ref().map_or_else(chart::builtin_digest, |copy| copy.digest.clone())
+    }
+
+    /// Returns `chart.ref`. A relative path starts at the working folder of mqctl.
+    pub(crate) fn chart_reference(&self) -> String {
+        self.exported.as_ref().map_or_else(|| self.chart.reference(), |copy| copy.reference.clone())
     }
 
     /// Returns the chart as an argument for Helm. The built-in chart is extracted into the cache folder.
     pub fn chart_source(&self, cache: &Path) -> ChartSource {
+        if let Some(copy) = &self.exported {
+            return ChartSource { reference: copy.reference.clone(), version: None };
+        }
         match &self.chart {
             ChartRef::Builtin => {
                 ChartSource { reference: chart::cache_dir(cache).display().to_string(), version: None }

@@ -55,6 +55,8 @@ fn schema_has_the_keys_of_the_parser() {
     assert_eq!(keys(custom), ["keys"]);
     assert_eq!(keys(&format!("{custom}/properties/keys")), sorted(custom_chart::KEYS.map(|(name, _)| name)));
     assert_eq!(keys("/properties/image"), sorted(raw::IMAGE));
+    assert_eq!(keys("/properties/resources"), sorted(raw::RESOURCES));
+    assert_eq!(keys("/properties/tls"), sorted(raw::TLS));
     assert_eq!(keys("/properties/storage"), sorted(raw::STORAGE));
     assert_eq!(keys("/properties/credentials"), sorted(raw::CREDENTIALS));
     assert_eq!(keys("/properties/expose"), sorted(raw::EXPOSE));

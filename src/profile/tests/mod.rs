@@ -70,6 +70,7 @@ fn two_lines_are_a_valid_profile() {
             context: None,
             protected: false,
             chart: ChartRef::Builtin,
+            exported: None,
             image: Image { repository: "rabbitmq".to_owned(), tag: "4.3.6-management".to_owned() },
             replicas: 3,
             storage: Storage { class: None, size: "8Gi".parse().unwrap() },
@@ -77,6 +78,7 @@ fn two_lines_are_a_valid_profile() {
             expose: None,
             definitions: None,
             values: Map::new(),
+            shortcuts: Vec::new(),
             timeouts: Timeouts { install: Duration::from_secs(600), boot: Duration::from_secs(600) },
             warnings: Vec::new(),
         }

@@ -6,8 +6,8 @@ use super::custom_chart;
 use super::raw::RawProfile;
 use crate::chart::chart_ref::ChartRef;
 use crate::chart::{
-    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, DeclaredFamily, ExternalChart,
-    LookupError, ValuesLayout, reference,
+    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, DeclaredFamily, ExportedChart,
+    ExternalChart, LookupError, ValuesLayout, reference,
 };
 use crate::profile::errors::Diagnostics;
 use crate::tools::yaml::sanitize;
@@ -19,6 +19,12 @@ const REF: [&str; 2] = ["chart", "ref"];
 const VERSION: [&str; 2] = ["chart", "version"];
 const DIALECT: [&str; 2] = ["chart", "dialect"];
 
+/// The fields of a profile that `chart` in its file determines.
+pub(super) struct ResolvedChart {
+    pub(super) chart: ChartRef,
+    pub(super) exported: Option<ExportedChart>,
+}
+
 /// Returns the profile's chart. `check` calls this function after it has checked the other fields, because Helm does
 /// not run for a profile with mistakes.
 pub(super) fn chart(
@@ -26,7 +32,7 @@ pub(super) fn chart(
     path: &Path,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
-) -> Option<ChartRef> {
+) -> Option<ResolvedChart> {
     let declared = file.dialect.map(|word| declared(word, errors));
     if file.custom.is_some() && file.dialect != Some(CUSTOM) {
         errors.at_key(&["chart", "custom"], "only a chart of `dialect: custom` has it; set that, or delete this key");
@@ -37,10 +43,14 @@ pub(super) fn chart(
             errors.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
         }
         require_version(file, BUILTIN_VERSION, errors);
-        return Some(ChartRef::Builtin);
+        return Some(ResolvedChart { chart: ChartRef::Builtin, exported: None });
     }
     let location = ChartLocation::read(text).map_err(|reason| errors.at_value(&REF, reason)).ok()?;
-    require_image(file, errors);
+    // A folder may contain a copy of the built-in chart, which needs no image. Only the lookup shows that.
+    let may_be_exported = declared.is_none() && !location.is_remote() && !location.is_packed();
+    if !may_be_exported {
+        require_image(file, errors);
+    }
     let location = match location {
         ChartLocation::Local(chart) => ChartLocation::Local(beside(path, &chart)),
         remote @ ChartLocation::Remote(_) => {
@@ -52,7 +62,11 @@ pub(super) fn chart(
         Some(family) => Some(family?),
         None => None,
     };
-    external(file, location, declared, lookup, errors).map(ChartRef::External)
+    let resolved = resolve(file, location, declared, lookup, errors);
+    if may_be_exported && resolved.as_ref().is_none_or(|resolved| resolved.exported.is_none()) {
+        require_image(file, errors);
+    }
+    resolved
 }
 
 /// Joins a relative path to the profile's folder.
@@ -95,19 +109,23 @@ pub(super) fn known_dialects() -> String {
     format!("{} or {CUSTOM}", ChartFamily::ALL.map(ChartFamily::as_str).join(", "))
 }
 
-fn external(
+fn resolve(
     file: &RawProfile,
     location: ChartLocation,
     declared: Option<DeclaredFamily>,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
-) -> Option<ExternalChart> {
+) -> Option<ResolvedChart> {
     let custom = if declared == Some(DeclaredFamily::Custom) { custom_chart::custom(file, errors) } else { None };
     let inferred = location.infer_metadata(file.chart_version, declared);
     let request = ChartRequest { location, version: file.chart_version.map(str::to_owned), declared, inferred };
-    let ChartMetadata { name, version, dialect: detected, metadata_error, contents } =
+    let ChartMetadata { name, version, dialect: detected, metadata_error, exported_digest, contents } =
         look_up(&request, lookup, errors)?;
     require_version(file, &version, errors);
+    if let (Some(digest), None) = (exported_digest, declared) {
+        let exported = ExportedChart { reference: request.location.name(), version, digest, contents };
+        return Some(ResolvedChart { chart: ChartRef::Builtin, exported: Some(exported) });
+    }
     let dialect = match declared {
         Some(DeclaredFamily::Family(family)) => ValuesLayout::Family(family),
         Some(DeclaredFamily::Custom) => ValuesLayout::Custom(Box::new(custom?)),
@@ -118,10 +136,8 @@ fn external(
     {
         errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, why);
     }
-    Some(
-        ExternalChart { location: request.location, name, version, dialect, metadata_error, contents }
-            .with_usual_defaults(),
-    )
+    let chart = ExternalChart { location: request.location, name, version, dialect, metadata_error, contents };
+    Some(ResolvedChart { chart: ChartRef::External(chart.with_usual_defaults()), exported: None })
 }
 
 fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagnostics) -> Option<ChartMetadata> {
@@ -147,9 +163,9 @@ fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagn
 }
 
 /// Requires the image for an external chart. The default image is for the built-in chart, and other charts may need
-/// another layout.
+/// another layout. `version` names an image too, and has its own check.
 fn require_image(file: &RawProfile, errors: &mut Diagnostics) {
-    if file.repository.is_none() || file.tag.is_none() {
+    if file.version_tag.is_none() && (file.repository.is_none() || file.tag.is_none()) {
         errors.at_value(&["image"], "missing `repository` or `tag`: name an image that fits this chart");
     }
 }

@@ -10,15 +10,17 @@ pub(crate) mod placeholders;
 pub(crate) mod raw;
 pub(crate) mod secrets;
 pub(crate) mod settings;
+mod shortcuts;
 pub(crate) mod values;
 
 use std::path::Path;
 
 use super::errors::Diagnostics;
+use super::shortcuts::dropped_plugins;
 use super::{Credentials, FORMAT, Image, Profile, Storage, Warning, listeners, name_of};
 use crate::tools::units::{self, ParseError, Quantity, ReleaseName};
 use crate::tools::yaml::sanitize;
-use chart::{ChartLookupFn, chart};
+use chart::{ChartLookupFn, ResolvedChart, chart};
 use credentials::check_username;
 use raw::RawProfile;
 use settings::ProfileSettings;
@@ -43,12 +45,20 @@ pub(super) fn check(
     if let Err(text) = check_username(username) {
         errors.at_value(&["credentials", "username"], text);
     }
-    let chart = chart(file, path, lookup, errors);
-    let values = chart.as_ref().map(|chart| {
-        image_layout::check_image(&image, chart, errors);
-        let release = release.as_ref().map_or("", ReleaseName::as_str);
-        values::values(file, &ProfileSettings { username, release, replicas: replicas.unwrap_or(0), chart }, errors)
-    });
+    let ResolvedChart { chart, exported } = chart(file, path, lookup, errors)?;
+    image_layout::check_image(&image, &chart, errors);
+    shortcuts::check_version(file, &chart, errors);
+    let mut values = values::without_reserved_keys(file, &chart, errors);
+    let shortcuts = shortcuts::apply(file, &chart, &mut values, errors);
+    let settings = ProfileSettings {
+        username,
+        release: release.as_ref().map_or("", ReleaseName::as_str),
+        replicas: replicas.unwrap_or(0),
+        chart: &chart,
+        shortcuts: &shortcuts,
+    };
+    let schema = exported.as_ref().map_or_else(|| chart.contents().schema, |copy| copy.contents.schema.clone());
+    values::check(&values, &schema, &settings, errors);
     let profile = Profile {
         name: name_of(path),
         path: path.to_owned(),
@@ -67,8 +77,10 @@ pub(super) fn check(
         warnings: Vec::new(),
         expose: file.expose.clone(),
         definitions: file.definitions.clone(),
-        chart: chart?,
-        values: values?,
+        chart,
+        exported,
+        values,
+        shortcuts,
         timeouts: file.timeouts.clone(),
     };
     Some(Profile { warnings: warnings(&profile), ..profile })
@@ -115,7 +127,7 @@ fn context(text: &str, errors: &mut Diagnostics) -> Option<String> {
 
 fn image(file: &RawProfile, errors: &mut Diagnostics) -> Image {
     let repository = file.repository.unwrap_or(Image::REPOSITORY);
-    let tag = file.tag.unwrap_or(Image::TAG);
+    let tag = file.tag.or(file.version_tag.as_deref()).unwrap_or(Image::TAG);
     if let Err(advice) = check_repository(repository) {
         errors.at_value(&["image", "repository"], format!("{advice}, found `{}`", sanitize(repository)));
     }
@@ -176,11 +188,14 @@ fn storage(file: &RawProfile, errors: &mut Diagnostics) -> Option<Storage> {
     Some(Storage { class: file.class.map(str::to_owned), size })
 }
 
+pub(crate) fn even_replicas_warning(replicas: u32) -> Option<String> {
+    let fewer = replicas.checked_sub(1).filter(|_| replicas.is_multiple_of(2))?;
+    Some(format!("{replicas} brokers tolerate no more failures than {fewer}; use an odd number"))
+}
+
 fn warnings(profile: &Profile) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    let replicas = profile.replicas;
-    if replicas.is_multiple_of(2) {
-        let text = format!("{replicas} brokers tolerate no more failures than {}; use an odd number", replicas - 1);
+    if let Some(text) = even_replicas_warning(profile.replicas) {
         warnings.push(Warning { path: "replicas".to_owned(), text });
     }
     warnings.extend(profile.expose.iter().flat_map(expose::warnings));
@@ -189,7 +204,8 @@ fn warnings(profile: &Profile) -> Vec<Warning> {
         text: format!("the chart takes the {name} as a value, and helm keeps values in its record of each revision"),
     }));
     warnings.extend(image_layout::warning(profile));
-    warnings.extend(values::warnings(&profile.values));
+    warnings.extend(values::warnings(profile));
+    warnings.extend(dropped_plugins(profile));
     warnings.extend(listeners::warnings(profile));
     warnings
 }

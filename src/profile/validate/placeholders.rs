@@ -6,11 +6,15 @@ use crate::tools::secret::placeholder::source_instead;
 use crate::tools::yaml::{Document, walk};
 
 /// Reports each such text, and removes all other mistakes at the same field. The arguments of a source's command may
-/// contain references, because that command replaces them. The chart's values have their own check.
+/// contain references, because that command replaces them. `values` and `configuration` have their own check.
 pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
     for (path, value) in document.value.as_object().map(walk).unwrap_or_default() {
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
-        let Some(text) = value.as_str().filter(|_| path[0] != "values" && !path.contains(&"command")) else { continue };
+        let Some(text) =
+            value.as_str().filter(|_| !matches!(path[0], "values" | "configuration") && !path.contains(&"command"))
+        else {
+            continue;
+        };
         if let Some(source) = source_instead(text).filter(|_| !is_allowed(&path, text)) {
             errors
                 .replace(&path, format!("mqctl does not replace references or variables here; {}", fix(&path, source)));

@@ -8,6 +8,8 @@ use serde_json::{Map, Value};
 use super::accepted;
 use super::chart::known_dialects;
 use super::custom_chart::CustomKeys;
+use super::shortcuts::line_for_guess;
+use crate::chart::builtin_contents;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
 use crate::profile::{SecretSource, Timeouts};
@@ -27,6 +29,12 @@ pub(crate) struct RawProfile<'a> {
     pub(super) custom: Option<CustomKeys<'a>>,
     pub(super) repository: Option<&'a str>,
     pub(super) tag: Option<&'a str>,
+    /// The image tag that `version` stands for.
+    pub(super) version_tag: Option<String>,
+    pub(super) resources: Option<&'a Map<String, Value>>,
+    pub(super) plugins: Vec<&'a str>,
+    pub(super) configuration: Option<&'a str>,
+    pub(super) tls_secret: Option<&'a str>,
     pub(super) replicas: Option<i64>,
     pub(super) class: Option<&'a str>,
     pub(super) size: Option<&'a str>,
@@ -39,7 +47,7 @@ pub(crate) struct RawProfile<'a> {
     pub(super) timeouts: Timeouts,
 }
 
-pub(crate) const KEYS: [&str; 14] = [
+pub(crate) const KEYS: [&str; 19] = [
     "format",
     "release",
     "namespace",
@@ -47,7 +55,12 @@ pub(crate) const KEYS: [&str; 14] = [
     "protected",
     "chart",
     "image",
+    "version",
     "replicas",
+    "resources",
+    "plugins",
+    "configuration",
+    "tls",
     "storage",
     "credentials",
     "expose",
@@ -57,6 +70,8 @@ pub(crate) const KEYS: [&str; 14] = [
 ];
 pub(crate) const CHART: [&str; 4] = ["ref", "version", "dialect", "custom"];
 pub(crate) const IMAGE: [&str; 2] = ["repository", "tag"];
+pub(crate) const RESOURCES: [&str; 2] = ["requests", "limits"];
+pub(crate) const TLS: [&str; 1] = ["secret"];
 pub(crate) const STORAGE: [&str; 2] = ["class", "size"];
 pub(crate) const CREDENTIALS: [&str; 3] = ["username", "password", "erlangCookie"];
 pub(crate) const EXPOSE: [&str; 5] = ["type", "ip", "ports", "sourceRanges", "annotations"];
@@ -106,6 +121,15 @@ impl<'a> RawProfile<'a> {
             custom: chart.custom(errors),
             repository: image.text("repository", Text::Free, errors),
             tag: image.text("tag", Text::Free, errors),
+            version_tag: top.version_tag(errors),
+            resources: top.section("resources", &RESOURCES, errors).map,
+            plugins: top.plugins(errors),
+            configuration: top.text(
+                "configuration",
+                Text::Form("lines of rabbitmq.conf below `configuration: |`"),
+                errors,
+            ),
+            tls_secret: top.tls_secret(errors),
             replicas: top.integer("replicas", errors),
             class: storage.text("class", Text::Free, errors),
             size: storage.text("size", SIZE, errors),
@@ -144,10 +168,16 @@ impl<'a> Section<'a> {
     }
 
     fn unknown(&self, key: &str, known: &[&str]) -> String {
+        if let ([] | ["resources"], Some(line)) = (&self.at[..], line_for_guess(key)) {
+            return format!("unknown key; write `{line}`");
+        }
         let outer = |(section, keys): &(&str, &[&str])| keys.contains(&key).then(|| format!("{section}.{key}"));
         let moved = if self.at.is_empty() { INNER.iter().find_map(outer) } else { None };
         match moved.or_else(|| nearest(key, known).map(str::to_owned)) {
             Some(suggestion) => format!("unknown key; did you mean `{suggestion}`?"),
+            None if self.at.is_empty() && builtin_contents().defaults.get(key).is_some() => {
+                "unknown key; put values of the chart under `values:`".to_owned()
+            }
             None if known.len() < 5 => format!("unknown key; known here: {}", known.join(", ")),
             None => "unknown key".to_owned(),
         }

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use crate::chart::builtin_variables;
 use crate::chart::chart_ref::ChartRef;
 use crate::profile::ports;
+use crate::profile::shortcuts::Shortcut;
 use crate::tools::erlang::{terms, without_comments};
 use crate::tools::rabbitmq::well_known_passwords::DEFAULTS as WELL_KNOWN_PASSWORDS;
 
@@ -15,6 +16,7 @@ pub(super) struct ProfileSettings<'a> {
     pub(super) release: &'a str,
     pub(super) replicas: u32,
     pub(super) chart: &'a ChartRef,
+    pub(super) shortcuts: &'a [Shortcut],
 }
 
 /// One setting and what is wrong with it.

@@ -7,45 +7,51 @@ use super::kubernetes;
 use super::raw::RawProfile;
 use super::secrets::secrets;
 use super::settings::{ProfileSettings, Refused, contradictions, wants_proxy_protocol};
+use super::shortcuts::line_for_guess;
 use crate::chart::chart_ref::ChartRef;
 use crate::chart::{self, Violation};
-use crate::profile::Warning;
 use crate::profile::errors::{Diagnostics, nearest};
+use crate::profile::shortcuts::{Shortcut, path_in_profile};
+use crate::profile::{Profile, Warning};
 use crate::tools::secret::in_values::at;
 use crate::tools::yaml::{self, sanitize};
 
-/// Returns the values that the user has set. Removes a refused key if it only repeats the chart's default or a field of
-/// the profile.
-pub(super) fn values(file: &RawProfile, profile: &ProfileSettings<'_>, errors: &mut Diagnostics) -> Map<String, Value> {
-    let mut values = file.values.clone();
-    refuse_keys(file, profile.chart, &mut values, errors);
-    refuse_by_schema(&values, profile.chart, errors);
-    let mut refused = contradictions(&values, profile);
-    refused.extend(secrets(&values, profile.chart, &refused));
-    report(refused, &values, errors);
-    report(kubernetes::refused(&values), &values, errors);
-    values
+/// Checks the values, including those that the shortcuts stand for. `schema` is the chart's values.schema.json.
+pub(super) fn check(
+    values: &Map<String, Value>,
+    schema: &Value,
+    profile: &ProfileSettings<'_>,
+    errors: &mut Diagnostics,
+) {
+    refuse_by_schema(values, schema, profile, errors);
+    let mut refused = contradictions(values, profile);
+    refused.extend(secrets(values, profile.chart, &refused));
+    report(refused, values, profile.shortcuts, errors);
+    report(kubernetes::refused(values), values, profile.shortcuts, errors);
 }
 
 /// Returns warnings about values that only some clusters accept, and about listeners that accept only connections from
 /// a proxy.
-pub(super) fn warnings(values: &Map<String, Value>) -> Vec<Warning> {
+pub(super) fn warnings(profile: &Profile) -> Vec<Warning> {
+    let Profile { values, shortcuts, .. } = profile;
     let mut warnings = kubernetes::warnings(values);
     for (path, value) in yaml::walk(values) {
         if value.as_str().is_some_and(wants_proxy_protocol) {
             let text = "`proxy_protocol` refuses clients inside the cluster: it accepts only connections from a proxy";
-            warnings.push(Warning { path: format!("values.{}", path.join(".")), text: text.to_owned() });
+            warnings.push(Warning { path: path_in_profile(shortcuts, &path).join("."), text: text.to_owned() });
         }
     }
     warnings
 }
 
-fn in_values(path: &[String]) -> Vec<&str> {
-    std::iter::once("values").chain(path.iter().map(String::as_str)).collect()
-}
-
-/// Refuses keys that mqctl sets itself, keys that must keep the chart's default, and keys that the chart ignores.
-fn refuse_keys(file: &RawProfile, chart: &ChartRef, values: &mut Map<String, Value>, errors: &mut Diagnostics) {
+/// Returns the content of `values:`. Refuses keys that mqctl sets itself, keys that must keep the chart's default, and
+/// keys that the chart ignores. Removes such a key if it only repeats the chart's default or a field of the profile.
+pub(super) fn without_reserved_keys(
+    file: &RawProfile,
+    chart: &ChartRef,
+    errors: &mut Diagnostics,
+) -> Map<String, Value> {
+    let mut values = file.values.clone();
     let mut reserved: Vec<(Vec<&str>, Option<&str>, String)> = Vec::new();
     for (path, field) in chart.own_values() {
         reserved.push((path, Some(field), format!("mqctl sets this key itself; use `{field}`")));
@@ -55,13 +61,14 @@ fn refuse_keys(file: &RawProfile, chart: &ChartRef, values: &mut Map<String, Val
     }
     let contents = chart.contents();
     for (key, field, why) in reserved {
-        let Some(value) = chart::find_in(values, &key) else { continue };
+        let Some(value) = chart::find_in(&values, &key) else { continue };
         if contents.is_default(&key, value) || field.is_some_and(|field| repeats(file, field, value)) {
-            remove(values, &key);
+            remove(&mut values, &key);
         } else {
             errors.at_key(&[&["values"], &key[..]].concat(), why);
         }
     }
+    values
 }
 
 /// Returns whether a value repeats the profile's own field. Some charts have a separate value for the registry of an
@@ -98,42 +105,46 @@ pub(crate) fn remove(values: &mut Map<String, Value>, path: &[&str]) {
 }
 
 /// Reports refused settings, except those at a value that already has a mistake.
-fn report(mut refused: Vec<Refused>, values: &Map<String, Value>, errors: &mut Diagnostics) {
-    refused.retain(|refused| !errors.has(&in_values(&refused.path)));
+fn report(mut refused: Vec<Refused>, values: &Map<String, Value>, shortcuts: &[Shortcut], errors: &mut Diagnostics) {
+    refused.retain(|refused| !errors.has(&path_in_profile(shortcuts, &refused.path)));
     for Refused { path, line, text } in refused {
         let found = path.split_first().and_then(|(key, rest)| at(values.get(key)?, rest)?.as_str());
         match line.and_then(|line| found?.lines().nth(line)) {
-            Some(line) => errors.at_line(&in_values(&path), line, text),
-            None => errors.at_value(&in_values(&path), text),
+            Some(line) => errors.at_line(&path_in_profile(shortcuts, &path), line, text),
+            None => errors.at_value(&path_in_profile(shortcuts, &path), text),
         }
     }
 }
 
 /// Refuses values that violate the chart's schema. Helm would refuse them when it renders the chart.
-fn refuse_by_schema(values: &Map<String, Value>, chart: &ChartRef, errors: &mut Diagnostics) {
+fn refuse_by_schema(
+    values: &Map<String, Value>,
+    schema: &Value,
+    profile: &ProfileSettings<'_>,
+    errors: &mut Diagnostics,
+) {
     let values = Value::Object(values.clone());
-    for Violation { path, what } in chart::violations(&chart.contents().schema, &values) {
-        let path = in_values(&path);
+    for Violation { path: value_path, what } in chart::violations(schema, &values) {
+        let path = path_in_profile(profile.shortcuts, &value_path);
         if (1..=path.len()).any(|end| errors.has(&path[..end])) {
             continue;
         }
         match what {
-            chart::Refused::Key(known) => errors.at_key(&path, unknown(chart, &path[1..], &known)),
+            chart::Refused::Key(known) => errors.at_key(&path, unknown(profile.chart, &value_path, &known)),
             chart::Refused::Value(expected) => errors.at_value(&path, format!("the chart expects {expected}")),
         }
     }
 }
 
 /// Keys of other charts, and the keys of the built-in chart with the same meaning.
-const EQUIVALENT_KEYS: [(&str, &str); 14] = [
+const EQUIVALENT_KEYS: [(&str, &str); 13] = [
     ("advancedConfig", "advancedConfiguration"),
     ("config", "configuration"),
     ("customConfig", "configuration"),
     ("env", "extraEnv"),
     ("extraConfiguration", "configuration"),
     ("extraEnvVars", "extraEnv"),
-    ("extraPlugins", "plugins"),
-    ("additionalPlugins", "plugins"),
+    ("additionalPlugins", "extraPlugins"),
     ("image.imagePullPolicy", "image.pullPolicy"),
     ("imagePullSecrets", "image.pullSecrets"),
     ("pdb", "podDisruptionBudget"),
@@ -156,7 +167,8 @@ const DEFINITION_KEYS: [&str; 10] = [
     "vhosts",
 ];
 
-fn unknown(chart: &ChartRef, path: &[&str], known: &[String]) -> String {
+fn unknown(chart: &ChartRef, path: &[String], known: &[String]) -> String {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let (key, dotted) = (path.last().copied().unwrap_or_default(), path.join("."));
     let builtin = *chart == ChartRef::Builtin;
     if builtin && matches!(dotted.as_str(), "users" | "extraUsers") {
@@ -167,6 +179,10 @@ fn unknown(chart: &ChartRef, path: &[&str], known: &[String]) -> String {
     }
     if let Some((_, own)) = EQUIVALENT_KEYS.iter().find(|(other, _)| builtin && *other == dotted) {
         return format!("unknown key; did you mean `{own}`?");
+    }
+    let guess = if dotted.starts_with("tls.") { Some("tls: {secret: NAME}") } else { line_for_guess(&dotted) };
+    if builtin && let Some(line) = guess {
+        return format!("unknown key; at the top level of the profile, write `{line}`");
     }
     let known: Vec<&str> = known.iter().map(String::as_str).collect();
     match nearest(key, &known) {

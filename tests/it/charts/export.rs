@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use insta::assert_snapshot;
 
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 use crate::program;
 
 /// Returns the chart files of the repository.
@@ -92,4 +92,26 @@ fn rejects_a_parent_that_is_not_a_folder() {
     let run = World::new().run(&["chart", "export", "profiles/prodmq.yaml/mq"]).assert_exit(64);
     run.assert_unchanged();
     assert!(run.stderr.contains("profiles/prodmq.yaml/mq` is not a folder"), "{run}");
+}
+
+#[test]
+fn installs_an_exported_chart_and_keeps_its_changes() {
+    let world = World::with_secrets();
+    world.run(&["chart", "export", "profiles/mq"]).assert_exit(0);
+    let profile = format!("{PROFILE}chart: {{ref: ./mq}}\nplugins: [rabbitmq_mqtt]\n");
+    world.profile("prodmq", &profile);
+    let install = || world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let first = install();
+    assert!(first.to_string().contains(" prodmq profiles/mq "), "{first}");
+    install().assert_unchanged();
+
+    world.write("work/profiles/mq/templates/mine.yaml", "kind: ConfigMap\n");
+    assert!(install().changing_verbs().contains(&"upgrade"));
+    world.run(&["inspect", "prodmq"]).assert_exit(0);
+    assert!(world.path("work/profiles/mq/templates/mine.yaml").is_file());
+
+    world.profile("prodmq", &format!("{profile}values: {{mine: 1}}\n"));
+    world.run(&["profile", "check", "prodmq"]).assert_exit(65);
+    world.write("work/profiles/mq/values.schema.json", "{}");
+    world.run(&["profile", "check", "prodmq"]).assert_exit(0);
 }

@@ -119,7 +119,7 @@ fn reports_missing_plugins_and_references() {
      50:15  `permissions[0].user`       user `ghost` is not in the file: add it to `users`, or delete the permission
      58:28  `policies[0].definition.shards-per-node`   policy `shards` needs the plugin `rabbitmq_sharding`, which the profile does not enable
      74:16  `queues[1].vhost`           virtual host `sales` is not in the file: add it to `vhosts`
-    hint: values: {plugins: [rabbitmq_management, rabbitmq_prometheus, rabbitmq_consistent_hash_exchange, rabbitmq_delayed_message_exchange, rabbitmq_federation, rabbitmq_sharding, rabbitmq_shovel]}   # in the profile
+    hint: plugins: [rabbitmq_consistent_hash_exchange, rabbitmq_delayed_message_exchange, rabbitmq_federation, rabbitmq_sharding, rabbitmq_shovel]   # in the profile
     ");
     let shoveled = json!({"parameters": [shovel("copy", "orders")], "queues": [definitions["queues"][0]]});
     checked(&shoveled, "values: {plugins: [rabbitmq_management, rabbitmq_shovel_management]}\n", 0);

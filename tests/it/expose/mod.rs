@@ -292,6 +292,7 @@ fn plan_lists_manual_changes_of_the_service() {
     test / rabbitmq / prodmq     expose as LoadBalancer, amqp
 
       1  changes   Service prodmq-external  ports amqp instead of amqp and management; source ranges none instead of 10.0.0.0/8
+                   the profile has no `expose`, so install and upgrade keep this Service as it is
       2  waits     external address         up to 2m, then tests a connection
 
     warning: `sourceRanges`: missing, so everyone who reaches the load balancer can try to log in

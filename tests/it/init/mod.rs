@@ -76,8 +76,15 @@ fn creates_a_profile_from_flags() {
     #   ref: builtin                     # builtin is the chart inside mqctl: mqctl inspect --chart
     # image:                             # container image of the brokers
     #   repository: rabbitmq             # without the tag; the built-in chart needs the layout of the official image
-    #   tag: 4.3.6-management            # the built-in chart supports RabbitMQ 3.10 to 4.3
+    # version: 4.3.6                     # RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead
     replicas: 5                          # number of brokers, 1 to 9; use an odd number
+    # resources:                         # CPU and memory of each broker
+    #   requests: {memory: 512Mi}        # reserved on the node; also cpu: 100m
+    #   limits: {memory: 1Gi}            # a broker blocks publishers at about half of this
+    # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
+    # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
+    # tls:                               # TLS listeners beside the plain ones; default: none
+    #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls in the namespace
     storage:                             # volume of each broker
       class: fast                        # StorageClass; default: the default class of the cluster
       size: 20Gi                         # at least 64Mi

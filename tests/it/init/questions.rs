@@ -20,7 +20,7 @@ fn with_contexts() -> World {
 
 /// Each question in order, with an answer. `\x1b[B` is the down arrow.
 const CONVERSATION: [(&str, &str); 8] = [
-    ("Kube context for this profile", "\x1b[B\x1b[B\r"),
+    ("Kube context for this profile", "\x1b[B\r"),
     ("Namespace [rabbitmq]", "shop\r"),
     ("Number of brokers (preferably odd) [3]", "5\r"),
     ("StorageClass of the volumes", "\x1b[B\r"),
@@ -94,10 +94,27 @@ fn enter_accepts_each_default() {
     let (heard, code) = talk.end();
     assert_eq!(
         (code, fields(&read(&world, FILE)).join("\n").as_str()),
-        (0, "format: 1\nnamespace: rabbitmq"),
+        (0, "format: 1\nnamespace: rabbitmq\ncontext: test"),
         "{heard}"
     );
     assert!(heard.contains("namespace rabbitmq"), "the namespace is offered in the plan: {heard}");
+}
+
+#[test]
+fn explains_a_question_and_goes_back_after_a_warning() {
+    let world = world();
+    let mut talk = Talk::begin(&world, &["init", "prodmq", "-n", "shop", "--storage-class", "fast"]);
+    talk.answer(CONVERSATION[2].0, "?\r");
+    talk.hear("3 brokers survive one failure");
+    talk.answer(CONVERSATION[2].0, "2\r");
+    talk.hear("warning: 2 brokers tolerate no more failures than 1");
+    talk.answer(CONVERSATION[4].0, "<\r");
+    talk.answer(CONVERSATION[2].0, "\r");
+    CONVERSATION[4..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+    talk.answer("Continue?", "y\r");
+    let (heard, code) = talk.end();
+    assert_eq!(code, 0, "{heard}");
+    assert_eq!(fields(&read(&world, FILE)), ["format: 1", "namespace: shop", "storage:", "  class: fast"]);
 }
 
 #[test]
@@ -211,7 +228,7 @@ fn asks_questions_without_a_cluster() {
         "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
     );
     let mut talk = Talk::begin(&world, &["init", "prodmq"]);
-    talk.answer(CONVERSATION[0].0, "\r");
+    talk.answer(CONVERSATION[0].0, "\x1b[B\x1b[B\r");
     talk.hear("warning: cannot read the cluster");
     CONVERSATION[1..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");

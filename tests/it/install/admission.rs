@@ -33,6 +33,9 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
     world.object("next", &rendered("builtin"));
     let run = refused(&world, quota);
     assert!(run.stderr.contains("hint: values: {resources: {limits: {cpu: \"1\"}}}"), "{run}");
+    world.profile("prodmq", &format!("{PROFILE}resources: {{limits: {{memory: 2Gi}}}}\n"));
+    let run = refused(&world, quota);
+    assert!(run.stderr.contains("hint: resources: {limits: {cpu: \"1\"}}"), "{run}");
 }
 
 #[test]
@@ -118,7 +121,8 @@ fn rejects_moving_tls_listeners_to_the_built_in_chart() {
     let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("has listeners with TLS, which the built-in chart does not support; nothing was changed"),
+        run.stderr
+            .contains("has listeners with TLS, which mqctl cannot migrate to the built-in chart; nothing was changed"),
         "{run}"
     );
 }

@@ -1,6 +1,7 @@
 //! `mqctl profile` checks, lists and describes profiles without a cluster.
 
 mod placeholders;
+mod shortcuts;
 mod sources;
 mod values;
 

@@ -30,6 +30,9 @@ vm_memory_high_watermark.relative = 0.6
 {{- if and .Values.diskFreeLimit (ne (include "mqctl-rabbitmq.config.limitIsSet" (list . "disk_free_limit")) "true") }}
 disk_free_limit.absolute = {{ .Values.diskFreeLimit }}
 {{- end }}
+{{- if include "mqctl-rabbitmq.tlsSecret" . }}
+{{ include "mqctl-rabbitmq.config.tls" . }}
+{{- end }}
 {{- end }}
 
 {{/* rabbitmq.conf, second part: what scaling and growing change. No part of the pods' checksum, so that
@@ -52,7 +55,7 @@ disk_free_limit.absolute = {{ min (div (include "mqctl-rabbitmq.bytes" .Values.s
 {{- end }}
 
 {{- define "mqctl-rabbitmq.config.plugins" -}}
-[{{ join "," .Values.plugins }}].
+[{{ include "mqctl-rabbitmq.plugins" . }}].
 {{- end }}
 
 {{- define "mqctl-rabbitmq.checksum" -}}

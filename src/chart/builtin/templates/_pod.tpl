@@ -85,6 +85,12 @@ volumes:
     - {name: prometheus, containerPort: 15692}
     - {name: epmd, containerPort: 4369}
     - {name: dist, containerPort: 25672}
+    {{- /* The Services do not need these entries. With `plugins` alone, they would restart the pods of older releases. */}}
+    {{- if or .Values.extraPlugins (include "mqctl-rabbitmq.tlsSecret" .) }}
+    {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
+    - {name: {{ $name }}, containerPort: {{ $port }}}
+    {{- end }}
+    {{- end }}
   # No startup probe, and no liveness probe that asks the broker: a node that waits for its peers has not failed, a kill
   # only restarts the wait, and a broker that gives up ends by itself. The port opens when the boot is complete.
   {{- if .Values.livenessProbe.enabled }}
@@ -116,6 +122,9 @@ volumes:
     - {name: home, mountPath: /mqctl/home, readOnly: true}
     - {name: scratch, mountPath: /tmp, subPath: tmp}
     - {name: scratch, mountPath: /var/log/rabbitmq, subPath: log}
+    {{- if include "mqctl-rabbitmq.tlsSecret" . }}
+    - {name: tls, mountPath: /mqctl/tls, readOnly: true}
+    {{- end }}
 {{- end }}
 
 {{- define "mqctl-rabbitmq.env" -}}
@@ -175,4 +184,10 @@ volumes:
   emptyDir: {medium: Memory, sizeLimit: 1Mi}
 - name: scratch
   emptyDir: {}
+{{- with include "mqctl-rabbitmq.tlsSecret" . }}
+- name: tls
+  secret:
+    secretName: {{ . | quote }}
+    defaultMode: 288 # 0440
+{{- end }}
 {{- end }}

@@ -16,8 +16,15 @@ spec:
     - {name: amqp, port: 5672, targetPort: amqp}
     - {name: management, port: 15672, targetPort: management}
     - {name: prometheus, port: 15692, targetPort: prometheus}
+    {{- $taken := list }}
     {{- range .Values.service.extraPorts }}
+    {{- $taken = concat $taken (list .name (int .port)) }}
     - {name: {{ .name }}, port: {{ int .port }}, targetPort: {{ int .port }}}
+    {{- end }}
+    {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
+    {{- if not (or (has $name $taken) (has (int $port) $taken)) }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $port }}}
+    {{- end }}
     {{- end }}
 ---
 # Names of the nodes. Published before they are ready: nodes that wait for each other must find each other.

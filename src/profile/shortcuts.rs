@@ -1,0 +1,72 @@
+//! Shortcuts: the fields `resources`, `plugins`, `configuration` and `tls`, each of which stands for a value of the
+//! chart. Pure.
+
+use serde_json::Value;
+
+use super::helm::chart_change::BUILTIN_PLUGINS;
+use super::{Profile, Warning};
+use crate::chart::families::table::{BUILTIN_SHORTCUTS, Path};
+use crate::chart::settings::ProfileKeys;
+use crate::chart::{self, ChartRef};
+
+/// A shortcut that a profile uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shortcut {
+    /// The path in the profile.
+    pub(crate) field: Path,
+    /// The path in the chart's values.
+    pub(crate) value: Path,
+}
+
+/// Returns the path in the profile that sets this value of the chart: a shortcut, or a key under `values:`.
+pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -> Vec<&'a str> {
+    let value: Vec<&str> = value.iter().map(String::as_str).collect();
+    match shortcuts.iter().find(|shortcut| value.starts_with(shortcut.value)) {
+        Some(shortcut) => [shortcut.field, &value[shortcut.value.len()..]].concat(),
+        None => [&["values"], &value[..]].concat(),
+    }
+}
+
+impl Profile {
+    /// Returns whether the profile has this shortcut, such as `configuration`.
+    pub(crate) fn has_shortcut(&self, key: &str) -> bool {
+        self.shortcuts.iter().any(|shortcut| shortcut.field[0] == key)
+    }
+
+    pub(crate) fn keys(&self) -> ProfileKeys {
+        ProfileKeys {
+            family: self.chart_family(),
+            has_resources: self.has_shortcut("resources"),
+            has_configuration: self.has_shortcut("configuration"),
+        }
+    }
+
+    /// Returns the Secret with the brokers' certificate, if the built-in chart serves TLS.
+    pub(crate) fn tls_secret(&self) -> Option<&str> {
+        let name = chart::find_in(&self.values, BUILTIN_SHORTCUTS.tls_secret.ok()?)?.as_str()?;
+        (self.chart == ChartRef::Builtin && !name.is_empty()).then_some(name)
+    }
+
+    /// Returns all plugins that the built-in chart enables for this profile.
+    pub(crate) fn builtin_plugins(&self) -> Vec<&str> {
+        let list = |key: &str| -> Option<Vec<&str>> {
+            let list = self.values.get(key).or_else(|| self.exported.as_ref()?.contents.defaults.get(key))?;
+            Some(list.as_array().into_iter().flatten().filter_map(Value::as_str).collect())
+        };
+        [list("plugins").unwrap_or_else(|| BUILTIN_PLUGINS.to_vec()), list("extraPlugins").unwrap_or_default()].concat()
+    }
+}
+
+/// Returns a warning if `values.plugins` turns off default plugins of the built-in chart.
+pub(super) fn dropped_plugins(profile: &Profile) -> Option<Warning> {
+    if profile.chart != ChartRef::Builtin || !profile.values.contains_key("plugins") {
+        return None;
+    }
+    let enabled = profile.builtin_plugins();
+    let dropped: Vec<&str> = BUILTIN_PLUGINS.into_iter().filter(|plugin| !enabled.contains(plugin)).collect();
+    let text = format!(
+        "this list replaces the default plugins and lacks {}; `plugins` at the top level adds to the defaults",
+        dropped.join(" and ")
+    );
+    (!dropped.is_empty()).then(|| Warning { path: "values.plugins".to_owned(), text })
+}

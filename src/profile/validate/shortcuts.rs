@@ -1,0 +1,171 @@
+//! Turns `resources`, `plugins`, `configuration` and `tls` into values of the chart, and `version` into an image tag.
+//! The checks of `values:` run afterwards, so they cover these fields too.
+
+use serde_json::{Map, Value, json};
+
+use super::raw::{RawProfile, Section, TLS, Text};
+use crate::chart::families::table::{Path, PluginFormat};
+use crate::chart::{self, ChartRef};
+use crate::profile::errors::Diagnostics;
+use crate::profile::helm::chart_change::{BUILTIN_PLUGINS, NEEDED};
+use crate::profile::shortcuts::Shortcut;
+use crate::tools::units::{self, ParseError};
+use crate::tools::yaml::sanitize;
+
+impl<'a> Section<'a> {
+    /// Returns the name in `tls.secret`. No message repeats it, because a user may have pasted a private key.
+    pub(super) fn tls_secret(&self, errors: &mut Diagnostics) -> Option<&'a str> {
+        const EXPECTED: &str = "expected `tls: {secret: NAME}`, with the name of a Secret of type kubernetes.io/tls";
+        if !self.get("tls").filter(|tls| !tls.is_null())?.is_object() {
+            errors.at_value(&["tls"], EXPECTED);
+            return None;
+        }
+        let secret = self.section("tls", &TLS, errors).get("secret");
+        let name = secret.and_then(Value::as_str).filter(|name| units::is_dns_name(name));
+        if name.is_none() {
+            errors.at_value(&["tls", "secret"], EXPECTED);
+        }
+        name
+    }
+
+    /// Returns the tag of the official image for `version`.
+    pub(super) fn version_tag(&self, errors: &mut Diagnostics) -> Option<String> {
+        const EXPECTED: &str = "a RabbitMQ version with three numbers, such as 4.3.6";
+        let parse = |text: &str| {
+            let is_number = |part: &str| (1..=3).contains(&part.len()) && part.chars().all(|c| c.is_ascii_digit());
+            let is_version = text.split('.').count() == 3 && text.split('.').all(is_number);
+            if is_version { Ok(format!("{text}-management")) } else { Err(ParseError(EXPECTED.to_owned())) }
+        };
+        self.parsed("version", Text::Form(EXPECTED), parse, errors)
+    }
+
+    pub(super) fn plugins(&self, errors: &mut Diagnostics) -> Vec<&'a str> {
+        let mut plugins = Vec::new();
+        for (index, name) in self.words("plugins", errors).unwrap_or_default().into_iter().enumerate() {
+            match plugin_mistake(name) {
+                Some(text) => errors.at_value(&["plugins", &index.to_string()], text),
+                None if plugins.contains(&name) => {}
+                None => plugins.push(name),
+            }
+        }
+        plugins
+    }
+}
+
+/// Finds misspelled names of plugins. Other unknown names are allowed, because an image may contain any plugin.
+fn plugin_mistake(name: &str) -> Option<String> {
+    let full = format!("rabbitmq_{}", name.to_lowercase().replace('-', "_").trim_start_matches("rabbitmq_"));
+    let mut known = NEEDED.into_iter().chain(BUILTIN_PLUGINS).chain(["rabbitmq_shovel", "rabbitmq_shovel_management"]);
+    if let Some(meant) = known.find(|known| strsim::osa_distance(known, &full) <= 1) {
+        return (meant != name).then(|| format!("unknown plugin `{}`; did you mean `{meant}`?", sanitize(name)));
+    }
+    let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
+    (!is_name).then(|| format!("expected a plugin such as rabbitmq_mqtt, found `{}`", sanitize(name)))
+}
+
+/// Refuses `version` if the profile also has an image tag, or if the chart does not run the official image.
+pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Diagnostics) {
+    if file.version_tag.is_none() {
+        return;
+    }
+    if !chart.shortcuts().is_some_and(|table| table.runs_official_image) {
+        let text = "mqctl does not know the image tags for this chart; set `image.repository` and `image.tag` instead";
+        errors.at_key(&["version"], text);
+    } else if file.tag.is_some() {
+        refuse_both(&["version"], &["image", "tag"], errors);
+    }
+}
+
+fn refuse_both(field: &[&str], other: &[&str], errors: &mut Diagnostics) {
+    let line = errors.line_of(field);
+    errors.at_key(other, format!("`{}` in line {line} sets this too; keep only one of them", field.join(".")));
+}
+
+/// Adds the shortcuts of the profile to the values, and returns those that it has added.
+pub(super) fn apply(
+    file: &RawProfile,
+    chart: &ChartRef,
+    values: &mut Map<String, Value>,
+    errors: &mut Diagnostics,
+) -> Vec<Shortcut> {
+    let mut applied = Vec::new();
+    for RequestedValue { field, path, content } in requested_values(file, chart) {
+        let Some(content) = content else { continue };
+        match path {
+            Err(instead) => {
+                errors.at_key(&field[..1], format!("not supported for this chart; under `values:`, write {instead}"));
+            }
+            Ok(path) if chart::find_in(values, path).is_some_and(|own| !chart.contents().is_default(path, own)) => {
+                refuse_both(field, &[&["values"], path].concat(), errors);
+            }
+            Ok(path) => {
+                chart::set(values.entry(path[0]).or_insert(Value::Null), &path[1..], content);
+                applied.push(Shortcut { field, value: path });
+            }
+        }
+    }
+    applied
+}
+
+/// The value of the chart that a shortcut stands for.
+struct RequestedValue {
+    field: Path,
+    /// The path of the value, or what the user has to write under `values:` instead.
+    path: Result<Path, &'static str>,
+    /// `None` if the profile does not have the field.
+    content: Option<Value>,
+}
+
+fn requested_values(file: &RawProfile, chart: &ChartRef) -> [RequestedValue; 4] {
+    let table = chart.shortcuts();
+    let plugins = match table.map(|table| table.plugin_format) {
+        Some(PluginFormat::Text { default }) => {
+            let added = file.plugins.iter().copied().filter(|plugin| *plugin != default);
+            json!(std::iter::once(default).chain(added).collect::<Vec<_>>().join(" "))
+        }
+        _ => json!(file.plugins),
+    };
+    [
+        RequestedValue {
+            field: &["resources"],
+            path: table.map(|table| table.resources).ok_or("the chart's value for the container's resources"),
+            content: file.resources.cloned().map(Value::Object),
+        },
+        RequestedValue {
+            field: &["plugins"],
+            path: table.map(|table| table.plugins).ok_or("the chart's value for enabled_plugins"),
+            content: (!file.plugins.is_empty()).then_some(plugins),
+        },
+        RequestedValue {
+            field: &["configuration"],
+            path: table.map(|table| table.configuration).ok_or("the chart's value for rabbitmq.conf"),
+            content: file.configuration.map(Value::from),
+        },
+        RequestedValue {
+            field: &["tls", "secret"],
+            path: table.map_or(Err("the chart's values for TLS"), |table| table.tls_secret),
+            content: file.tls_secret.map(Value::from),
+        },
+    ]
+}
+
+/// Keys that users try for a common setting, and what the profile needs instead.
+const GUESSES: [(&[&str], &str); 10] = [
+    (&["memory", "mem", "ram", "memorylimit", "limits"], "resources: {limits: {memory: 2Gi}}"),
+    (&["cpu", "cpus", "cores", "requests"], "resources: {requests: {cpu: 500m}}"),
+    (&["mqtt", "protocols", "extraplugins", "additionalplugins", "enabledplugins"], "plugins: [rabbitmq_mqtt]"),
+    (&["stomp"], "plugins: [rabbitmq_stomp]"),
+    (&["stream", "streams"], "plugins: [rabbitmq_stream]"),
+    (&["config", "conf", "rabbitmqconf", "extraconfiguration", "additionalconfig"], "configuration: \"KEY = VALUE\""),
+    (&["ssl", "cert", "certificate", "amqps", "tlssecret"], "tls: {secret: NAME}"),
+    (&["rabbitmqversion", "appversion"], "version: 4.3.6"),
+    (&["disk", "volume", "persistence"], "storage: {size: 20Gi}"),
+    (&["nodes", "brokers", "replicacount"], "replicas: 3"),
+];
+
+/// Returns the line that the user probably meant with an unknown key.
+pub(super) fn line_for_guess(key: &str) -> Option<&'static str> {
+    let key = key.to_lowercase().replace(['_', '-', '.'], "");
+    GUESSES.iter().find(|(keys, _)| keys.contains(&key.as_str())).map(|(_, line)| *line)
+}

@@ -1,0 +1,182 @@
+//! The fields `resources`, `plugins`, `configuration`, `version` and `tls` of a profile.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::CHECK;
+use crate::harness::world::{PROFILE, World};
+
+const COMMON: &str = "resources: {limits: {memory: 2Gi}}\nplugins: [rabbitmq_mqtt]\nconfiguration: heartbeat = 30\n";
+const IMAGE: &str = "image: {repository: a, tag: 4.1.0}\n";
+
+fn with(fields: &str) -> World {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}{fields}"));
+    world
+}
+
+fn chart(family: &str, version: &str) -> String {
+    format!("chart: {{ref: hub/rabbitmq, version: {version}, dialect: {family}}}\n")
+}
+
+fn values(fields: &str) -> Value {
+    mqctl::profile::read(&format!("{PROFILE}{fields}"), "prodmq.yaml".as_ref()).unwrap().chart_values()
+}
+
+fn mistakes(fields: &str) -> String {
+    with(fields).run(&CHECK).assert_exit(65).stderr
+}
+
+#[test]
+fn passes_shortcuts_to_the_builtin_chart() {
+    let long = "image: {tag: 4.0.5-management}\nvalues: {resources: {limits: {memory: 2Gi}}, \
+        extraPlugins: [rabbitmq_mqtt], configuration: heartbeat = 30, tls: {existingSecret: mq-tls}}\n";
+    assert_eq!(values(&format!("{COMMON}version: 4.0.5\ntls: {{secret: mq-tls}}\n")), values(long));
+}
+
+#[test]
+fn passes_shortcuts_to_each_chart_family() {
+    let (text, list) = (json!("rabbitmq_auth_backend_ldap rabbitmq_mqtt"), json!(["rabbitmq_mqtt"]));
+    for (chart, configuration, plugins, expected) in [
+        (chart("stable", "6.18.2"), "/rabbitmq/extraConfiguration", "/rabbitmq/extraPlugins", &text),
+        (chart("bitnami", "16.0.16"), "/extraConfiguration", "/extraPlugins", &text),
+        (chart("cloudpirates", "0.21.0"), "/config/extraConfiguration", "/additionalPlugins", &list),
+        (chart("groundhog2k", "2.3.6"), "/customConfig", "/plugins", &list),
+    ] {
+        let values = values(&format!("{chart}{IMAGE}{COMMON}"));
+        assert_eq!(values["resources"]["limits"]["memory"], "2Gi", "{chart}");
+        assert_eq!(values.pointer(configuration).unwrap(), "heartbeat = 30", "{chart}");
+        assert_eq!(values.pointer(plugins), Some(expected), "{chart}");
+    }
+    let image = json!({"registry": "docker.io", "repository": "library/rabbitmq", "tag": "4.0.5-management"});
+    assert_eq!(values(&(chart("groundhog2k", "2.3.6") + "version: 4.0.5\n"))["image"], image);
+}
+
+#[test]
+fn names_the_values_for_an_unsupported_shortcut() {
+    assert_snapshot!(mistakes(&(chart("bitnami", "16.0.16") + "version: 4.0.5\ntls: {secret: a}\n")), @"
+    warning: `image.repository`: this chart starts programs in /opt/bitnami, which this image does not have; name an image of the chart's vendor
+    error: profiles/prodmq.yaml has 2 mistakes
+      4:1   `version`   mqctl does not know the image tags for this chart; set `image.repository` and `image.tag` instead
+      5:1   `tls`       not supported for this chart; under `values:`, write `auth: {tls: {enabled: true, existingSecret: NAME}}`
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+    let custom = "chart: {ref: hub/mq, version: 1.0.0, dialect: custom, custom: {keys: \
+        {replicas: count, storageSize: size, image: image, passwordSecret: secret, cookieSecret: secret}}}\n";
+    assert_snapshot!(mistakes(&format!("{custom}{IMAGE}{COMMON}")), @"
+    error: profiles/prodmq.yaml has 3 mistakes
+      5:1   `resources`       not supported for this chart; under `values:`, write the chart's value for the container's resources
+      6:1   `plugins`         not supported for this chart; under `values:`, write the chart's value for enabled_plugins
+      7:1   `configuration`   not supported for this chart; under `values:`, write the chart's value for rabbitmq.conf
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn rejects_a_setting_in_two_places() {
+    let values = "values:\n  resources: {limits: {cpu: 1}}\n  extraPlugins: [a]\n  configuration: a = b\n";
+    assert_snapshot!(mistakes(&format!("{COMMON}version: 4.0.5\n{IMAGE}{values}")), @"
+    error: profiles/prodmq.yaml has 4 mistakes
+      7:24  `image.tag`              `version` in line 6 sets this too; keep only one of them
+      9:3   `values.resources`       `resources` in line 3 sets this too; keep only one of them
+     10:3   `values.extraPlugins`    `plugins` in line 4 sets this too; keep only one of them
+     11:3   `values.configuration`   `configuration` in line 5 sets this too; keep only one of them
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn rejects_invalid_shortcuts_without_printing_secrets() {
+    let text = mistakes(
+        "version: 4.1
+resources: {limits: {memory: 2GB}, limit: {}}
+plugins: [mqtt, rabbitmq_shovl, a b, my_plugin]
+tls: BEGIN CANARY
+configuration: |
+  heartbeat = 30
+  default_pass = CANARY
+  ssl_options.password = CANARY
+  listeners.tcp = none
+",
+    );
+    assert!(!text.contains("CANARY"), "{text}");
+    assert_snapshot!(text, @r"
+    error: profiles/prodmq.yaml has 10 mistakes
+      3:10  `version`                   expected a RabbitMQ version with three numbers, such as 4.3.6, found `4.1`
+      4:30  `resources.limits.memory`   the chart expects text that matches ^[0-9]+(\.[0-9]+)?([kMGTP]|[KMGTP]i)?$
+      4:36  `resources.limit`           unknown key; did you mean `limits`?
+      5:11  `plugins.0`                 unknown plugin `mqtt`; did you mean `rabbitmq_mqtt`?
+      5:17  `plugins.1`                 unknown plugin `rabbitmq_shovl`; did you mean `rabbitmq_shovel`?
+      5:33  `plugins.2`                 expected a plugin such as rabbitmq_mqtt, found `a b`
+      6:6   `tls`                       expected `tls: {secret: NAME}`, with the name of a Secret of type kubernetes.io/tls
+      9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; delete this
+     10:3   `configuration`             a profile must not contain secrets; write `ssl_options.password = $(NAME)`, and under `values.extraEnv` `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}`
+     11:3   `configuration`             `listeners.tcp`: the built-in chart needs plain AMQP: its Services and its readiness probe use port 5672; delete this, or choose another chart for TLS alone
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn accepts_variables_and_default_ports_in_the_configuration() {
+    let lines = "configuration: |\n  ssl_options.password = $(KEY)\n  mqtt.listeners.ssl.1 = 8883\n";
+    let run = with(&format!("tls: {{secret: a}}\nplugins: [rabbitmq_mqtt]\n{lines}")).run(&CHECK).assert_exit(0);
+    assert_eq!(run.stderr, "");
+}
+
+#[test]
+fn leads_from_guessed_keys_to_the_right_ones() {
+    let guesses = "memory: 2Gi\nssl: true\nmqtt: true\nconfig: a\nnodeSelector: {}\nresources: {cpu: 1}\n";
+    assert_snapshot!(mistakes(guesses), @r#"
+    error: profiles/prodmq.yaml has 6 mistakes
+      3:1   `memory`          unknown key; write `resources: {limits: {memory: 2Gi}}`
+      4:1   `ssl`             unknown key; write `tls: {secret: NAME}`
+      5:1   `mqtt`            unknown key; write `plugins: [rabbitmq_mqtt]`
+      6:1   `config`          unknown key; write `configuration: "KEY = VALUE"`
+      7:1   `nodeSelector`    unknown key; put values of the chart under `values:`
+      8:13  `resources.cpu`   unknown key; write `resources: {requests: {cpu: 500m}}`
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    "#);
+    assert_snapshot!(mistakes("values: {tls: {enabled: true}, resources: {limit: {}}, memory: 2Gi}\n"), @"
+    error: profiles/prodmq.yaml has 3 mistakes
+      3:16  `values.tls.enabled`       unknown key; at the top level of the profile, write `tls: {secret: NAME}`
+      3:44  `values.resources.limit`   unknown key; did you mean `resources.limits`?
+      3:56  `values.memory`            unknown key; at the top level of the profile, write `resources: {limits: {memory: 2Gi}}`
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn warns_if_values_drop_default_plugins() {
+    assert_snapshot!(with("values: {plugins: [rabbitmq_mqtt]}\n").run(&CHECK).assert_exit(0).stderr, @"warning: `values.plugins`: this list replaces the default plugins and lacks rabbitmq_management and rabbitmq_prometheus; `plugins` at the top level adds to the defaults");
+}
+
+#[test]
+fn inspect_shows_the_line_of_a_shortcut() {
+    let page = with(COMMON).run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
+    let field = page["fields"].as_array().unwrap().iter().find(|field| field["path"] == "plugins").unwrap();
+    assert_eq!((&field["from"]["line"], &field["passedAs"]["path"]), (&json!(4), &json!("extraPlugins")));
+}
+
+#[test]
+fn requires_the_tls_secret_before_any_change() {
+    let world = with("tls: {secret: mq-tls}\n");
+    let install = || world.run(&["install", "prodmq", "--yes"]);
+    let secret = |data: Value| json!({"kind": "Secret", "metadata": {"name": "mq-tls"}, "data": data});
+    let missing = install().assert_exit(78);
+    missing.assert_unchanged();
+    assert_snapshot!(missing.stderr, @"
+    error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` does not exist; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq create namespace rabbitmq
+    hint: kubectl --context test --namespace rabbitmq create secret tls mq-tls --cert tls.crt --key tls.key
+    ");
+    world.object("secret.mq-tls", &secret(json!({"tls.key": "CANARY"})));
+    let incomplete = install().assert_exit(78);
+    incomplete.assert_unchanged();
+    assert_snapshot!(incomplete.stderr, @"
+    error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` has no `tls.crt`; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq describe secret mq-tls   # it needs tls.crt and tls.key
+    ");
+    world.object("secret.mq-tls", &secret(json!({"tls.crt": "YQ==", "tls.key": "CANARY"})));
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
+    assert!(!run.to_string().contains("CANARY"), "{run}");
+}
