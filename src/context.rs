@@ -19,7 +19,8 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::known_cluster::KnownCluster;
 use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
 use crate::terminal::prompt::{self, Interactivity};
-use crate::terminal::{command_name, output};
+use crate::terminal::screen::Stream;
+use crate::terminal::{command_name, output, spinner};
 use crate::tools::atomic_file::TemporaryFile;
 use crate::tools::kubectl::kubeconfig::{self, Kubeconfig};
 use crate::tools::process::{CommandRunner, Program, StdinPart};
@@ -45,6 +46,11 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
+/// Returns whether the stream leads to a screen that can move its cursor.
+pub(crate) fn can_redraw(stream: Stream) -> bool {
+    stream.is_screen() && variable("TERM").is_some_and(|name| name != "dumb")
+}
+
 impl Context {
     pub(crate) fn new(globals: &Globals) -> Result<Self> {
         match globals.color {
@@ -57,6 +63,7 @@ impl Context {
         let is_terminal = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         let interactive = is_terminal && !globals.no_input && variable("CI").is_none();
         output::set_quiet(globals.quiet);
+        spinner::set_enabled(!globals.quiet && variable("CI").is_none() && can_redraw(Stream::Stderr));
         let tools = CommandRunner::new(path, globals.verbose);
         watch_for_interrupts(Arc::clone(&tools.interrupted))?;
         Ok(Self {

@@ -291,6 +291,9 @@ pub struct Status {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
+    /// Keep the page up to date until Ctrl-C
+    #[arg(short, long)]
+    pub watch: bool,
 }
 
 /// Uninstall a release and keep its data

@@ -9,6 +9,6 @@ pub(crate) fn run(args: &Completions) -> ExitCode {
     let name = command.get_name().to_owned();
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, name, &mut script);
-    output::print_result(String::from_utf8_lossy(&script).trim_end());
+    output::print_verbatim(String::from_utf8_lossy(&script).trim_end());
     ExitCode::Success
 }

@@ -14,7 +14,7 @@ use crate::terminal::output;
 
 pub(crate) fn run(args: &Manual, context: &Context) -> Result<ExitCode> {
     let Some(folder) = &args.folder else {
-        output::print_result(rendered(&page(cli::command()))?.trim_end());
+        output::print_verbatim(rendered(&page(cli::command()))?.trim_end());
         return Ok(ExitCode::Success);
     };
     let pages = pages(cli::command());

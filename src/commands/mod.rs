@@ -34,6 +34,7 @@ mod stop;
 mod unlock;
 mod upgrade;
 mod version;
+mod watch;
 
 pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
     match command {

@@ -23,6 +23,7 @@ use crate::recovery::strategy::{Strategy, StrategyDetails, StrategyOption, evalu
 use crate::recovery::strategy_table::{EXPLANATION, last_resort, render};
 use crate::recovery::tried::Tried;
 use crate::terminal::prompt::{self, Interactivity};
+use crate::terminal::screen::Stream;
 use crate::terminal::{command_name, output};
 use crate::tools::helm;
 use crate::tools::kubectl::{Permission, recovery};
@@ -70,7 +71,7 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     show_evidence(context, &stop, &options)?;
     let Some(chosen) = choose(args, context, &stop, &options)? else { return Ok(ExitCode::Success) };
     if args.as_script {
-        output::print_result(&script(&make_plan(context, &stop, &chosen, "recover", &[])?));
+        output::print_verbatim(&script(&make_plan(context, &stop, &chosen, "recover", &[])?));
         return Ok(ExitCode::Success);
     }
     carry_out(context, &mut stop, &chosen, "recover")
@@ -240,10 +241,10 @@ fn ask(context: &Context, stop: &Outage, options: &[StrategyOption]) -> Result<O
         let choice = prompt::select("Recovery strategy", &items)?;
         match (allowed.get(choice), choice - allowed.len().min(choice)) {
             (Some(option), _) => return self::allowed(stop, option).map(Some),
-            (None, 0) => output::print_status_always(EXPLANATION),
+            (None, 0) => output::print_status_always(&output::reflow(EXPLANATION, Stream::Stderr)),
             (None, 1) => {
                 let best = self::allowed(stop, best)?;
-                output::print_status_always(&script(&make_plan(context, stop, &best, "recover", &[])?));
+                output::print_status_verbatim(&script(&make_plan(context, stop, &best, "recover", &[])?));
             }
             _ => return Ok(None),
         }

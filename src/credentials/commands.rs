@@ -45,7 +45,7 @@ pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<(
     if context.interactivity == Interactivity::NonInteractive {
         return Err(commands.refusal().into());
     }
-    output::print_status_always(&format!("the profile runs a command to get a secret:\n{}", commands.in_words()));
+    output::print_status_verbatim(&format!("the profile runs a command to get a secret:\n{}", commands.in_words()));
     if !prompt::agrees("Run it now, and later without asking until it changes? [y/N]")? {
         return Err(Failure::before_changes(ExitCode::Failed, "the command was not approved").into());
     }

@@ -1,6 +1,7 @@
 //! Writes to stdout and stderr. Results go to stdout, and all other messages to stderr.
 //!
-//! `printable` removes control characters from the texts, because most of them contain data from the cluster.
+//! `printable` removes control characters from the texts, because most of them contain data from the cluster. On a screen,
+//! texts are also wrapped and coloured. Use the `verbatim` functions for scripts, files, logs and secrets.
 
 use std::io::Write as _;
 use std::panic::PanicHookInfo;
@@ -8,8 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use super::command_name;
 use super::printable::printable;
+use super::screen::Stream;
+use super::{command_name, layout, spinner};
 use crate::error;
 use crate::error::exit_code::ExitCode;
 
@@ -27,7 +29,38 @@ pub(crate) fn print_result(text: &str) {
 
 /// Prints a line of the result to stdout. Returns false if the reader has closed the pipe.
 pub(crate) fn try_print_result(text: &str) -> bool {
-    writeln!(anstream::stdout().lock(), "{}", printable(text)).is_ok()
+    let is_json = text.starts_with('{');
+    if is_json { print_verbatim(text) } else { write_line(Stream::Stdout, &Stream::Stdout.format(text)) }
+}
+
+/// Prints to stdout without wrapping and colours. Returns false if the reader has closed the pipe.
+pub(crate) fn print_verbatim(text: &str) -> bool {
+    write_line(Stream::Stdout, &printable(text))
+}
+
+/// Prints to stderr without wrapping and colours, even with `-q`.
+pub(crate) fn print_status_verbatim(text: &str) {
+    write_line(Stream::Stderr, &printable(text));
+}
+
+/// Prints a line of `-v` to stderr without wrapping and colours, but not with `-q`.
+pub(crate) fn print_trace(text: &str) {
+    if !QUIET.load(Ordering::SeqCst) {
+        print_status_verbatim(text);
+    }
+}
+
+/// Prepares paragraphs with fixed line breaks for a screen that is narrower than they are.
+pub(crate) fn reflow(text: &str, stream: Stream) -> String {
+    stream.width().map_or_else(|| text.to_owned(), |width| layout::reflow(text, width))
+}
+
+fn write_line(stream: Stream, text: &str) -> bool {
+    let _no_spinner = spinner::erase();
+    match stream {
+        Stream::Stdout => writeln!(std::io::stdout(), "{text}").is_ok(),
+        Stream::Stderr => writeln!(std::io::stderr(), "{text}").is_ok(),
+    }
 }
 
 /// Prints a status message to stderr, but not with `-q`.
@@ -39,7 +72,7 @@ pub(crate) fn print_status(text: &str) {
 
 /// Prints a text that the user needs at a prompt to stderr, even with `-q`.
 pub(crate) fn print_status_always(text: &str) {
-    writeln!(anstream::stderr().lock(), "{}", printable(text)).ok();
+    write_line(Stream::Stderr, &Stream::Stderr.format(text));
 }
 
 /// Formats JSON with line breaks and sorted keys, so that users can read it and compare the output of two runs.
@@ -84,7 +117,7 @@ pub(crate) fn panic_hook(info: &PanicHookInfo<'_>) {
 }
 
 pub(crate) fn show_cursor() {
-    write!(anstream::stderr().lock(), "\x1b[?25h").ok();
+    write!(std::io::stderr(), "\x1b[?25h").ok();
 }
 
 /// Formats rows as left-aligned columns with three spaces between them and no trailing spaces.

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
-use super::output;
 use super::printable::printable;
+use super::screen::Stream;
+use super::{output, spinner};
 
 pub(crate) struct Progress {
     started: Instant,
@@ -19,6 +20,8 @@ pub(crate) struct Progress {
     pods: Mutex<BTreeMap<String, Line>>,
     spinner: Mutex<Option<ProgressBar>>,
     unreachable: AtomicBool,
+    /// Whether slow calls showed a spinner before. It is off during a run, which shows its own progress.
+    had_spinner: bool,
 }
 
 /// The displayed state of one pod.
@@ -38,6 +41,7 @@ impl Progress {
             pods: Mutex::default(),
             spinner: Mutex::default(),
             unreachable: AtomicBool::new(false),
+            had_spinner: spinner::set_enabled(false),
         }
     }
 
@@ -56,7 +60,9 @@ impl Progress {
         if let Some(spinner) = self.spinner.lock().ok().and_then(|mut s| s.take()) {
             spinner.finish_and_clear();
             let took = format!("{seconds:.1} s");
-            output::print_status(&format!("✓ {title:<60} {took:>8}"));
+            // The mark and the time take 11 columns.
+            let room = Stream::Stderr.width().unwrap_or(usize::MAX).saturating_sub(11).min(60);
+            output::print_status(&format!("✓ {title:<room$} {took:>8}"));
         } else if !self.quiet {
             self.line(title);
         }
@@ -123,6 +129,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
+        spinner::set_enabled(self.had_spinner);
         self.clear_pods();
         if let Some(spinner) = self.spinner.lock().ok().and_then(|mut s| s.take()) {
             spinner.finish_and_clear();

@@ -29,7 +29,8 @@ pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let found = credentials::local(context, profile)?;
     let cluster = fetch_state(&context.tools, &StateQuery::new(&release, &[])).map(|observed| observed.secret);
-    output::print_result(&if context.json() {
+    let print = if args.reveal { output::print_verbatim } else { output::try_print_result };
+    print(&if context.json() {
         output::to_json_text(&to_json(&found, &cluster, target, args.reveal))
     } else {
         to_text(&found, &cluster, profile, args.reveal)

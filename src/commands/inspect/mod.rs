@@ -77,6 +77,6 @@ fn show_chart(context: &Context) -> ExitCode {
         return ExitCode::Success;
     }
     let (version, digest) = (chart::BUILTIN_VERSION, chart::builtin_digest());
-    output::print_result(&format!("# builtin {version}, digest {digest}\n{}", chart::builtin_values().trim_end()));
+    output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", chart::builtin_values().trim_end()));
     ExitCode::Success
 }

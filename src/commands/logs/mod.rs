@@ -74,7 +74,7 @@ fn show(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> 
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
     reader.each(follow, |pod, line| {
         let lines = logs.entry(pod.to_owned()).or_default().next(pod, line, filter);
-        let is_printed = lines.iter().all(|line| output::try_print_result(line));
+        let is_printed = lines.iter().all(|line| output::print_verbatim(line));
         if is_printed { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })
 }

@@ -4,6 +4,7 @@ pub(crate) mod page;
 
 use anyhow::{Result, bail};
 
+use super::watch::watch;
 use crate::cli::Status;
 use crate::cluster::helm_records::{self, HelmRecords};
 use crate::cluster::observe::{StateQuery, fetch_recovery_note};
@@ -12,6 +13,7 @@ use crate::context::Context;
 use crate::credentials;
 use crate::doctor::unknown::unknown;
 use crate::doctor::unread;
+use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::drift::{self, DriftInput};
 use crate::profile::Release;
@@ -28,13 +30,32 @@ pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     let found = credentials::to_compare(context, &release)?;
-    let page = read_page(context, &release, &found.vault)?;
-    output::print_result(&if context.json() {
+    let read = || read_page(context, &release, &found.vault).map_err(|error| with_next_command(error, &release));
+    if args.watch {
+        return watch(context, &|| Ok(render(context, &read()?)));
+    }
+    let page = read()?;
+    output::print_result(&render(context, &page));
+    Ok(page.verdict().outcome(ExitCode::Failed))
+}
+
+fn render(context: &Context, page: &Page<'_>) -> String {
+    if context.json() {
         output::to_json_text(&page.to_json())
     } else {
         command_name::localize(&page.to_text()).into_owned()
-    });
-    Ok(page.verdict().outcome(ExitCode::Failed))
+    }
+}
+
+/// Adds a command to an error that names none. An error with a code names `mqctl explain`.
+fn with_next_command(mut error: anyhow::Error, release: &Release) -> anyhow::Error {
+    if let Some(failure) = error.downcast_mut::<Failure>()
+        && failure.code.is_none()
+        && !failure.hints.iter().any(|hint| hint.contains("mqctl "))
+    {
+        failure.hints.push(format!("mqctl status {} -v   # shows each read", release.profile.name));
+    }
+    error
 }
 
 /// Asks Helm, Kubernetes and the brokers in parallel. The pods' names are known beforehand, so no broker waits for a

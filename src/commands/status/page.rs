@@ -135,6 +135,10 @@ impl Page<'_> {
             lines.extend((!self.failed.is_empty()).then(String::new));
         }
         lines.extend(verdict::lines(&self.failed));
+        // The page of a stopped or deleted release names its next command already.
+        if self.verdict() != Verdict::Healthy && !matches!(self.state(), State::Stopped | State::NotInstalled) {
+            lines.push(format!("next: mqctl doctor {}", self.release.profile.name));
+        }
         // Everything below the first line is indented, but empty lines stay empty.
         lines.join("\n  ").replace("\n  \n", "\n\n")
     }
@@ -224,10 +228,11 @@ impl Page<'_> {
     }
 
     fn brokers(&self) -> Vec<Vec<String>> {
+        let is_scaled_to_zero = self.observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
         let mut rows = vec![["broker", "state", "up", "memory", "disk free", "leaders"].map(str::to_owned).to_vec()];
         for (name, answer) in self.release.names.pods.iter().cloned().zip(&self.answers) {
             let state = match self.pod_state(&name) {
-                PodState::Missing if self.scaled_to_zero.is_some() => "stopped".to_owned(),
+                PodState::Missing if is_scaled_to_zero => "stopped".to_owned(),
                 state => shortened(&state.to_string()),
             };
             let mut row = vec![name, state];

@@ -20,7 +20,7 @@ use super::pause::interruptible_sleep;
 use super::secret::{SecretKind, SecretStore};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::terminal::output;
+use crate::terminal::{output, spinner};
 
 #[cfg(test)]
 mod tests;
@@ -252,6 +252,12 @@ impl CommandRunner {
         let begun = Instant::now();
         let expression = self.expression(call, secrets)?;
         let child = expression.stdout_capture().start().map_err(|e| not_started(&call.program, &e.to_string()))?;
+        // A command that prints a secret may ask for a passphrase, which the spinner would overwrite.
+        if matches!(call.program, Program::Helm | Program::Kubectl) {
+            let runs_after =
+                |time: Duration| time < call.limit && matches!(child.wait_deadline(begun + time), Ok(None));
+            spinner::show_while(call.program.name(), &runs_after);
+        }
         let reply = if let Some(output) = child.wait_deadline(begun + call.limit)? {
             if output.status.signal() == Some(SIGINT) {
                 self.interrupted.store(true, Ordering::SeqCst);
@@ -272,10 +278,10 @@ impl CommandRunner {
         let reply = require_started(&call.program, reply)?;
         if self.verbosity > 0 {
             let code = reply.code.map_or_else(|| "ended".to_owned(), |code| code.to_string());
-            output::print_status(&format!("+ {call}   [{code}, {:.2} s]", begun.elapsed().as_secs_f64()));
+            output::print_trace(&format!("+ {call}   [{code}, {:.2} s]", begun.elapsed().as_secs_f64()));
         }
         if self.verbosity > 1 && !call.stdin.0.is_empty() {
-            output::print_status(&format!("  < {}", call.stdin));
+            output::print_trace(&format!("  < {}", call.stdin));
         }
         Ok(reply)
     }
@@ -308,7 +314,7 @@ impl CommandRunner {
         each: &mut dyn FnMut(&str) -> ControlFlow<()>,
     ) -> Result<CommandOutput> {
         if self.verbosity > 0 {
-            output::print_status(&format!("+ {call}"));
+            output::print_trace(&format!("+ {call}"));
         }
         let expression = self.expression(call, &SecretStore::default())?;
         let child = expression.reader().map_err(|e| not_started(&call.program, &e.to_string()))?;
