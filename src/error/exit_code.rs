@@ -20,7 +20,7 @@ pub enum ExitCode {
 }
 
 impl ExitCode {
-    /// All exit codes, in the order of the table in the README.
+    /// All exit codes, in ascending order.
     pub const ALL: [Self; 13] = [
         Self::Success,
         Self::Failed,
@@ -42,7 +42,7 @@ impl ExitCode {
         self as u8
     }
 
-    /// Returns the meaning of the exit code, in the words of the README.
+    /// Returns the meaning of the exit code, in the words of `docs/reference/exit-codes-and-json.md`.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Success => "done or healthy",

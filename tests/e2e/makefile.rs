@@ -32,7 +32,7 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 fn way(world: &World) {
-    let page = Page::read("docs/from-a-makefile.md");
+    let page = Page::makefile_guide();
     std::fs::remove_dir_all(world.work().join("profiles")).expect("the world's profile");
     world.link_mqctl();
     make_install(world, &page);

@@ -1,4 +1,4 @@
-//! Runs the tour of the README at a terminal, from an empty folder to a deleted namespace.
+//! Runs `docs/tour.md` at a terminal, from an empty folder to a deleted namespace.
 
 use std::io::Write as _;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The tour of the README and the way from a Makefile: their commands, and the output that they show, compared with what a
+//! The pages of the documentation: their commands, and the output that they show, compared with what a
 //! person at a terminal sees. For the fast tests, with stand-ins, and for those on a cluster.
 
 use std::path::Path;
@@ -9,7 +9,7 @@ use rexpect::process::WaitStatus;
 
 use crate::program;
 
-/// The context and the home that the README shows; its namespace and its release are the defaults.
+/// The context and the home that the pages show; namespace and release are the defaults.
 pub(crate) const CONTEXT: &str = "dev";
 pub(crate) const HOME: &str = "/home/you";
 
@@ -22,15 +22,12 @@ const SCREEN: (u16, u16) = (2000, 80);
 /// A command and what the page shows of its output.
 pub(crate) struct Stop {
     pub(crate) command: String,
-    shown: Vec<String>,
+    pub(crate) shown: Vec<String>,
 }
 
-/// The stops of the README's tour.
+/// The stops of the tour.
 pub(crate) fn stops() -> Vec<Stop> {
-    let readme = Page::read("README.md").0;
-    let (_, tour) = readme.split_once("\n## Five minutes").expect("the README has a tour");
-    let (tour, _) = tour.split_once("\n## ").expect("something follows it");
-    let stops = Page(tour.to_owned()).stops();
+    let stops = Page::read("docs/tour.md").stops();
     assert!(stops.len() > 10, "the tour has only {} stops", stops.len());
     stops
 }
@@ -43,6 +40,11 @@ impl Page {
     pub(crate) fn read(file: &str) -> Self {
         let path = Path::new(program::REPOSITORY).join(file);
         Self(std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display())))
+    }
+
+    /// Returns both pages of the guide that replaces a Makefile and its runbook.
+    pub(crate) fn makefile_guide() -> Self {
+        Self(Self::read("docs/from-a-makefile.md").0 + &Self::read("docs/from-a-runbook.md").0)
     }
 
     /// What is inside the fenced blocks of a language.

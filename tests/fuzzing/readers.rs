@@ -29,7 +29,7 @@ pub(crate) const READERS: [Reader; 3] = [
 
 const PROFILES: [&str; 7] = [
     "format: 1\nnamespace: rabbitmq\n",
-    include_str!("../../examples/prodmq.yaml"),
+    include_str!("../../profiles/prodmq.yaml"),
     include_str!("../../examples/sources.yaml"),
     "format: 1\nrelease: prodmq\nnamespace: rabbitmq\ncontext: prod-eu1\nprotected: true\nchart: {ref: builtin}\n\
      image: {repository: rabbitmq, tag: 4.0.5-management}\nreplicas: 5\nstorage: {class: fast, size: 8Gi}\n\

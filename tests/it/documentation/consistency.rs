@@ -1,10 +1,9 @@
-//! Commands, profiles and exit codes in the README and the examples match the program.
+//! Commands, profiles and exit codes in the documentation and the examples match the program.
 
 use std::path::{Path, PathBuf};
 
 use clap::Parser as _;
 use clap::error::ErrorKind;
-use mqctl::chart::{ChartFamily, ChartMetadata, ChartRequest};
 use mqctl::cli::Cli;
 use mqctl::error::exit_code::ExitCode;
 use mqctl::profile;
@@ -18,11 +17,6 @@ fn readme() -> String {
     std::fs::read_to_string(Path::new(ROOT).join("README.md")).unwrap()
 }
 
-/// Returns the content of fenced code blocks.
-fn blocks(text: &str) -> Vec<&str> {
-    text.split("\n```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1)).collect()
-}
-
 /// Returns the mqctl commands of a code block with their continuation lines, without comments and pipes.
 fn commands(block: &str) -> Vec<String> {
     let joined = block.replace("\\\n", " ");
@@ -34,20 +28,10 @@ fn commands(block: &str) -> Vec<String> {
     joined.lines().filter_map(line).collect()
 }
 
-#[test]
-fn all_documented_commands_parse() {
-    for page in ["README.md", MAKEFILE] {
-        let text = std::fs::read_to_string(Path::new(ROOT).join(page)).unwrap();
-        let commands: Vec<String> = blocks(&text).into_iter().flat_map(commands).collect();
-        assert!(commands.len() > 5, "{page} shows hardly any command: {commands:?}");
-        commands.iter().for_each(|command| parses(command));
-    }
-}
-
 /// The end-to-end test runs the commands in code blocks. This test covers the ones in sentences and tables.
 #[test]
 fn all_makefile_commands_are_tested() {
-    let page = Page::read(MAKEFILE);
+    let page = Page::makefile_guide();
     let run: Vec<String> = page.stops().into_iter().map(|stop| stop.command).collect();
     let named: Vec<&str> = page.0.split('`').filter(|text| text.starts_with("mqctl ")).collect();
     assert!(named.len() > 5, "{named:?}");
@@ -59,7 +43,7 @@ fn all_makefile_commands_are_tested() {
 
 #[test]
 fn each_documented_make_target_exists() {
-    let page = Page::read(MAKEFILE);
+    let page = Page::makefile_guide();
     let makefile = page.blocks("make").next().unwrap();
     let targets: Vec<&str> = page.0.split('`').filter_map(|text| text.strip_prefix("make ")).collect();
     assert_eq!(targets.len(), 4, "{targets:?}");
@@ -74,28 +58,6 @@ fn parses(command: &str) {
     let asks_for_a_page =
         |error: &clap::Error| matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     assert!(parsed.as_ref().err().is_none_or(asks_for_a_page), "{command}: {}", parsed.unwrap_err());
-}
-
-#[test]
-fn all_profiles_in_the_readme_load() {
-    let readme = readme();
-    let blocks = blocks(&readme);
-    let profiles: Vec<&str> = blocks.into_iter().filter(|block| block.starts_with("format:")).collect();
-    assert!(!profiles.is_empty(), "the README shows no profile");
-    for text in profiles {
-        // Whoever has no such chart can read the profile all the same.
-        let look = |wanted: &ChartRequest| {
-            let version = wanted.version.clone().unwrap_or_default();
-            Ok(ChartMetadata {
-                name: "rabbitmq".into(),
-                version,
-                dialect: Some(ChartFamily::Bitnami),
-                ..ChartMetadata::default()
-            })
-        };
-        let path = Path::new("profiles/prodmq.yaml");
-        profile::read_with(text, path, &look).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    }
 }
 
 /// Returns the text of each YAML file in the examples.
@@ -136,8 +98,8 @@ fn row(line: &str) -> Option<(u8, &str)> {
 
 #[test]
 fn exit_code_table_matches_the_program() {
-    let readme = readme();
-    let told: Vec<(u8, &str)> = readme.lines().filter_map(row).collect();
+    let page = Page::read("docs/reference/exit-codes-and-json.md");
+    let told: Vec<(u8, &str)> = page.0.lines().filter_map(row).collect();
     let real: Vec<(u8, &str)> = ExitCode::ALL.iter().map(|outcome| (outcome.code(), outcome.meaning())).collect();
     assert_eq!(told, real);
 }

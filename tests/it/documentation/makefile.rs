@@ -144,7 +144,7 @@ fn documented_commands_print_the_documented_output() {
     (family.given["replicas"], family.given["image"]["tag"]) = (2.into(), "4.0.5-management".into());
     let world = world(&family);
     let mut seen_before: Vec<String> = Vec::new();
-    for stop in Page::read("docs/from-a-makefile.md").stops() {
+    for stop in Page::makefile_guide().stops() {
         let verb: String = stop.command.split(' ').take(2).collect::<Vec<_>>().join(" ");
         meanwhile(&world, &family, &stop, !seen_before.contains(&verb));
         seen_before.push(verb);

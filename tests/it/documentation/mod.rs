@@ -1,6 +1,11 @@
 //! The README, the guides and the examples match the program.
 
 mod consistency;
+mod examples;
 mod makefile;
+mod pages;
 mod pipelines;
+mod profile_reference;
+mod profiles;
+mod states;
 mod tour;

@@ -1,15 +1,12 @@
-//! Runs the tour of the README with fake versions of helm and kubectl, and compares the output.
-
-use std::os::unix::fs::symlink;
-use std::time::Duration;
+//! Runs `docs/tour.md` with fake versions of helm and kubectl, and compares the output.
 
 use serde_json::json;
 
+use super::examples::run_example;
 use crate::expose::broker;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::program;
-use crate::shown::{CONTEXT, HOME, stops};
+use crate::shown::{Page, stops};
 
 /// Returns the manifest for this memory limit.
 fn manifest(limit: &str, bytes: u32) -> String {
@@ -22,12 +19,11 @@ fn manifest(limit: &str, bytes: u32) -> String {
 }
 
 /// An empty cluster and an empty folder, and the answers of brokers without queues.
-fn world() -> World {
+pub fn world() -> World {
     let world = World::new();
     broker(&world);
     world.remove("work/profiles/prodmq.yaml");
     std::fs::remove_dir(world.path("work/profiles")).unwrap();
-    symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     for pod in PODS {
         let mut answer = objects::broker_status(pod);
         for count in ["queues", "leaders", "ready", "unacked"] {
@@ -46,16 +42,20 @@ fn world() -> World {
 }
 
 #[test]
-fn tour_prints_the_output_in_the_readme() {
+fn tour_prints_the_documented_output() {
     let world = world();
     for stop in stops() {
-        let mut shell = world.shell(&stop.command, &[]);
-        shell.env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display()));
-        let (seen, code) = stop.at_terminal(shell, Duration::from_secs(60));
-        let seen = seen.replace("test / rabbitmq", &format!("{CONTEXT} / rabbitmq"));
-        let seen = seen.replace("--context test ", &format!("--context {CONTEXT} "));
-        let seen = seen.replace(&*world.path("home").to_string_lossy(), HOME);
-        assert_eq!(code, 0, "`{}`: {seen}", stop.command);
-        stop.assert_shown(&seen);
+        run_example(&world, &stop);
+    }
+}
+
+#[test]
+fn output_in_the_readme_is_an_excerpt_of_the_tour() {
+    let excerpts = Page::read("README.md").stops();
+    assert!(excerpts.len() >= 3);
+    let mut tour = stops().into_iter();
+    for excerpt in excerpts {
+        let stop = tour.find(|stop| stop.command == excerpt.command).expect(&excerpt.command);
+        excerpt.assert_shown(&stop.shown.join("\n"));
     }
 }

@@ -288,7 +288,7 @@ fn prints_a_description_for_an_unknown_chart() {
     let init = ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
-    hint: write profiles/shop.yaml with `chart.dialect: custom`: see `A chart of your own` in mqctl's README
+    hint: write profiles/shop.yaml with `chart.dialect: custom`: see mqctl's docs/other-charts.md
     hint: mqctl credentials adopt shop   # then mqctl plan shop
     ");
 }

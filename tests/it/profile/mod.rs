@@ -247,34 +247,3 @@ fn reports_that_no_profile_exists() {
     no profile in profiles, ~/home/.config/mqctl/profiles
     ");
 }
-
-#[test]
-fn schema_matches_the_readme_table() {
-    let run = offline(World::new().run(&["profile", "schema"])).assert_exit(0);
-    let schema = run.json();
-    assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
-    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).unwrap();
-    let rows: Vec<(&str, &str)> = readme.lines().filter_map(field_row).collect();
-    assert!(rows.len() > 15, "the table of the README was not found: {rows:?}");
-    for (field, default) in rows {
-        let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
-        let found = schema.pointer(&pointer).unwrap_or_else(|| panic!("the schema has no `{field}`"));
-        assert!(found["description"].is_string() && found["examples"].is_array(), "{field}: {found}");
-        let kind = ["type", "const"].iter().any(|key| !found[key].is_null());
-        assert!(
-            kind && (found["type"] != "string" || found.get("pattern").or(found.get("enum")).is_some()),
-            "{field}: {found}"
-        );
-        let required = schema["required"].as_array().unwrap().iter().any(|key| key == field);
-        assert_eq!(required, default == "required", "{field}");
-        let shown = found.get("default").map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-        assert_eq!(shown.as_deref(), default.strip_prefix('`').and_then(|text| text.strip_suffix('`')), "{field}");
-    }
-}
-
-/// Parses field and default from `` | `replicas` | 1 to 9 | `3` | … | ``.
-fn field_row(line: &str) -> Option<(&str, &str)> {
-    let cells: Vec<&str> = line.strip_prefix("| `")?.split(" | ").collect();
-    let [field, _, default, _] = cells[..] else { return None };
-    Some((field.strip_suffix('`')?, default))
-}

@@ -4,7 +4,7 @@ pub mod helm_records;
 mod imported_release;
 mod pending;
 mod pod_management_policy;
-mod recreate_statefulset;
+pub mod recreate_statefulset;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};

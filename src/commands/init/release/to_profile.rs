@@ -125,10 +125,7 @@ fn unknown_chart(reading: &ReleaseSnapshot, profile: &Path) -> Failure {
     let (release, chart, name) = (&reading.release, &reading.revision.chart, name_of(profile));
     let text = format!("`{release}` uses chart `{chart}`, whose values mqctl does not know");
     Failure::before_changes(ExitCode::Mismatch, text)
-        .hint(format!(
-            "write {} with `chart.dialect: custom`: see `A chart of your own` in mqctl's README",
-            profile.display()
-        ))
+        .hint(format!("write {} with `chart.dialect: custom`: see mqctl's docs/other-charts.md", profile.display()))
         .hint(format!("mqctl credentials adopt {name}   # then mqctl plan {name}"))
 }
 

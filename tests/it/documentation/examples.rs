@@ -1,0 +1,120 @@
+//! Runs the commands of all pages at a terminal, with fake versions of helm and kubectl.
+
+use std::os::unix::fs::symlink;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use rexpect::process::WaitStatus;
+
+use super::pages::all_pages;
+use super::states::{given, running};
+use crate::harness::world::World;
+use crate::program::{self, REPOSITORY};
+use crate::shown::{CONTEXT, HOME, Page, Stop};
+
+/// These pages have their own tests.
+const TESTED_ELSEWHERE: [&str; 4] =
+    ["docs/tour.md", "docs/from-a-makefile.md", "docs/from-a-runbook.md", "docs/reference/commands.md"];
+
+/// Returns a shell with mqctl on PATH, in which every plan is confirmed.
+fn shell(world: &World, command: &str) -> Command {
+    if !world.path("bin/mqctl").exists() {
+        symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
+    }
+    let mut shell = world.shell(command, &[]);
+    shell.env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display())).env("MQCTL_YES", "true");
+    shell
+}
+
+/// Checks the exit code of a command, and the output that the page shows.
+pub fn run_example(world: &World, stop: &Stop) {
+    let expected = stop.command.split_once("exit code ").map_or("0", |(_, rest)| rest.split(' ').next().unwrap());
+    let (seen, code) = stop.at_terminal(shell(world, &stop.command), Duration::from_secs(60));
+    assert_eq!(code.to_string(), expected, "`{}`: {seen}", stop.command);
+    let seen = seen.replace("test / rabbitmq", &format!("{CONTEXT} / rabbitmq"));
+    let seen = seen.replace("--context test ", &format!("--context {CONTEXT} "));
+    stop.assert_shown(&seen.replace(&*world.path("home").to_string_lossy(), HOME));
+}
+
+/// Presses Ctrl-C as soon as the command offers it.
+fn run_until_interrupted(world: &World, stop: &Stop) {
+    let shell = shell(world, &format!("exec {}", stop.command));
+    let mut session = rexpect::session::spawn_command(shell, Some(60_000)).unwrap();
+    session.exp_string("Ctrl-C").unwrap();
+    session.send_control('c').unwrap();
+    let rest = session.exp_eof().unwrap();
+    assert!(matches!(session.process().wait().unwrap(), WaitStatus::Exited(_, 0 | 130)), "{rest}");
+}
+
+/// The download must install a file with the right checksum, and no other.
+fn run_download(command: &str) {
+    for is_intact in [true, false] {
+        let world = World::new();
+        let damage = if is_intact { "true" } else { "echo damaged >>$f" };
+        let publish =
+            "mkdir dist && cd dist && f=mqctl-linux-$(uname -m) && cp /bin/true $f && sha256sum $f >$f.sha256";
+        assert!(shell(&world, &format!("{publish} && {damage}")).status().unwrap().success());
+        let release = format!("file://{}", world.path("work/dist").display());
+        let output = shell(&world, command).env("MQCTL_RELEASE", release).output().unwrap();
+        assert_eq!(output.status.success(), is_intact, "{output:?}");
+        assert_eq!(Command::new(world.path("home/.local/bin/mqctl")).status().is_ok(), is_intact);
+    }
+}
+
+fn run_command(world: &World, stop: &Stop) {
+    let program = stop.command.split(' ').next().unwrap();
+    if program.starts_with("tests/") {
+        // These scripts start a cluster, or this test.
+        let output = Command::new(Path::new(REPOSITORY).join(program)).arg("--help").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    } else if stop.command.contains("$MQCTL_RELEASE") {
+        run_download(&stop.command);
+    } else if stop.command.contains("until Ctrl-C") {
+        run_until_interrupted(world, stop);
+    } else {
+        run_example(world, stop);
+    }
+}
+
+/// Returns the commands of a fenced block, whose first line is its language.
+fn commands(block: &str) -> Vec<Stop> {
+    let with_any_output = |line: &str| Stop { command: line.to_owned(), shown: vec!["...".to_owned()] };
+    match block.split_once('\n').unwrap() {
+        ("sh", text) => text.replace("\\\n", " ").lines().map(with_any_output).collect(),
+        ("console", _) => Page(format!("\n```{block}")).stops(),
+        (_, text) => {
+            let is_command = |line: &str| line.starts_with("mqctl ") || line.starts_with("$ ");
+            assert!(!text.lines().any(is_command), "commands belong in a sh or console block: {text}");
+            Vec::new()
+        }
+    }
+}
+
+/// Returns the commands that failed.
+fn run_page(file: &str) -> Vec<String> {
+    let page = Page::read(file);
+    let parts: Vec<&str> = page.0.split("\n```").collect();
+    let mut world = running();
+    let mut failed = Vec::new();
+    for text_and_block in parts.chunks_exact(2) {
+        if let Some((_, comment)) = text_and_block[0].split_once("<!-- given: ") {
+            world = given(comment.split_once(" -->").unwrap().0);
+        }
+        for stop in commands(text_and_block[1]) {
+            if catch_unwind(AssertUnwindSafe(|| run_command(&world, &stop))).is_err() {
+                failed.push(format!("{file}: {}", stop.command));
+            }
+        }
+    }
+    failed
+}
+
+#[test]
+fn documented_commands_work() {
+    let mut pages = all_pages();
+    pages.retain(|file| !TESTED_ELSEWHERE.contains(&file.as_str()));
+    let failed: Vec<String> = pages.iter().flat_map(|file| run_page(file)).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+}

@@ -1,0 +1,71 @@
+//! The pages are short, and their links lead somewhere.
+
+use std::path::Path;
+
+use crate::program::REPOSITORY;
+use crate::repository::conventions::with_ending;
+use crate::shown::Page;
+
+/// Returns the README and all pages in `docs`, relative to the repository.
+pub fn all_pages() -> Vec<String> {
+    let mut pages = vec!["README.md".to_owned()];
+    for path in with_ending("docs", "md") {
+        pages.push(path.strip_prefix(REPOSITORY).unwrap().display().to_string());
+    }
+    assert!(pages.len() > 15, "{pages:?}");
+    pages
+}
+
+fn links(page: &Page) -> impl Iterator<Item = &str> {
+    page.0.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0))
+}
+
+fn has_heading(text: &str, anchor: &str) -> bool {
+    let mut headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.any(|line| {
+        let name = line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+        name.replace(|c: char| !c.is_alphanumeric() && c != '-', "") == anchor
+    })
+}
+
+#[test]
+fn pages_are_short() {
+    // The list of all commands is generated and describes no task.
+    for file in all_pages().iter().filter(|file| *file != "docs/reference/commands.md") {
+        let limit = if file == "README.md" { 150 } else { 200 };
+        let lines = Page::read(file).0.lines().count();
+        assert!(lines <= limit, "{file} has {lines} lines");
+    }
+}
+
+#[test]
+fn readme_text_fits_100_columns() {
+    for line in Page::read("README.md").0.split("\n```").step_by(2).flat_map(str::lines) {
+        assert!(line.chars().count() <= 100, "{line}");
+    }
+}
+
+#[test]
+fn links_lead_to_files_and_headings() {
+    let mut broken = Vec::new();
+    for file in all_pages().into_iter().chain(["CONTRIBUTING.md".into(), "CHANGELOG.md".into()]) {
+        let source = Path::new(REPOSITORY).join(&file);
+        for link in links(&Page::read(&file)).filter(|link| !link.starts_with("https://")) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { source.clone() } else { source.with_file_name(path) };
+            let text = std::fs::read_to_string(&target).unwrap_or_default();
+            if !(target.exists() && (anchor.is_empty() || has_heading(&text, anchor))) {
+                broken.push(format!("{file}: {link}"));
+            }
+        }
+    }
+    assert_eq!(broken, [""; 0]);
+}
+
+#[test]
+fn index_links_to_every_page() {
+    let index = Page::read("docs/README.md");
+    for file in all_pages().iter().filter(|file| !file.ends_with("README.md")) {
+        assert!(links(&index).any(|link| format!("docs/{link}") == *file), "{file}");
+    }
+}

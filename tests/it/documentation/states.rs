@@ -1,0 +1,54 @@
+//! The states of a cluster that a page can name in `<!-- given: … -->`.
+
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+
+use super::tour;
+use crate::charts::external::CHARTS;
+use crate::harness::objects::{self, PASSWORD, PODS};
+use crate::harness::plain_helm::{plain, stable};
+use crate::harness::world::World;
+use crate::{credentials, doctor, expose, migrate, recover, upgrade};
+
+pub fn given(state: &str) -> World {
+    match state {
+        "an empty folder" => tour::world(),
+        "a profile" => World::new(),
+        "a running release" => running(),
+        "a changed profile" => upgrade::more_memory(),
+        "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
+        "a full shutdown" => recover::deadlock(),
+        "a tie after a full shutdown" => recover::trap(),
+        "lost credentials" => credentials::adopt::forgotten(PASSWORD),
+        "a release of Helm alone" => installed_by_helm(),
+        "a release of another chart" => migrate::leaving(),
+        _ => panic!("unknown state `{state}`"),
+    }
+}
+
+pub fn running() -> World {
+    let world = doctor::probed(World::installed());
+    expose::broker(&world);
+    let mut set = objects::stateful_set(3, &world.digest());
+    set["spec"]["podManagementPolicy"] = "Parallel".into();
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    world.object("statefulset.prodmq", &set);
+    for pod in PODS {
+        let mut status = objects::running(true);
+        status["hostIP"] = "127.0.0.1".into();
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
+        world.write(&format!("cluster/said.{pod}.1"), "2026-01-01T00:00:00.000000000Z Server startup complete\n");
+    }
+    world
+}
+
+fn installed_by_helm() -> World {
+    let family = stable();
+    let world = plain(&family);
+    world.remove("work/charts");
+    std::fs::create_dir(world.path("work/charts")).unwrap();
+    symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();
+    world.object("next", &json!({"manifest": family.manifest("prodmq-mqctl-credentials")}));
+    world
+}
