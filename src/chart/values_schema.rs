@@ -6,6 +6,8 @@
 use regex::Regex;
 use serde_json::{Map, Value};
 
+use crate::tools::yaml::sanitize;
+
 /// A value that the schema refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
@@ -130,7 +132,10 @@ fn expected_text(schema: &Value, value: &Value) -> Option<String> {
             Some("text that is not empty".to_owned())
         }
         (_, _, most) if most.as_u64().is_some_and(|most| length > most) => Some(format!("at most {most} characters")),
-        (Value::String(pattern), ..) if !is_match(pattern, text) => Some(format!("text that matches {pattern}")),
+        (Value::String(pattern), ..) if !is_match(pattern, text) => Some(match schema["examples"][0].as_str() {
+            Some(example) => format!("a value such as {}", sanitize(example)),
+            None => format!("text that matches {pattern}"),
+        }),
         _ => None,
     }
 }

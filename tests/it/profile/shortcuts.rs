@@ -100,10 +100,10 @@ configuration: |
 ",
     );
     assert!(!text.contains("CANARY"), "{text}");
-    assert_snapshot!(text, @r"
+    assert_snapshot!(text, @"
     error: profiles/prodmq.yaml has 10 mistakes
       3:10  `version`                   expected a RabbitMQ version with three numbers, such as 4.3.6, found `4.1`
-      4:30  `resources.limits.memory`   the chart expects text that matches ^[0-9]+(\.[0-9]+)?([kMGTP]|[KMGTP]i)?$
+      4:30  `resources.limits.memory`   the chart expects a value such as 2Gi
       4:36  `resources.limit`           unknown key; did you mean `limits`?
       5:11  `plugins.0`                 unknown plugin `mqtt`; did you mean `rabbitmq_mqtt`?
       5:17  `plugins.1`                 unknown plugin `rabbitmq_shovl`; did you mean `rabbitmq_shovel`?
