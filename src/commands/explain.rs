@@ -6,11 +6,12 @@ use crate::cli::Explain;
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::screen::Stream;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &Explain, context: &Context) -> ExitCode {
     output::print_result(&match (args.code, context.json()) {
-        (Some(code), false) => command_name::localize(code.page()).into_owned(),
+        (Some(code), false) => output::reflow(&command_name::localize(code.page()), Stream::Stdout),
         (Some(code), true) => output::to_json_text(&code.to_json()),
         (None, false) => list(),
         (None, true) => output::to_json_text(&list_as_json()),

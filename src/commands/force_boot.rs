@@ -20,7 +20,7 @@ pub(crate) fn run(args: &ForceBoot, context: &Context) -> Result<ExitCode> {
     require_started(&stop.release.profile, &stop.observed)?;
     stop.read_volumes(context, false)?;
     let options = strategies(&stop, args.node.as_deref());
-    show_evidence(context, &stop, &options)?;
+    show_evidence(context, &stop, &options, false)?;
     let requested = select_requested(&stop, Strategy::ForceBoot, args.node.as_deref(), via);
     // If the user cannot confirm, the reason for the refusal helps more than a plan that is not carried out.
     let chosen = requested

@@ -6,10 +6,19 @@ use crate::cli::PlanArgs;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::OptIns;
-use crate::terminal::output;
+use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     let plan = super::install::prepare(args.name.as_deref(), None, OptIns::default(), context)?.plan;
     output::print_result(&if context.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
+    if !plan.steps.is_empty() && !context.json() {
+        let file = context.globals.profile.as_ref().map(|path| path.to_string_lossy());
+        let mut words = vec!["mqctl", plan.verb];
+        words.extend(args.name.as_deref());
+        if let Some(file) = file.as_deref() {
+            words.extend(["--profile", file]);
+        }
+        output::print_next_command(&command_name::localize(&shell_words::join(words)));
+    }
     Ok(if args.detailed_exitcode && plan.changes() { ExitCode::ChangesFound } else { ExitCode::Success })
 }

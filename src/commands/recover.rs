@@ -68,7 +68,10 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     // Without a strategy or for a script, mqctl shows the evidence even if the user cannot confirm this plan.
     stop.read_volumes(context, args.as_script || args.strategy.is_none())?;
     let options = strategies(&stop, args.node.as_deref());
-    show_evidence(context, &stop, &options)?;
+    let is_interactive = context.interactivity == Interactivity::Interactive;
+    let shows_menu =
+        is_interactive && args.strategy.is_none() && !context.globals.dry_run && stop.observed.recovery().is_none();
+    show_evidence(context, &stop, &options, shows_menu)?;
     let Some(chosen) = choose(args, context, &stop, &options)? else { return Ok(ExitCode::Success) };
     if args.as_script {
         output::print_verbatim(&script(&make_plan(context, &stop, &chosen, "recover", &[])?));
@@ -122,9 +125,14 @@ fn evidence_json(stop: &Outage) -> Value {
 }
 
 /// Shows the evidence and the strategies. Saves the evidence at once if that replaces nothing.
-pub(super) fn show_evidence(context: &Context, stop: &Outage, options: &[StrategyOption]) -> Result<()> {
+pub(super) fn show_evidence(
+    context: &Context,
+    stop: &Outage,
+    options: &[StrategyOption],
+    shows_menu: bool,
+) -> Result<()> {
     output::print_status(&stop.page().to_text());
-    output::print_status(&format!("\n{}\n", render(options).join("\n")));
+    output::print_status(&format!("\n{}\n", render(options, shows_menu).join("\n")));
     let keep = stop.plan_to_save_readings();
     if keep.impact() == Impact::Additive {
         context.run_secondary_plan(&keep, &mut SecretStore::default())?;
@@ -238,10 +246,13 @@ fn ask(context: &Context, stop: &Outage, options: &[StrategyOption]) -> Result<O
     let mut items: Vec<String> = allowed.iter().map(|option| option.title()).collect();
     items.extend(["explain", "show as kubectl commands", "quit"].map(str::to_owned));
     loop {
-        let choice = prompt::select("Recovery strategy", &items)?;
+        let choice = prompt::select("Choose a recovery", &items)?;
         match (allowed.get(choice), choice - allowed.len().min(choice)) {
             (Some(option), _) => return self::allowed(stop, option).map(Some),
-            (None, 0) => output::print_status_always(&output::reflow(EXPLANATION, Stream::Stderr)),
+            (None, 0) => {
+                output::print_status_always(&render(options, false).join("\n"));
+                output::print_status_always(&output::reflow(EXPLANATION, Stream::Stderr));
+            }
             (None, 1) => {
                 let best = self::allowed(stop, best)?;
                 output::print_status_verbatim(&script(&make_plan(context, stop, &best, "recover", &[])?));

@@ -25,6 +25,10 @@ impl Context {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
             if !self.globals.dry_run {
                 lease::remove_abandoned(self, plan);
+            } else if let Some(command) =
+                command_name::typed_without("--dry-run").filter(|_| plan.changes() && !self.json())
+            {
+                output::print_next_command(&command);
             }
             return Ok(ExitCode::Success);
         }

@@ -100,7 +100,7 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
     Plan {
         verb: "migrate",
         summary: format!("migrate from {old}: {}", input.install.summary),
-        notes: Outlook { explanations, ..input.install.notes.clone() },
+        notes: Outlook { summary: None, explanations, ..input.install.notes.clone() },
         steps,
         warnings: warnings(&input),
         no_change_message: format!("nothing to move: {old} has no messages and no clients.   {retire}"),

@@ -47,6 +47,7 @@ pub(crate) mod script;
 pub mod step;
 pub(crate) mod stop;
 mod store_credentials;
+mod summary;
 pub mod transfer;
 pub(crate) mod unlock;
 pub(crate) mod upgrade;
@@ -163,6 +164,7 @@ impl Plan {
         let summary = if self.steps.is_empty() { &self.no_change_message } else { &self.summary };
         let mut lines = vec![format!("{}     {summary}", self.target.headline())];
         if !self.steps.is_empty() {
+            lines.extend(self.notes.summary.iter().map(|summary| format!("summary: {summary}")));
             lines.extend(self.steps_in_text());
         }
         lines.extend(self.notes.lines());

@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use super::drift::{self, Difference, DriftKind};
 use super::lint::{self, LintWarning};
 use super::recreate_statefulset;
+use super::summary::summarize;
 use crate::plan::release_change::ReleaseChange;
 use crate::tools::rabbitmq::alarm;
 
 /// The explanations, differences and lint warnings of a plan.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outlook {
+    /// What changes in a running release and what that costs, in one sentence.
+    pub summary: Option<String>,
     /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go back.
     pub explanations: Vec<(&'static str, String)>,
     /// Changes that were made outside Helm and that a step reverts. They are printed below that step.
@@ -40,6 +43,7 @@ impl Outlook {
         let unseen = unseen(change).filter(|_| by_helm).cloned();
         let drift = change.drift.iter().filter(|one| !ends(one)).cloned().collect();
         Self {
+            summary: summarize(change).filter(|_| by_helm),
             explanations: Vec::new(),
             fixed_by_steps: foreign.chain(unseen).collect(),
             drift,

@@ -1,10 +1,14 @@
 //! Describes what a new revision changes in the objects. Pure.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::preview::FieldConflict;
 use crate::tools::helm::manifest_diff::{ChangeKind, FieldChange, ManifestDiff, ObjectChange};
 
 /// The number of changed fields that a plan prints for one object. The JSON output contains all of them.
 const FIELDS: usize = 12;
+
+const VERSION_LABEL: &str = "app.kubernetes.io/version";
 
 /// `2 objects changed, 1 object created`
 pub(super) fn count(changes: &ManifestDiff) -> String {
@@ -20,9 +24,25 @@ pub(super) fn count(changes: &ManifestDiff) -> String {
     if parts.is_empty() { "no object changes".to_owned() } else { parts.join(", ") }
 }
 
-/// Returns the differences as lines of text.
+/// Returns the differences as lines of text. The version label changes on every object, so it is listed only once.
 pub(super) fn notes(changes: &ManifestDiff) -> Vec<String> {
-    changes.objects.iter().flat_map(of_object).collect()
+    let mut lines = Vec::new();
+    let mut labels = BTreeSet::new();
+    for object in &changes.objects {
+        let (versions, fields): (Vec<_>, Vec<_>) = object.fields.iter().cloned().partition(is_version_label);
+        if versions.is_empty() || !fields.is_empty() {
+            lines.extend(of_object(&ObjectChange { fields, ..object.clone() }));
+        }
+        for field in versions {
+            labels.insert(of_field(&FieldChange { path: format!("~ labels {VERSION_LABEL}"), ..field }));
+        }
+    }
+    lines.extend(labels);
+    lines
+}
+
+pub(super) fn is_version_label(field: &FieldChange) -> bool {
+    field.path.strip_suffix(VERSION_LABEL).is_some_and(|path| path.ends_with("metadata.labels."))
 }
 
 fn of_object(change: &ObjectChange) -> Vec<String> {

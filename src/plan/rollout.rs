@@ -43,6 +43,16 @@ pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
     (title, format!("{}: {order}{boots}; {about}", restarting.join(", ")))
 }
 
+/// `3 restarts, about 1m30s`
+pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
+    let restarting = restarting(change);
+    if restarting.is_empty() {
+        return "no restart".to_owned();
+    }
+    let booting = unready(change.observed, &change.release.names).into_iter().filter(|pod| !restarting.contains(pod));
+    format!("{}, {}", super::count(restarting.len(), "restart"), about(change, restarting.len() + booting.count()))
+}
+
 /// Returns the title and the detail of the wait if brokers boot and none restarts.
 pub(super) fn describe_boot(booting: &[&str], names: &ResourceNames, timeout: Duration) -> (String, String) {
     let timeout = format!("up to {}", format_duration(timeout));

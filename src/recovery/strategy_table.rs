@@ -4,8 +4,9 @@ use super::evidence::{Evidence, NodeEvidence, Verdict};
 use super::strategy::{StrategyOption, evaluate_all, recommended};
 use crate::terminal::output::table;
 
-/// Renders the allowed strategies with numbers, then the refused ones.
-pub(crate) fn render(options: &[StrategyOption]) -> Vec<String> {
+/// Renders the allowed strategies with numbers, then the refused ones. With `folds`, the refused ones are only counted,
+/// unless no strategy is allowed.
+pub(crate) fn render(options: &[StrategyOption], folds: bool) -> Vec<String> {
     let best = recommended(options).map(|option| option.strategy);
     let (mut allowed, mut refused) = (Vec::new(), Vec::new());
     for option in options {
@@ -16,6 +17,9 @@ pub(crate) fn render(options: &[StrategyOption]) -> Vec<String> {
             let mark = if Some(option.strategy) == best { "recommended" } else { "" };
             allowed.push(vec![number, option.title(), option.risk.clone(), option.time(), mark.to_owned()]);
         }
+    }
+    if folds && best.is_some() && !refused.is_empty() {
+        refused = vec![vec![format!("{} more refused; choose `explain` to see why", refused.len())]];
     }
     let mut lines = vec!["recovery strategies".to_owned()];
     lines.extend([table(&allowed), table(&refused)].concat().iter().map(|line| format!("  {line}")));

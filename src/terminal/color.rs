@@ -26,10 +26,16 @@ const VERDICTS: [(Style, &[&str]); 3] = [
 pub(super) fn highlight(page: &str) -> String {
     let mut lines = Vec::new();
     let mut is_file_diff = false;
+    // The indentation and the style with which a wrapped line of a diff continues.
+    let mut continuation = None;
     for line in page.split('\n') {
         is_file_diff = line.starts_with("--- ") || line.starts_with("@@") || (is_file_diff && !line.is_empty());
-        lines.push(match diff_style(line, is_file_diff) {
-            Some(style) if !line.contains("://") => format!("{style}{line}{style:#}"),
+        let indent = line.len() - line.trim_start().len();
+        if is_file_diff || continuation.is_none_or(|(margin, _)| margin != indent) {
+            continuation = diff_style(line, is_file_diff).map(|style| (indent + 2, style));
+        }
+        lines.push(match continuation {
+            Some((_, style)) if !line.contains("://") => format!("{style}{line}{style:#}"),
             _ => line.split("  ").map(highlight_column).collect::<Vec<_>>().join("  "),
         });
     }
@@ -43,7 +49,8 @@ fn diff_style(line: &str, is_file_diff: bool) -> Option<Style> {
         _ if is_file_diff => line.get(..1)?,
         [sign, object] if sign.len() == 1 && object.contains('/') => sign,
         [field, _, "->", ..] if field.ends_with(':') => "~",
-        [field, sign, ..] if field.ends_with(':') => sign,
+        [field, sign @ ("+" | "-"), ..] if field.ends_with(':') => sign,
+        [first, ..] if first == "~" || first.starts_with("spec.") => "~",
         _ => return None,
     };
     match sign {

@@ -25,6 +25,13 @@ pub(crate) fn is_plugin() -> bool {
     IS_PLUGIN.get().copied().unwrap_or(false)
 }
 
+/// Returns the command line of this run without a flag. `None` if the user has not typed that flag.
+pub(crate) fn typed_without(flag: &str) -> Option<String> {
+    let mut args: Vec<String> = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    args.remove(args.iter().position(|arg| arg == flag)?);
+    Some(format!("{} {}", if is_plugin() { PLUGIN_TYPED } else { "mqctl" }, shell_words::join(args)))
+}
+
 /// The flags that select the cluster and the namespace of this run. The commands that mqctl prints need them, too.
 static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
 

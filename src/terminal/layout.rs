@@ -15,7 +15,10 @@ pub(super) fn fit(page: &str, width: usize) -> String {
     let mut fitted = Vec::new();
     let mut rest = &lines[..];
     while let Some(line) = rest.first() {
-        let rows = table_at(rest);
+        // One row of a list of facts may have more cells than the others, but it begins no table.
+        let above = lines[..lines.len() - rest.len()].last();
+        let is_in_list = above.is_some_and(|above| second_column(above) == second_column(line));
+        let rows = if is_in_list { Vec::new() } else { table_at(rest) };
         if rows.len() > 1 && rest[..rows.len()].iter().any(|row| length(row) > width) {
             fitted.extend(fit_table(&rows, indent(line), width));
             rest = &rest[rows.len()..];
@@ -71,9 +74,17 @@ fn cells(line: &str, gap: usize) -> Vec<(usize, String)> {
     cells
 }
 
+fn second_column(line: &str) -> Option<usize> {
+    cells(line, 3).get(1).map(|(position, _)| *position)
+}
+
 /// Returns where a wrapped line continues: below its last column in the left half, or after a label such as `hint:`.
 fn hanging_indent(line: &str, width: usize) -> usize {
     const LONGEST_LABEL: usize = 8;
+    let is_headline = line.split(' ').nth(1) == Some("/");
+    if is_headline {
+        return 2;
+    }
     if let Some((position, _)) = cells(line, 2).iter().skip(1).rfind(|(position, _)| *position <= width / 2) {
         return *position;
     }
@@ -114,8 +125,8 @@ fn wrap(line: &str, margin: usize, width: usize) -> Vec<String> {
 
 /// Returns the length of the column that begins with the first word.
 fn column_length(words: &[Word<'_>]) -> usize {
-    let others = words[1..].iter().take_while(|word| word.gap == 1);
-    length(words[0].text) + others.map(|word| 1 + length(word.text)).sum::<usize>()
+    let others = words[1..].iter().take_while(|word| word.gap <= 1);
+    length(words[0].text) + others.map(|word| word.gap + length(word.text)).sum::<usize>()
 }
 
 /// Returns the rows of the table that begins with the first line: all lines whose cells stand below its cells.

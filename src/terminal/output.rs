@@ -50,6 +50,13 @@ pub(crate) fn print_trace(text: &str) {
     }
 }
 
+/// Names the next command below a result, if a person reads the result on a screen.
+pub(crate) fn print_next_command(command: &str) {
+    if Stream::Stdout.is_screen() {
+        print_status(&format!("next: {command}"));
+    }
+}
+
 /// Prepares paragraphs with fixed line breaks for a screen that is narrower than they are.
 pub(crate) fn reflow(text: &str, stream: Stream) -> String {
     stream.width().map_or_else(|| text.to_owned(), |width| layout::reflow(text, width))

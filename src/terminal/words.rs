@@ -40,7 +40,9 @@ fn word_length(text: &str) -> usize {
         Some((inside, rest)) if inside.len() <= LONGEST_NAME || is_pasteable(inside) => rest,
         _ => text,
     };
-    text.len() - rest.len() + rest.find(' ').unwrap_or(rest.len())
+    let word = &text[..text.len() - rest.len() + rest.find(' ').unwrap_or(rest.len())];
+    // The path of a field may break after an index: `spec.template.spec.containers[rabbitmq].`
+    word.find("].").filter(|_| word.starts_with("spec.")).map_or(word.len(), |at| at + 2)
 }
 
 /// Returns whether the text begins with a command, or with a setting such as `image: {tag: 4.2.1}`.

@@ -17,7 +17,7 @@ pub(crate) fn tests() -> Vec<Test> {
 fn by_a_person(world: &World) {
     let password = prepared(world);
     // The first way is the one that is recommended.
-    let answers = [("Recovery strategy", ""), ("quit", "\r"), ("recover (newest-first)", ""), ("Continue?", "y\r")];
+    let answers = [("Choose a recovery", ""), ("quit", "\r"), ("recover (newest-first)", ""), ("Continue?", "y\r")];
     let shown = at_terminal(world, &["recover", NAME], &answers);
     assert!(shown.contains("mq is back"), "{shown}");
     assert_whole(world, &password);

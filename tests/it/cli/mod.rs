@@ -5,4 +5,5 @@ mod escape_sequences;
 mod explain;
 mod help;
 pub mod prompts;
+mod screen;
 mod version;

@@ -11,7 +11,7 @@ use crate::recover::repair::refused_step;
 use crate::recover::resume::nothing_is_left;
 use crate::recover::{blank, khepri, stateful_set, trap};
 
-const CHOICE: &str = "Recovery strategy";
+const CHOICE: &str = "Choose a recovery";
 const CONSENT: &str = "Continue?";
 const NAME: &str = "Type the name of the release to continue";
 

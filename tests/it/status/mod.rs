@@ -175,6 +175,7 @@ fn reports_a_missing_pod_as_degraded() {
       queues        35
       messages      808   ready 800   unacked 8
       credentials   profile, Secret and broker agree
+      next: mqctl doctor prodmq
     ");
     assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"], "degraded");
 }
@@ -197,6 +198,7 @@ fn reports_an_alarm_as_degraded() {
       messages      1212   ready 1200   unacked 12
       credentials   profile, Secret and broker agree
       alarm         memory alarm on prodmq-1: publishers are blocked
+      next: mqctl doctor prodmq
     ");
 }
 
@@ -225,6 +227,7 @@ fn shows_a_dash_for_unknown_numbers() {
       queues        -
       messages      -
       credentials   profile and Secret agree; no broker answered
+      next: mqctl doctor prodmq
     ");
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
     assert_eq!((&json["queues"], &json["messages"]), (&json!(null), &json!({"ready": null, "unacked": null})));
@@ -244,6 +247,7 @@ fn reports_pods_that_cannot_start_as_down() {
       queues        -
       messages      -
       credentials   profile and Secret agree; no broker answered
+      next: mqctl doctor prodmq
     "#);
 }
 

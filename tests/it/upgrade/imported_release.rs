@@ -42,6 +42,7 @@ fn without_calls(run: &Transcript) -> String {
 fn plan_explains_the_change_of_the_secret() {
     assert_snapshot!(taken_over(&stable()).run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
     test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    summary: 1 object changed, 1 object removed; 3 restarts, about 1m30s
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
       2  changes   keep Secret prodmq    for pods that restart before the rollout

@@ -73,6 +73,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     policy.assert_unchanged();
     assert_snapshot!(policy.stdout, @"
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    summary: 1 object changed; no restart
 
       1  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept
                    podManagementPolicy: no pod restarts; takes effect the next time all pods start
@@ -88,6 +89,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     size.assert_unchanged();
     assert_snapshot!(size.stdout, @"
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
+    summary: volume size 8Gi -> 16Gi; no restart
 
       1  changes   enlarge 3 volumes   8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
       2  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept

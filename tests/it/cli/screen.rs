@@ -1,0 +1,193 @@
+//! Pages in a terminal emulator: wrapping, colours, the spinner, and `--watch`.
+
+use insta::assert_snapshot;
+use rexpect::session::{PtySession, spawn_command};
+use vt100::{Color, Parser};
+
+use super::prompts::{PATIENCE_MS, to_the_end};
+use crate::harness::objects::{self, COOKIE};
+use crate::harness::world::World;
+use crate::recover::trap;
+use crate::upgrade::{DEPLOYED, changed};
+
+const ROWS: u16 = 150;
+const STATUS: [&str; 2] = ["status", "prodmq"];
+
+/// Starts mqctl in a terminal of this width, after some shell commands.
+fn start(world: &World, columns: u16, before: &str, args: &[&str]) -> PtySession {
+    let script = format!("/bin/stty rows {ROWS} cols {columns}\n{before}\nexec \"$0\" \"$@\"");
+    spawn_command(world.shell(&script, args), Some(PATIENCE_MS)).unwrap()
+}
+
+fn emulate(output: &str, columns: u16) -> Parser {
+    // rexpect reads each byte as a character.
+    let bytes: Vec<u8> = output.chars().filter_map(|c| u8::try_from(c).ok()).collect();
+    let mut terminal = Parser::new(ROWS, columns, 0);
+    terminal.process(&bytes);
+    terminal
+}
+
+fn show(world: &World, columns: u16, args: &[&str]) -> Parser {
+    emulate(&to_the_end(start(world, columns, "", args)).0, columns)
+}
+
+/// Returns the rows of the screen. `↩` marks a row that the terminal itself has broken.
+fn rows(terminal: &Parser) -> String {
+    let screen = terminal.screen();
+    let mark = |(n, row): (u16, String)| row + if screen.row_wrapped(n) { "↩\n" } else { "\n" };
+    (0..ROWS).zip(screen.rows(0, screen.size().1)).map(mark).collect::<String>().trim_end().to_owned()
+}
+
+fn at_three_widths(world: &World, args: &[&str]) -> String {
+    let page = |columns: u16| format!("{}\n{}", "=".repeat(columns.into()), rows(&show(world, columns, args)));
+    [60, 80, 120].map(page).join("\n")
+}
+
+#[track_caller]
+fn color_of(terminal: &Parser, word: &str) -> Color {
+    let text = rows(terminal);
+    let found = (0..ROWS).zip(text.lines()).find_map(|(row, line)| Some((row, line.split_once(word)?.0)));
+    let (row, before) = found.unwrap_or_else(|| panic!("no `{word}` in\n{text}"));
+    terminal.screen().cell(row, before.chars().count().try_into().unwrap()).unwrap().fgcolor()
+}
+
+fn degraded() -> World {
+    let world = World::installed();
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
+    world.remove("cluster/answer.prodmq-2");
+    let mut answer = objects::broker_status("prodmq-0");
+    answer["alarms"] = serde_json::json!(["{resource_limit,disk,rabbit@prodmq-0}"]);
+    world.object("answer.prodmq-0", &answer);
+    world
+}
+
+fn new_image() -> World {
+    let manifest = |tag: &str| {
+        let labelled = format!("{{labels: {{app.kubernetes.io/version: {tag}}}, name: prodmq");
+        let container = format!("name: rabbitmq, image: \"rabbitmq:{tag}\",");
+        DEPLOYED.replace("{name: prodmq", &labelled).replace("name: rabbitmq,", &container)
+    };
+    let world = changed(&manifest("4.3.6").replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30"));
+    world.write("cluster/manifest", &manifest("4.3.5"));
+    world
+}
+
+#[test]
+fn status_and_doctor_fit() {
+    assert_snapshot!("status", at_three_widths(&degraded(), &STATUS));
+    let world = degraded();
+    world.respond("kubectl * exec *", 1, "", "error: unable to upgrade connection");
+    assert_snapshot!("doctor", at_three_widths(&world, &["doctor", "prodmq"]));
+}
+
+#[test]
+fn plans_fit_and_end_with_the_next_command() {
+    assert_snapshot!("first-plan", at_three_widths(&World::with_secrets(), &["plan", "prodmq"]));
+    assert_snapshot!("change", at_three_widths(&new_image(), &["install", "prodmq", "--dry-run"]));
+}
+
+#[test]
+fn keeps_a_long_command_on_one_line() {
+    let context = "the cluster  of the team, which has a very long name";
+    let terminal = show(&World::with_secrets(), 60, &["plan", "prodmq", "--context", context]);
+    let copied = terminal.screen().contents();
+    assert!(copied.contains(&format!("next: mqctl --context '{context}' install prodmq")), "{copied}");
+}
+
+#[test]
+fn explanations_fit() {
+    assert_snapshot!("explanation", at_three_widths(&World::new(), &["explain", "BOOT-MNESIA"]));
+}
+
+#[test]
+fn recovery_folds_refused_strategies_until_asked() {
+    let world = trap();
+    let mut session = start(&world, 60, "", &["recover", "prodmq", "--yes"]);
+    let page = rows(&emulate(&session.exp_string("Choose a recovery").unwrap(), 60));
+    assert!(!page.contains('↩'), "{page}");
+    assert_snapshot!("strategies", page.split_once("recovery strategies").unwrap().1);
+    session.exp_string("quit").unwrap();
+    session.send_line("j").unwrap();
+    session.exp_string("refused:").unwrap();
+}
+
+#[test]
+fn colors_verdicts_dangers_and_diffs() {
+    let [red, green] = [1, 2].map(Color::Idx);
+    let world = World::installed();
+    assert_eq!(color_of(&show(&world, 80, &STATUS), "healthy"), green);
+    assert_eq!(color_of(&show(&world, 80, &["status", "other"]), "error:"), red);
+    assert_eq!(color_of(&show(&world, 80, &["delete", "prodmq", "--purge", "--dry-run"]), "DESTROYS"), red);
+    let doctor = show(&degraded(), 80, &["doctor", "prodmq"]);
+    assert_eq!(["unhealthy", "×", "prodmq"].map(|word| color_of(&doctor, word)), [red, red, Color::Default]);
+    let plan = show(&new_image(), 80, &["plan", "prodmq"]);
+    assert_eq!(["- heartbeat", "+ heartbeat"].map(|word| color_of(&plan, word)), [red, green]);
+}
+
+#[test]
+fn obeys_the_choice_of_colors() {
+    let world = World::installed();
+    for choice in ["export NO_COLOR=1", "export MQCTL_COLOR=never", "export TERM=dumb"] {
+        let (output, _) = to_the_end(start(&world, 80, choice, &STATUS));
+        assert_eq!(color_of(&emulate(&output, 80), "healthy"), Color::Default, "{choice}");
+    }
+    assert!(world.run(&["status", "prodmq", "--color", "always"]).stdout.contains("\x1b[32mhealthy"));
+}
+
+#[test]
+fn leaves_json_scripts_and_secrets_alone() {
+    let world = World::installed();
+    world.secrets_file(COOKIE, "a password  healthy  that is longer than the terminal is wide, with spaces");
+    for args in [
+        &["explain", "COOKIE", "-o", "json"][..],
+        &["completions", "fish"],
+        &["credentials", "show", "prodmq", "--reveal", "--force"],
+    ] {
+        let (output, _) = to_the_end(start(&world, 60, "exec 2>/dev/null", args));
+        let piped: String = world.run(args).stdout.bytes().map(char::from).collect();
+        assert_eq!(output.replace("\r\n", "\n"), piped, "{args:?}");
+    }
+}
+
+#[test]
+fn removes_escape_sequences_of_the_cluster_from_colored_pages() {
+    let world = World::installed();
+    world.respond("kubectl * get *", 1, "", "Error from server: \x1b[35mdenied \x1b[2J");
+    let terminal = show(&world, 80, &STATUS);
+    assert_eq!(color_of(&terminal, "denied"), Color::Default);
+    assert!(rows(&terminal).contains("hint: mqctl status prodmq -v"), "{}", rows(&terminal));
+}
+
+#[test]
+fn shows_a_spinner_during_a_slow_read() {
+    let world = World::installed();
+    // helm answers when the test writes to this pipe.
+    world.respond("helm list *", 0, "", "");
+    world.remove("rules/0/stdout");
+    let mut session = start(&world, 80, "/usr/bin/mkfifo ../rules/0/stdout", &STATUS);
+    let waiting = session.exp_string("waiting for helm").unwrap() + "waiting for helm";
+    world.write("rules/0/stdout", "[]");
+    let page = rows(&emulate(&(waiting + &to_the_end(session).0), 80));
+    assert!(page.starts_with("test / rabbitmq / prodmq") && !page.contains("waiting"), "{page}");
+}
+
+#[test]
+fn watch_redraws_in_place_and_outlasts_a_failed_read() {
+    let world = World::installed();
+    world.fail_times("kubectl * get *", 1, "The connection to the server was refused");
+    let mut session = start(&world, 80, "", &["status", "prodmq", "--watch"]);
+    let first = session.exp_string("Ctrl-C ends").unwrap();
+    assert!(first.contains("is unknown"), "{first}");
+    let page = rows(&emulate(&(first + &session.exp_string("Ctrl-C ends").unwrap()), 80));
+    assert!(page.starts_with("test / rabbitmq / prodmq     healthy") && !page.contains("unknown"), "{page}");
+    session.send_control('c').unwrap();
+    assert_eq!(to_the_end(session).1, 130);
+}
+
+#[test]
+fn status_names_a_command_while_a_broker_starts() {
+    let world = World::installed();
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
+    let run = world.run(&STATUS).assert_exit(1);
+    assert!(run.stdout.ends_with("next: mqctl doctor prodmq\n"), "{run}");
+}
