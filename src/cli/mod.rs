@@ -14,6 +14,8 @@ use upgrade::Upgrade;
 
 pub use chart::{ChartArgs, ChartCommand, Export};
 pub use completions::Completions;
+pub use connect::Connect;
+pub use definitions::{DefinitionsArgs, DefinitionsCommand, ExportDefinitions, ImportDefinitions};
 pub use doctor::{Doctor, FailOn};
 pub use explain::Explain;
 pub use expose::Expose;
@@ -29,7 +31,9 @@ pub use unlock::Unlock;
 
 mod chart;
 mod completions;
+mod connect;
 pub mod credentials;
+mod definitions;
 mod doctor;
 mod explain;
 mod expose;
@@ -210,6 +214,7 @@ pub enum Command {
     Plan(PlanArgs),
     Upgrade(Upgrade),
     Status(Status),
+    Connect(Connect),
     Doctor(Doctor),
     Stop(Stop),
     Start(Start),
@@ -221,6 +226,7 @@ pub enum Command {
     Recover(Recover),
     ForceBoot(ForceBoot),
     Credentials(Credentials),
+    Definitions(DefinitionsArgs),
     Profile(ProfileArgs),
     Chart(ChartArgs),
     Explain(Explain),

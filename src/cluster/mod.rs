@@ -213,6 +213,8 @@ pub struct ClusterState {
     pub pods: Vec<Pod>,
     pub claims: Vec<VolumeClaim>,
     pub services: Vec<String>,
+    /// The ports of the Service for clients inside the cluster.
+    pub client_ports: Vec<objects::ServicePort>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
     pub external: Option<Service>,
     /// The addresses of the Kubernetes nodes that the brokers run on.
@@ -286,6 +288,9 @@ impl ClusterState {
             "Service" => {
                 self.hides_not_ready_pods |=
                     is(names.headless_service()) && objects::read::<Service>(object)?.hides_not_ready_pods();
+                if is(names.client_service()) {
+                    self.client_ports = objects::read::<Service>(object)?.spec.ports;
+                }
                 self.services.push(name.to_owned());
             }
             "Secret" if is(&names.secret) => {

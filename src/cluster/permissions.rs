@@ -110,3 +110,9 @@ pub(crate) const STRATEGY_PERMISSIONS: [Permission; 5] = [
     ("watch", "apps", "statefulsets"),
     ("patch", "apps", "statefulsets/scale"),
 ];
+
+/// The permission that `connect` needs besides reading the release.
+pub(crate) const CONNECT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/portforward")];
+
+/// The permission that `definitions import` needs besides reading the release.
+pub(crate) const IMPORT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cli::credentials::CredentialsCommand;
-use crate::cli::{ChartCommand, Command, ProfileCommand};
+use crate::cli::{ChartCommand, Command, DefinitionsCommand, ProfileCommand};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use credentials::{adopt, rotate, show, verify};
@@ -11,7 +11,9 @@ use profile::{check, list, schema};
 
 mod chart_export;
 mod completions;
+mod connect;
 pub mod credentials;
+mod definitions;
 mod delete;
 mod doctor;
 mod explain;
@@ -44,6 +46,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Plan(args) => plan::run(args, context),
         Command::Upgrade(args) => upgrade::run(args, context),
         Command::Status(args) => status::run(args, context),
+        Command::Connect(args) => connect::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
         Command::Stop(args) => stop::run(args, context),
         Command::Start(args) => start::run(args, context),
@@ -59,6 +62,10 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
             CredentialsCommand::Verify(verify) => verify::run(verify, context),
             CredentialsCommand::Adopt(adopt) => adopt::run(adopt, context),
             CredentialsCommand::Rotate(rotate) => rotate::run(rotate, context),
+        },
+        Command::Definitions(args) => match &args.command {
+            DefinitionsCommand::Export(export) => definitions::export(export, context),
+            DefinitionsCommand::Import(import) => definitions::import(import, context),
         },
         Command::Profile(args) => match &args.command {
             ProfileCommand::Check(check) => check::run(check, context),

@@ -2,25 +2,26 @@
 
 /// The result of a command. The numbers follow `sysexits.h` if it defines one for the case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
 pub enum ExitCode {
-    Success = 0,
-    Failed = 1,
-    ChangesFound = 2,
-    PartialFailure = 3,
-    ErrorsFound = 4,
-    Usage = 64,
-    InvalidProfile = 65,
-    Unreachable = 69,
-    InternalError = 70,
-    TimedOut = 75,
-    PermissionDenied = 77,
-    Mismatch = 78,
-    Interrupted = 130,
+    Success,
+    Failed,
+    ChangesFound,
+    PartialFailure,
+    ErrorsFound,
+    Usage,
+    InvalidProfile,
+    Unreachable,
+    InternalError,
+    TimedOut,
+    PermissionDenied,
+    Mismatch,
+    Interrupted,
+    /// The exit code of the command that `connect --exec` has run.
+    OfCommand(u8),
 }
 
 impl ExitCode {
-    /// All exit codes, in ascending order.
+    /// mqctl's own exit codes, in ascending order.
     pub const ALL: [Self; 13] = [
         Self::Success,
         Self::Failed,
@@ -39,7 +40,22 @@ impl ExitCode {
 
     /// Returns the number with which the process ends.
     pub fn code(self) -> u8 {
-        self as u8
+        match self {
+            Self::Success => 0,
+            Self::Failed => 1,
+            Self::ChangesFound => 2,
+            Self::PartialFailure => 3,
+            Self::ErrorsFound => 4,
+            Self::Usage => 64,
+            Self::InvalidProfile => 65,
+            Self::Unreachable => 69,
+            Self::InternalError => 70,
+            Self::TimedOut => 75,
+            Self::PermissionDenied => 77,
+            Self::Mismatch => 78,
+            Self::Interrupted => 130,
+            Self::OfCommand(code) => code,
+        }
     }
 
     /// Returns the meaning of the exit code, in the words of `docs/reference/exit-codes-and-json.md`.
@@ -58,6 +74,7 @@ impl ExitCode {
             Self::PermissionDenied => "missing permission",
             Self::Mismatch => "profile and cluster do not match",
             Self::Interrupted => "interrupted",
+            Self::OfCommand(_) => "the exit code of the command",
         }
     }
 }

@@ -5,14 +5,34 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
 use jiff::Timestamp;
+use serde_json::{Map, Value};
 
+use crate::context::Context;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
 use crate::tools::atomic_file::{self, Readers};
-use crate::tools::rabbitmq;
+use crate::tools::secret::SecretStore;
+use crate::tools::target::Target;
+use crate::tools::{kubectl, rabbitmq};
 
 /// Returns the path of a new backup, such as `STATE/mqctl/prodmq/2026-01-31T09-40-12Z.json`. `state` is the XDG state
 /// folder. The time is in UTC and has no colons, because some file systems do not allow them in names.
 pub(crate) fn file(state: &Path, release: &str, now: Timestamp) -> PathBuf {
     state.join("mqctl").join(release).join(format!("{}.json", now.strftime("%Y-%m-%dT%H-%M-%SZ")))
+}
+
+/// Fetches all definitions from one broker.
+///
+/// # Errors
+/// The broker does not answer, or its answer is incomplete.
+pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Map<String, Value>> {
+    let reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    if !reply.success() {
+        return Err(kubectl::from_output("rabbitmqctl export_definitions", &reply).into());
+    }
+    serde_json::from_str(rabbitmq::definitions_json(&reply.stdout))
+        .map_err(|_| Failure::new(ExitCode::Unreachable, format!("`{pod}` did not return its definitions")).into())
 }
 
 /// Writes the definitions in the broker's answer to the file, completely or not at all.

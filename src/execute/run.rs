@@ -107,6 +107,7 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::CountMessages(pod) => queue_check::count(run, pod)?,
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
         Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod)?,
+        Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
         Action::CheckTransfer(it) => transfer::check(run, it)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
         Action::WaitForAddress(reach) => {

@@ -1,9 +1,18 @@
-//! The step that imports definitions. Pure.
+//! Imports definitions: as a step of an installation, or as a plan of its own. Pure.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
 
 use super::install::note_boot;
-use super::{Action, Step};
+use super::{Action, Plan, Step, upgrade};
+use crate::cluster::{ClusterState, StatefulSet};
+use crate::error::Failure;
 use crate::plan::release_change::ReleaseChange;
-use crate::profile::definitions::{DefinitionsDiff, Import};
+use crate::profile::Release;
+use crate::profile::definitions::{CheckedDefinitions, DefinitionsDiff, Import};
+use crate::tools::target::Target;
+use crate::tools::units::named;
 use crate::tools::{kubectl, rabbitmq};
 
 /// The time limit for an import, in seconds. Importing ten thousand quorum queues takes 261.
@@ -15,16 +24,66 @@ impl Import {
     /// again, which is harmless.
     pub(super) fn step(&self, change: &ReleaseChange<'_>) -> Step {
         let (definitions, pod) = (self.definitions.clone(), format!("{}-0", change.release.target.stateful_set));
-        let file = definitions.file.file_name().unwrap_or_default().to_string_lossy();
-        let when = if self.diff.is_some() { "nothing is deleted" } else { "after the first boot" };
-        let detail = format!("{file}: {}; {when}", self.summary);
-        let import = rabbitmq::import(definitions.clone());
         let left_out = self.left_out.summary().map_or_else(String::new, |words| format!("; {words}"));
-        let step = Step::changes("import definitions", detail)
-            .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
-            .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, &change.release.target, &pod, import))
-            .action(Action::VerifyDefinitions { definitions, pod });
+        let step =
+            self.unverified_step(&change.release.target, &pod).action(Action::VerifyDefinitions { definitions, pod });
         let step = if self.diff.is_some() { step } else { step.action(note_boot(change)) };
         step.done(format!("definitions imported and verified: {}{left_out}", self.summary))
     }
+
+    fn unverified_step(&self, target: &Target, pod: &str) -> Step {
+        let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
+        let when = if self.diff.is_some() { "nothing is deleted" } else { "after the first boot" };
+        let import = rabbitmq::import(self.definitions.clone());
+        Step::changes("import definitions", format!("{file}: {}; {when}", self.summary))
+            .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
+            .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, target, pod, import))
+    }
+}
+
+pub(crate) struct RestoreInput<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) observed: &'a ClusterState,
+    /// A ready pod.
+    pub(crate) pod: &'a str,
+    /// The definitions that the brokers have now.
+    pub(crate) exported: Value,
+    pub(crate) backup: PathBuf,
+}
+
+/// Plans `definitions import`. The plan is empty if an import would change nothing.
+///
+/// # Errors
+/// The file has mistakes.
+pub(crate) fn restore(input: &RestoreInput<'_>, checked: CheckedDefinitions) -> Result<Plan, Failure> {
+    let RestoreInput { release, observed, pod, .. } = *input;
+    let definitions = checked.definitions.clone();
+    let file = definitions.file.display().to_string();
+    let diff = DefinitionsDiff::for_restore(&checked.content, &input.exported);
+    let mut warnings = checked.warnings();
+    warnings.extend(checked.content.left_out.lines());
+    let comparison = if diff.conflicts.is_empty() {
+        format!("{} has the definitions of {file}: {}", release.target.release, checked.summary())
+    } else {
+        let conflicts = named(&diff.conflicts);
+        warnings.push(format!("RabbitMQ keeps the type and the arguments of the existing {conflicts}"));
+        format!("{} has the definitions of {file}, except for {conflicts}", release.target.release)
+    };
+    let mut steps = Vec::new();
+    if let Some(import) = checked.import_only(diff)? {
+        steps.push(upgrade::backup_step(&release.target, pod, input.backup.clone()));
+        steps.push(import.unverified_step(&release.target, pod).done(format!("imported {}", import.summary)));
+        let compare = Step::reads("compare", "the brokers with the file").done("brokers compared with the file");
+        steps.push(compare.action(Action::CompareDefinitions { definitions, pod: pod.to_owned() }));
+        if !observed.stateful_set.as_ref().is_some_and(StatefulSet::all_ready) {
+            warnings.push("not all brokers are ready: new quorum queues may get fewer members".to_owned());
+        }
+    }
+    Ok(Plan {
+        summary: format!("import {file}"),
+        warnings,
+        no_change_message: format!("nothing to import: {comparison}"),
+        next_steps: vec![comparison],
+        ..Plan::new("definitions import", release, observed, steps)
+    })
 }

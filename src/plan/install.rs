@@ -68,12 +68,9 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
 }
 
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
-    let Release { profile, target, names } = change.release;
-    let (name, release) = (&profile.name, &target.release);
+    let Release { profile, target, .. } = change.release;
+    let release = &target.release;
     let revision = change.observed.release.as_ref().map_or("0", |r| r.revision.as_str());
-    let (amqp, port) = listeners::Listeners::from_profile(profile).amqp();
-    let host = format!("{}.{}.svc", names.client_service(), target.namespace);
-    let address = amqp.url(&profile.credentials.username, &host, port);
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
@@ -93,12 +90,27 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
             "nothing to change (revision {revision}, {} ready)",
             format_brokers(profile.replicas)
         ),
-        next_steps: vec![format!(
-            "{release} is ready.   {address}     mqctl status {name}     mqctl credentials show {name}"
-        )],
+        next_steps: ways_to_connect(change.release),
         timeout: change.timeout,
         ..Plan::new(change.verb.word(), change.release, change.observed, steps)
     }
+}
+
+fn ways_to_connect(release: &Release) -> Vec<String> {
+    let Release { profile, target, names } = release;
+    let name = &profile.name;
+    let (amqp, port) = listeners::Listeners::from_profile(profile).amqp();
+    let host = format!("{}.{}.svc", names.client_service(), target.namespace);
+    let address = amqp.url(&profile.credentials.username, &host, port);
+    let outside =
+        if profile.expose.is_some() { "the address above".to_owned() } else { format!("mqctl expose {name}") };
+    vec![
+        format!("{} is ready.   mqctl status {name}", target.release),
+        format!("  inside the cluster   {address}"),
+        format!("  from this computer   mqctl connect {name}"),
+        format!("  from outside         {outside}"),
+        format!("  password             mqctl credentials show {name} --reveal"),
+    ]
 }
 
 /// `builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`

@@ -7,7 +7,7 @@ use super::drift::{self, Difference, DriftInput, Remedy};
 use super::lint::LintWarning;
 use super::recreate_statefulset;
 use super::version_check::version;
-use crate::cluster::{ClusterState, Existence, StatefulSet};
+use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -129,6 +129,24 @@ pub(crate) fn require_brokers(profile: &Profile, observed: &ClusterState) -> Res
     let text = format!("`{}` has zero replicas, so no broker runs", profile.release);
     let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile));
     Err(unfinished_recovery(profile, observed).unwrap_or_else(scaled))
+}
+
+/// Returns the first pod that serves clients.
+///
+/// # Errors
+/// The release is stopped or not installed, or no broker is ready.
+pub(crate) fn require_ready_pod<'a>(profile: &Profile, observed: &'a ClusterState) -> Result<&'a Pod, Failure> {
+    if let Some(pod) = observed.pods.iter().find(|pod| pod.state == PodState::Ready) {
+        return Ok(pod);
+    }
+    require_brokers(profile, observed)?;
+    let Profile { name, release, .. } = profile;
+    if observed.stateful_set.is_none() && observed.release.is_none() {
+        let text = format!("`{release}` is not installed");
+        return Err(refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {name}")));
+    }
+    let text = format!("no broker of `{release}` is ready");
+    Err(Failure::before_changes(ExitCode::Unreachable, text).hint(format!("mqctl doctor {name}")))
 }
 
 fn start_first(profile: &Profile) -> String {

@@ -97,6 +97,11 @@ pub enum Action {
         definitions: DefinitionsFile,
         pod: String,
     },
+    /// Checks that another import of the file would add and change nothing.
+    CompareDefinitions {
+        definitions: DefinitionsFile,
+        pod: String,
+    },
     /// Counts the messages that move to another cluster, or waits for them.
     CheckTransfer(Box<transfer::TransferCheck>),
     VerifyHealth(ExpectedHealth),

@@ -1,10 +1,13 @@
 //! The additional steps for a change of a running release: a backup of the definitions, fields that Helm takes back
 //! from others, and feature flags. Pure.
 
+use std::path::PathBuf;
+
 use super::{Action, Step, object_changes};
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
+use crate::tools::target::Target;
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
     back_up(change).into_iter().chain(reset_fields(change)).collect()
@@ -16,12 +19,15 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
     if change.verb == Operation::Install || !change.restarts() {
         return None;
     }
-    let file = change.next?.backup.clone();
-    let call = kubectl::export_definitions(&change.release.target, change.observed.ready().next()?);
+    Some(backup_step(&change.release.target, change.observed.ready().next()?, change.next?.backup.clone()))
+}
+
+pub(super) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
+    let call = kubectl::export_definitions(target, pod);
     let detail = format!("to {}; messages are not included", file.display());
     let done = format!("definitions saved to {}", file.display());
     let step = Step::reads("save the definitions", detail).done(done);
-    Some(step.action(Action::RunAndSave { call, file }))
+    step.action(Action::RunAndSave { call, file })
 }
 
 /// Returns the step that makes Helm the manager of fields that others have changed. Otherwise Helm 4 stops at these

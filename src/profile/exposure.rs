@@ -76,7 +76,11 @@ impl ExposedPort {
         self.number
     }
 
-    fn is_encrypted(self) -> bool {
+    pub(crate) fn scheme(self) -> &'static str {
+        self.scheme
+    }
+
+    pub(crate) fn is_encrypted(self) -> bool {
         let scheme = self.scheme;
         scheme.ends_with('s') && scheme != "ws" || scheme.ends_with("+tls")
     }

@@ -60,10 +60,12 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 23] = [
+pub(crate) const COMMANDS: [&str; 25] = [
     "chart",
     "completions",
+    "connect",
     "credentials",
+    "definitions",
     "delete",
     "doctor",
     "explain",

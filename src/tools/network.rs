@@ -1,8 +1,8 @@
-//! Tests the connection to an exposed broker, as a client would open it. This needs no password. No other module opens
+//! Tests the connection to an exposed broker, and relays the connections of local clients. No other module opens
 //! network connections.
 
-use std::io::{Read as _, Write as _};
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::io::{self, Read as _, Write as _};
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ fn is_start(head: &[u8; HEAD]) -> bool {
 }
 
 /// Returns the error text without the error number, such as `connection refused`.
-fn plain(error: &std::io::Error) -> String {
+fn plain(error: &io::Error) -> String {
     let words = error.to_string();
     words.split(" (os error").next().unwrap_or_default().to_lowercase()
 }
@@ -70,10 +70,53 @@ pub(crate) fn local_address(host: &str, port: u16) -> Option<IpAddr> {
     socket.local_addr().ok().map(|address| address.ip())
 }
 
+/// A port that only programs on this computer can reach.
+pub(crate) struct LocalPort {
+    listener: TcpListener,
+    pub(crate) number: u16,
+}
+
+impl LocalPort {
+    /// Opens the preferred port if it is free, or else any free port.
+    pub(crate) fn open(preferred: u16) -> io::Result<Self> {
+        const ANY: u16 = 0;
+        let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+        // macOS and BSD would let mqctl take the clients of a server that listens on all addresses.
+        let is_taken = !cfg!(target_os = "linux") && connect_local(preferred).is_ok();
+        let listener = if is_taken { bind(ANY) } else { bind(preferred).or_else(|_| bind(ANY)) }?;
+        listener.set_nonblocking(true)?;
+        Ok(Self { number: listener.local_addr()?.port(), listener })
+    }
+
+    /// Returns the clients that have connected since the last call, without waiting for more.
+    pub(crate) fn accept_waiting(&self) -> Vec<TcpStream> {
+        let clients = self.listener.incoming().map_while(Result::ok);
+        clients.filter(|client| client.set_nonblocking(false).is_ok()).collect()
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "door: the connection to `kubectl port-forward`")]
+pub(crate) fn connect_local(port: u16) -> io::Result<TcpStream> {
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port))
+}
+
+/// Copies bytes in both directions until both sides have closed their connection.
+pub(crate) fn relay(client: &TcpStream, server: &TcpStream) {
+    std::thread::scope(|scope| {
+        scope.spawn(|| copy(client, server));
+        copy(server, client);
+    });
+}
+
+fn copy(mut from: &TcpStream, mut to: &TcpStream) {
+    to.set_nodelay(true).ok();
+    let is_complete = io::copy(&mut from, &mut to).is_ok();
+    to.shutdown(if is_complete { Shutdown::Write } else { Shutdown::Both }).ok();
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::TcpListener;
 
     /// Starts a server that reads the protocol header and sends one answer, and returns its port.
     fn serving(answer: &'static [u8]) -> u16 {

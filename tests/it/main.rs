@@ -8,6 +8,7 @@
 
 mod charts;
 mod cli;
+mod connect;
 mod credentials;
 mod definitions;
 mod doctor;

@@ -22,9 +22,8 @@ type ClusterSecret = Result<Option<SecretStore>>;
 pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
-    if args.reveal && !args.force && !std::io::stdout().is_terminal() {
-        let text = "stdout is not a terminal, so no secret is printed";
-        return Err(Failure::new(ExitCode::Usage, text).hint("print it anyway: add --force").into());
+    if args.reveal && !args.force {
+        require_terminal()?;
     }
     context.require_tools()?;
     let found = credentials::local(context, profile)?;
@@ -47,6 +46,15 @@ pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
         Ok(_) => {}
     }
     Ok(ExitCode::Success)
+}
+
+/// Keeps `--reveal` from writing secrets into a log or a file by accident.
+pub(crate) fn require_terminal() -> Result<()> {
+    if std::io::stdout().is_terminal() {
+        return Ok(());
+    }
+    let text = "stdout is not a terminal, so no secret is printed";
+    Err(Failure::new(ExitCode::Usage, text).hint("print it anyway: add --force").into())
 }
 
 fn to_text(found: &ResolvedCredentials, cluster: &ClusterSecret, profile: &Profile, reveal: bool) -> String {

@@ -15,7 +15,7 @@ const LISTED: usize = 20;
 /// The result of the check of a definitions file.
 pub struct CheckedDefinitions {
     pub(crate) definitions: DefinitionsFile,
-    content: Definitions,
+    pub(crate) content: Definitions,
     /// Entries that RabbitMQ would refuse, and users that everyone can log in as.
     pub(crate) mistakes: Vec<Diagnostic>,
     warnings: Vec<Diagnostic>,
@@ -93,8 +93,13 @@ impl CheckedDefinitions {
     ///
     /// # Errors
     /// There is something to import, but the file has mistakes. The error lists all of them.
-    pub(crate) fn import_changes(mut self, exported: &Value) -> Result<Option<Import>, Failure> {
+    pub(crate) fn import_changes(self, exported: &Value) -> Result<Option<Import>, Failure> {
         let diff = DefinitionsDiff::between(&self.content, exported);
+        self.import_only(diff)
+    }
+
+    /// Returns an import of the entries in `diff`, like `import_changes`.
+    pub(crate) fn import_only(mut self, diff: DefinitionsDiff) -> Result<Option<Import>, Failure> {
         if diff.is_empty() {
             return Ok(None);
         }

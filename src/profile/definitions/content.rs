@@ -99,14 +99,13 @@ impl StdinSource for DefinitionsFile {
 }
 
 impl DefinitionsFile {
+    pub(crate) fn new(file: PathBuf, profile: &Profile) -> Self {
+        Self { file, excluded_user: profile.credentials.username.clone(), with_auto_delete: false, only: None }
+    }
+
     /// Returns `None` if the profile names no definitions file.
     pub(crate) fn from_profile(profile: &Profile) -> Option<Self> {
-        Some(Self {
-            file: profile.definitions.clone()?,
-            excluded_user: profile.credentials.username.clone(),
-            with_auto_delete: false,
-            only: None,
-        })
+        Some(Self::new(profile.definitions.clone()?, profile))
     }
 
     /// Returns the definitions of the profile's file, to compare them with the brokers. If the file cannot be read,
@@ -183,6 +182,21 @@ impl Definitions {
             remove_undefined_queue_type(vhost);
         }
         Self { map, left_out }
+    }
+
+    /// Returns all definitions of an export, in an order that does not depend on the broker.
+    pub(crate) fn sorted(mut map: Map<String, Value>) -> Self {
+        for kind in &KINDS {
+            if let Some(Value::Array(entries)) = map.get_mut(kind.key) {
+                entries.sort_by_cached_key(|entry| (kind.describe(entry), entry.to_string()));
+            }
+        }
+        Self { map, left_out: LeftOut::default() }
+    }
+
+    /// Returns the text of a file, with sorted keys and one value on each line.
+    pub(crate) fn to_json_text(&self) -> serde_json::Result<Zeroizing<String>> {
+        Ok(Zeroizing::new(serde_json::to_string_pretty(&self.map)? + "\n"))
     }
 
     pub(crate) fn keep(&mut self, names: &BTreeSet<String>) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::Value;
 
+use super::left_out::is_built_in;
 use super::{Definitions, KINDS, Kind, may_be_missing};
 
 /// The names of the entries that an import would add or change.
@@ -12,6 +13,8 @@ use super::{Definitions, KINDS, Kind, may_be_missing};
 pub struct DefinitionsDiff {
     added: Vec<String>,
     changed: Vec<String>,
+    /// Existing queues and exchanges with other properties, which no import can change. Only `for_restore` finds them.
+    pub(crate) conflicts: Vec<String>,
 }
 
 /// More entries than this are counted, not listed.
@@ -38,11 +41,36 @@ impl DefinitionsDiff {
         diff
     }
 
+    /// Compares with a complete export. Unlike `between`, it also compares arguments, and finds missing queues and
+    /// exchanges that brokers delete when nothing uses them.
+    pub(crate) fn for_restore(content: &Definitions, exported: &Value) -> Self {
+        let mut diff = Self::between(content, exported);
+        for kind in KINDS.iter().filter(|kind| ["exchanges", "queues", "bindings"].contains(&kind.key)) {
+            let mut existing: HashMap<String, Vec<&Value>> = HashMap::new();
+            for entry in exported[kind.key].as_array().into_iter().flatten() {
+                existing.entry(kind.describe(entry)).or_default().push(entry);
+            }
+            for entry in content.entries(kind) {
+                let name = kind.describe(entry);
+                let is_declared = entry["name"].as_str().is_some_and(|name| !is_built_in(name));
+                match existing.get(&name) {
+                    Some(others) if others.iter().any(|other| has_same_properties(entry, other)) => {}
+                    // The bindings of a headers exchange differ only in their arguments.
+                    Some(_) if kind.key == "bindings" => diff.added.push(name),
+                    Some(_) => diff.conflicts.push(name),
+                    None if is_declared && may_be_missing(kind, entry) => diff.added.push(name),
+                    None => {}
+                }
+            }
+        }
+        diff
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.added.is_empty() && self.changed.is_empty()
     }
 
-    pub(super) fn names(&self) -> BTreeSet<String> {
+    pub(crate) fn names(&self) -> BTreeSet<String> {
         self.added.iter().chain(&self.changed).cloned().collect()
     }
 
@@ -77,6 +105,18 @@ fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
         _ => &[],
     };
     fields.iter().any(|field| !desired[*field].is_null() && !is_same(&desired[*field], &existing[*field]))
+}
+
+/// Compares two queues, exchanges or bindings. Some versions of RabbitMQ add the type of a queue to its arguments.
+fn has_same_properties(desired: &Value, existing: &Value) -> bool {
+    let [(desired_type, desired_arguments), (existing_type, existing_arguments)] = [desired, existing].map(|entry| {
+        let mut arguments = pairs(&entry["arguments"]).unwrap_or_default();
+        (arguments.remove("x-queue-type").unwrap_or(&entry["type"]), arguments)
+    });
+    let matches = |one: &Value, other: &Value| one.is_null() || other.is_null() || one == other;
+    desired_arguments == existing_arguments
+        && matches(desired_type, existing_type)
+        && ["durable", "auto_delete"].iter().all(|field| matches(&desired[*field], &existing[*field]))
 }
 
 /// Returns whether an import would change the user. A file without a usable hash says nothing about the password, which

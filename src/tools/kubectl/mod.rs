@@ -166,6 +166,16 @@ pub fn export_definitions(target: &Target, pod: &str) -> CommandSpec {
     exec(target, pod, &["rabbitmqctl", "-q", "export_definitions", "-"])
 }
 
+/// Forwards a free port of 127.0.0.1 to a port of the pod.
+pub fn port_forward(target: &Target, pod: &str, port: u16) -> CommandSpec {
+    call(target, &["port-forward", "--address", "127.0.0.1", &format!("pod/{pod}"), &format!(":{port}")])
+}
+
+/// Reads the local port from a line such as `Forwarding from 127.0.0.1:40123 -> 5672`.
+pub fn forwarded_port(line: &str) -> Option<u16> {
+    line.strip_prefix("Forwarding from 127.0.0.1:")?.split(' ').next()?.parse().ok()
+}
+
 /// Runs a shell script in a container. `timeout` ends it there if it hangs, as in `eval_erlang`.
 pub fn exec_script(target: &Target, pod: &str, container: &str, script: Vec<StdinPart>) -> CommandSpec {
     let args = ["exec", "--stdin", pod, "--container", container, "--", "timeout", "-k", "2", "50", "sh", "-s"];

@@ -25,6 +25,7 @@ use crate::terminal::{output, spinner};
 #[cfg(test)]
 mod tests;
 pub(crate) mod tied;
+mod user_programs;
 
 /// The signal of Ctrl-C. The terminal sends it to the child processes, too.
 const SIGINT: i32 = 2;
@@ -298,10 +299,7 @@ impl CommandRunner {
         if let Some(copy) = kubeconfig {
             expression = expression.env("KUBECONFIG", copy);
         }
-        for name in self.withheld().iter() {
-            expression = expression.env_remove(name);
-        }
-        Ok(expression.env("LC_ALL", "C").stderr_capture().unchecked())
+        Ok(self.without_secret_variables(expression).env("LC_ALL", "C").stderr_capture().unchecked())
     }
 
     /// Runs a program without a time limit, and passes each line of its output to `each` as soon as it is printed.

@@ -181,7 +181,7 @@ impl Secret {
         Zeroizing::new(String::from_utf8(bytes).unwrap_or_default())
     }
 
-    /// Returns the secret as plain text. Only `credentials show --reveal` may print it.
+    /// Returns the secret as plain text. Only a command with `--reveal` may print it.
     pub(crate) fn reveal(&self) -> &str {
         &self.0
     }

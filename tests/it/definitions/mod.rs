@@ -1,5 +1,6 @@
 //! Definitions of the profile are imported once after the first start, checked, and never printed.
 
+mod backup;
 mod changed;
 mod invalid;
 
@@ -56,7 +57,11 @@ fn imports_definitions_on_the_first_install_only() {
     let run = world.run(&INSTALL).assert_exit(0);
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes   [exit 0]
-    prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
+    prodmq is ready.   mqctl status prodmq
+      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+      from this computer   mqctl connect prodmq
+      from outside         mqctl expose prodmq
+      password             mqctl credentials show prodmq --reveal
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed

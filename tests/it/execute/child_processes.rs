@@ -8,7 +8,7 @@ use crate::harness::world::World;
 
 /// Repeats the check until it returns a value.
 #[track_caller]
-fn until<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
+pub fn until<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
     let end = Instant::now() + Duration::from_secs(60);
     while Instant::now() < end {
         if let Some(seen) = look() {
@@ -28,7 +28,7 @@ fn hangs(world: &World, program: &str) {
 }
 
 /// Returns whether the process has ended. It remains a zombie until its new parent has read its status.
-fn has_ended(pid: &str) -> bool {
+pub fn has_ended(pid: &str) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
 }

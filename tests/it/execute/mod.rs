@@ -1,6 +1,6 @@
 //! The execution of any plan: the Lease, the target cluster, and killed runs.
 
-mod child_processes;
+pub mod child_processes;
 pub mod killed;
 mod lock;
 mod same_cluster;

@@ -67,7 +67,11 @@ fn install_creates_the_service_of_the_profile() {
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl install prodmq --yes --timeout 1s   [exit 0]
     external address: amqp://user@127.83.0.1:5672
-    prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
+    prodmq is ready.   mqctl status prodmq
+      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+      from this computer   mqctl connect prodmq
+      from outside         the address above
+      password             mqctl credentials show prodmq --reveal
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
     warning: `expose.ports`: passwords and messages are sent unencrypted through amqp
        0.0s Secret prodmq-mqctl-credentials written

@@ -16,7 +16,11 @@ fn first_install_uses_existing_secrets() {
     let run = World::with_secrets().run(&["install", "prodmq", "--yes"]);
     assert_snapshot!(run, @r#"
     $ mqctl install prodmq --yes   [exit 0]
-    stdout | prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
+    stdout | prodmq is ready.   mqctl status prodmq
+    stdout |   inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+    stdout |   from this computer   mqctl connect prodmq
+    stdout |   from outside         mqctl expose prodmq
+    stdout |   password             mqctl credentials show prodmq --reveal
     stderr | test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
     stderr |    0.0s Secret prodmq-mqctl-credentials written
     stderr |    0.0s helm release installed

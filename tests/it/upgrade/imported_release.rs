@@ -91,7 +91,11 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
     assert_snapshot!(abbreviate(&without_calls(&run)), @"
     $ mqctl upgrade prodmq --yes   [exit 0]
-    prodmq is ready.   amqp://user@prodmq.rabbitmq.svc:5672     mqctl status prodmq     mqctl credentials show prodmq
+    prodmq is ready.   mqctl status prodmq
+      inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672
+      from this computer   mqctl connect prodmq
+      from outside         mqctl expose prodmq
+      password             mqctl credentials show prodmq --reveal
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
     forecast: EPHEMERAL: /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts; fix: values: {persistence: {enabled: true}}
     forecast: GRACE: a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed; fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more

@@ -1,0 +1,115 @@
+//! The protocols of a release, each with its port on this computer and its URL.
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use crate::cluster::Pod;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::profile::exposure::ExposedPort;
+use crate::tools::kubectl::objects::ServicePort;
+use crate::tools::network::LocalPort;
+use crate::tools::secret::Secret;
+
+pub(super) struct Endpoint {
+    pub(super) protocol: ExposedPort,
+    pub(super) pod_port: u16,
+    pub(super) local: LocalPort,
+}
+
+/// The credentials in a URL.
+#[derive(Clone, Copy)]
+pub(super) struct Login<'a> {
+    pub(super) username: &'a str,
+    pub(super) password: Option<&'a Secret>,
+}
+
+impl Login<'_> {
+    pub(super) fn without_password(self) -> Self {
+        Self { password: None, ..self }
+    }
+}
+
+/// Opens a local port for each port of the client Service that has a known protocol. The ports between brokers have
+/// none.
+pub(super) fn open_all(release: &Release, ports: &[ServicePort], pod: &Pod) -> Result<Vec<Endpoint>> {
+    let mut endpoints: Vec<Endpoint> = Vec::new();
+    for port in ports {
+        let Some(pod_port) = resolve_target(port, pod) else { continue };
+        let Some(protocol) = identify_protocol(&port.name, pod_port) else { continue };
+        if endpoints.iter().all(|endpoint| endpoint.protocol != protocol) {
+            let local = LocalPort::open(protocol.number()).context("cannot open a port on 127.0.0.1")?;
+            endpoints.push(Endpoint { protocol, pod_port, local });
+        }
+    }
+    if endpoints.is_empty() {
+        let service = release.names.client_service();
+        let text = format!("Service `{service}` is missing or has no port for clients");
+        let hint = release.target.kubectl(&format!("describe service {service}"));
+        return Err(Failure::new(ExitCode::Mismatch, text).hint(hint).into());
+    }
+    Ok(endpoints)
+}
+
+/// Returns the port of the pod to which a port of the Service leads.
+fn resolve_target(port: &ServicePort, pod: &Pod) -> Option<u16> {
+    match &port.target_port {
+        Value::String(name) => {
+            pod.object.spec.containers.iter().find_map(|container| container.resolve_port(name).parse().ok())
+        }
+        Value::Number(number) => number.as_u64()?.try_into().ok(),
+        _ => Some(port.port),
+    }
+}
+
+/// Recognizes a protocol by RabbitMQ's default port, or else by the names that charts give to its port.
+fn identify_protocol(name: &str, pod_port: u16) -> Option<ExposedPort> {
+    let name = match name {
+        "amqp-ssl" | "amqp-tls" => "amqps",
+        "http-stats" | "stats" | "mgmt" => "management",
+        "metrics" => "prometheus",
+        other => other,
+    };
+    ExposedPort::ALL.into_iter().find(|protocol| protocol.number() == pod_port).or_else(|| name.parse().ok())
+}
+
+impl Endpoint {
+    /// Returns a name such as `WEB_MQTT_URL`.
+    pub(super) fn variable(&self) -> String {
+        format!("{}_URL", self.protocol.name().to_uppercase().replace('-', "_"))
+    }
+
+    pub(super) fn url(&self, login: Login<'_>) -> Zeroizing<String> {
+        let scheme = self.protocol.scheme();
+        let is_metrics = self.protocol.name().starts_with("prometheus");
+        let username = percent_encode(login.username);
+        let user = Zeroizing::new(match login.password {
+            Some(password) if !is_metrics => format!("{}:{}@", *username, *percent_encode(password.reveal())),
+            _ if scheme.starts_with("http") => String::new(),
+            _ => format!("{}@", *username),
+        });
+        // Certificates contain host names more often than addresses.
+        let host = if self.protocol.is_encrypted() { "localhost" } else { "127.0.0.1" };
+        let path = match scheme {
+            "ws" | "wss" => "/ws",
+            _ if is_metrics => "/metrics",
+            _ => "",
+        };
+        Zeroizing::new(format!("{scheme}://{}{host}:{}{path}", *user, self.local.number))
+    }
+}
+
+/// Encodes everything except the unreserved characters of RFC 3986.
+fn percent_encode(text: &str) -> Zeroizing<String> {
+    let mut encoded = Zeroizing::new(String::with_capacity(3 * text.len()));
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
+}

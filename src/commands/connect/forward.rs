@@ -1,0 +1,161 @@
+//! Passes the clients of one local port to a ready broker: client → mqctl → `kubectl port-forward` → pod.
+//!
+//! mqctl owns the local port, so the port stays open when kubectl ends. kubectl notices that its pod is gone only when a
+//! connection fails, so mqctl reads the pods before it passes on new clients. Each port has its own kubectl, because one
+//! refused connection ends all connections of a kubectl process.
+
+use std::net::TcpStream;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::thread::Scope;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+
+use super::endpoint::Endpoint;
+use crate::cluster::{ClusterState, Pod, PodState};
+use crate::context::Context;
+use crate::profile::Release;
+use crate::terminal::output;
+use crate::tools::pause::interruptible_sleep;
+use crate::tools::process::CommandSpec;
+use crate::tools::secret::SecretStore;
+use crate::tools::{kubectl, network};
+
+/// How long a client waits for a ready broker, unless `--timeout` is set.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
+const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Forwarder<'a> {
+    pub(super) context: &'a Context,
+    pub(super) release: &'a Release,
+    pub(super) endpoint: &'a Endpoint,
+    pub(super) is_over: &'a AtomicBool,
+}
+
+/// One `kubectl port-forward`. It runs as long as the forwarder or a client has a reference to it.
+struct Tunnel {
+    pod: Pod,
+    /// The port on which kubectl listens, as soon as it does.
+    port: OnceLock<u16>,
+    /// Why kubectl has ended.
+    error: OnceLock<String>,
+}
+
+impl Tunnel {
+    fn leads_to(&self, pod: &Pod) -> bool {
+        let is_same_pod = self.pod.name == pod.name && self.pod.uid == pod.uid;
+        is_same_pod && self.pod.restarts == pod.restarts && self.error.get().is_none()
+    }
+}
+
+impl Forwarder<'_> {
+    pub(super) fn serve(&self) {
+        std::thread::scope(|scope| {
+            let mut tunnel = None;
+            while !self.stops() {
+                self.pass_on(scope, self.endpoint.local.accept_waiting(), &mut tunnel);
+                interruptible_sleep(ACCEPT_INTERVAL, &|| self.stops());
+            }
+        });
+    }
+
+    fn stops(&self) -> bool {
+        self.is_over.load(Ordering::SeqCst)
+    }
+
+    fn report(&self, message: &str) {
+        if !self.stops() && !self.context.interrupted() {
+            output::print_status(&format!("{}: {message}", self.endpoint.protocol.name()));
+        }
+    }
+
+    /// Connects the clients to a broker as soon as one is ready. Disconnects them after the timeout.
+    fn pass_on<'s>(&'s self, scope: &'s Scope<'s, '_>, mut clients: Vec<TcpStream>, current: &mut Option<Arc<Tunnel>>) {
+        let deadline = self.context.now() + self.context.timeout_or(CLIENT_TIMEOUT);
+        let mut last_message = String::new();
+        while !clients.is_empty() && !self.stops() {
+            let tunnel = self.choose_tunnel(scope, current.take());
+            match tunnel.and_then(|tunnel| relay_all(&mut clients, &tunnel).map(|()| tunnel)) {
+                Ok(tunnel) => *current = Some(tunnel),
+                Err(error) if self.context.now() >= deadline => {
+                    self.report(&format!("{error:#}; the client was disconnected"));
+                    return;
+                }
+                Err(error) => {
+                    let message = format!("{error:#}; the client waits");
+                    if message != last_message {
+                        self.report(&message);
+                    }
+                    last_message = message;
+                    interruptible_sleep(RETRY_INTERVAL, &|| self.stops());
+                }
+            }
+        }
+    }
+
+    /// Returns the current tunnel if its broker is still ready, or else a new one.
+    fn choose_tunnel<'s>(&'s self, scope: &'s Scope<'s, '_>, current: Option<Arc<Tunnel>>) -> Result<Arc<Tunnel>> {
+        let ready = self.fetch_ready_pods()?;
+        if let Some(tunnel) = current.filter(|tunnel| ready.iter().any(|pod| tunnel.leads_to(pod))) {
+            return Ok(tunnel);
+        }
+        let pod = ready.into_iter().next().context("no broker is ready")?;
+        let call = kubectl::port_forward(&self.release.target, &pod.name, self.endpoint.pod_port);
+        let tunnel = Arc::new(Tunnel { pod, port: OnceLock::new(), error: OnceLock::new() });
+        let (weak, limit) = (Arc::downgrade(&tunnel), call.limit);
+        scope.spawn(move || self.run_kubectl(&call, &weak));
+        interruptible_sleep(limit, &|| tunnel.port.get().is_some() || tunnel.error.get().is_some());
+        if let Some(error) = tunnel.error.get() {
+            bail!("{error}");
+        }
+        self.report(&format!("forwarding to {}", tunnel.pod.name));
+        Ok(tunnel)
+    }
+
+    fn fetch_ready_pods(&self) -> Result<Vec<Pod>> {
+        let Release { target, names, .. } = self.release;
+        let pods: Vec<String> = names.pods.iter().map(|name| format!("pod/{name}")).collect();
+        let reply = self.context.tools.run(&kubectl::get(target, &pods), &SecretStore::default())?;
+        if !reply.success() {
+            return Err(kubectl::from_output("kubectl get", &reply).into());
+        }
+        let mut pods = ClusterState::from_objects(&kubectl::items(&reply), names)?.pods;
+        pods.retain(|pod| pod.state == PodState::Ready);
+        Ok(pods)
+    }
+
+    fn run_kubectl(&self, call: &CommandSpec, tunnel: &Weak<Tunnel>) {
+        let is_unused = || self.stops() || tunnel.strong_count() == 0;
+        let reply = self.context.tools.stream(call, &is_unused, &mut |line| {
+            if let (Some(port), Some(tunnel)) = (kubectl::forwarded_port(line), tunnel.upgrade()) {
+                tunnel.port.set(port).ok();
+            }
+            ControlFlow::Continue(())
+        });
+        let Some(tunnel) = tunnel.upgrade() else { return };
+        let error = tunnel.error.get_or_init(|| match reply {
+            Ok(reply) => kubectl::from_output("kubectl port-forward", &reply).message,
+            Err(error) => format!("{error:#}"),
+        });
+        if tunnel.port.get().is_some() {
+            self.report(error);
+        }
+    }
+}
+
+/// Connects each client to the tunnel. After an error, `clients` contains those that still wait.
+fn relay_all(clients: &mut Vec<TcpStream>, tunnel: &Arc<Tunnel>) -> Result<()> {
+    let port = *tunnel.port.get().context("`kubectl port-forward` did not answer in time")?;
+    while !clients.is_empty() {
+        let broker = network::connect_local(port).context("`kubectl port-forward`")?;
+        let (client, tunnel) = (clients.remove(0), Arc::clone(tunnel));
+        std::thread::spawn(move || {
+            network::relay(&client, &broker);
+            drop(tunnel);
+        });
+    }
+    Ok(())
+}

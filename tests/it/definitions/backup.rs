@@ -1,0 +1,133 @@
+//! `mqctl definitions export` and `mqctl definitions import`.
+
+use std::fs;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{HASH, imported};
+use crate::harness::world::World;
+
+const EXPORT: [&str; 5] = ["definitions", "export", "prodmq", "--file", "b.json"];
+const IMPORT: [&str; 6] = ["definitions", "import", "prodmq", "--file", "b.json", "--yes"];
+
+fn backup() -> Value {
+    let binding = |region| {
+        json!({
+            "vhost": "/", "source": "amq.headers", "destination": "orders", "destination_type": "queue",
+            "routing_key": "", "arguments": {"region": region},
+        })
+    };
+    json!({
+        "vhosts": [{"name": "/"}],
+        "users": [
+            {"name": "shop", "password_hash": HASH, "tags": []},
+            {"name": "user", "password_hash": HASH, "tags": []},
+            {"name": "guest", "password": "guest", "tags": ["administrator"]},
+        ],
+        "policies": [{"vhost": "/", "name": "limit", "pattern": ".*", "definition": {"max-length": 1000}}],
+        "queues": [
+            {"vhost": "/", "name": "orders", "durable": true, "arguments": {"x-queue-type": "quorum"}},
+            {"vhost": "/", "name": "idle", "durable": true, "arguments": {"x-expires": 60000}},
+        ],
+        "bindings": [binding("north"), binding("south")],
+    })
+}
+
+fn with_brokers(definitions: &Value) -> World {
+    let world = World::installed();
+    world.write("work/b.json", &backup().to_string());
+    world.object("definitions.json", definitions);
+    world
+}
+
+#[test]
+fn export_is_private_sorted_and_complete_or_absent() {
+    let mut definitions = backup();
+    let world = with_brokers(&definitions);
+    let saved = || fs::read_to_string(world.path("work/b.json")).unwrap();
+    assert!(world.run(&[&EXPORT[..], &["--dry-run"]].concat()).assert_exit(0).wrote.is_empty());
+    let run = world.run(&EXPORT).assert_exit(0);
+    assert_eq!(run.stdout, "saved b.json: 1 virtual host, 3 users, 1 policy, 2 queues, 2 bindings\n");
+    assert_eq!(run.wrote, ["work/b.json (600)"]);
+    let first = saved();
+
+    for entries in definitions.as_object_mut().unwrap().values_mut() {
+        entries.as_array_mut().unwrap().reverse();
+    }
+    world.object("definitions.json", &definitions);
+    world.run(&EXPORT).assert_exit(0);
+    assert_eq!(saved(), first);
+    assert!(world.run(&EXPORT[..3]).assert_exit(0).stdout.contains("state/mqctl/prodmq/DATE.json"));
+    world.run(&[&EXPORT[..4], &["-"]].concat()).assert_exit(64);
+
+    world.truncate_output("*export_definitions*");
+    assert!(world.run(&EXPORT).assert_exit(69).wrote.is_empty());
+    assert_eq!(saved(), first);
+}
+
+#[test]
+fn import_restores_what_differs_but_not_guest_or_the_own_user() {
+    let mut before = backup();
+    before["users"] = json!([{"name": "user", "password_hash": "other", "tags": ["administrator"]}]);
+    before["policies"][0]["definition"]["max-length"] = 5.into();
+    for kind in ["queues", "bindings"] {
+        before[kind].as_array_mut().unwrap().pop();
+    }
+    let world = with_brokers(&before);
+    world.run(&IMPORT[..5]).assert_exit(64).assert_unchanged();
+    assert_snapshot!(world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout, @"
+    test / rabbitmq / prodmq     import b.json
+
+      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing is deleted
+                   + user `shop`
+                   + queue `/ idle`
+                   + binding `/ amq.headers queue orders `
+                   ~ policy `/ limit`
+      3  reads     compare               the brokers with the file
+
+    warning: left out: 1 user: the password of `guest` is well known
+    ");
+
+    world.object("definitions.json", &backup());
+    world.respond_once("*export_definitions*", &before.to_string());
+    let run = world.run(&IMPORT).assert_exit(0);
+    assert_snapshot!(run.output(), @"
+    $ mqctl definitions import prodmq --file b.json --yes   [exit 0]
+    prodmq has the definitions of b.json: 1 virtual host, 1 user, 1 policy, 2 queues, 2 bindings; 1 left out
+    test/rabbitmq/prodmq: definitions import: 1 to change, 0 to destroy
+    warning: left out: 1 user: the password of `guest` is well known
+       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
+       0.0s imported 1 user, 1 policy, 1 queue, 2 bindings
+       0.0s brokers compared with the file
+    ");
+    let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
+    assert_eq!(sent["users"], json!([backup()["users"][0]]));
+    world.run(&IMPORT).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn import_fails_if_the_brokers_still_differ() {
+    let mut existing = backup();
+    existing["policies"][0]["pattern"] = "other".into();
+    let run = with_brokers(&existing).run(&IMPORT).assert_exit(1);
+    assert!(run.stderr.contains("missing or different after the import: policy `/ limit`"), "{run}");
+}
+
+#[test]
+fn import_names_queues_that_it_cannot_change() {
+    let mut existing = backup();
+    existing["queues"][0]["arguments"]["x-queue-type"] = "classic".into();
+    let run = with_brokers(&existing).run(&IMPORT).assert_exit(0);
+    run.assert_unchanged();
+    assert!(run.stdout.contains("except for queue `/ orders`"), "{run}");
+}
+
+#[test]
+fn import_checks_the_file_before_it_asks_the_cluster() {
+    let world = World::installed();
+    world.write("work/b.json", r#"{"users": [{"name": "admin", "password": "admin", "tags": []}]}"#);
+    let run = world.run(&IMPORT).assert_exit(65);
+    assert!(run.calls.is_empty() && run.stderr.contains("everyone can log in as user `admin`"), "{run}");
+}
