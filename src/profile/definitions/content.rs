@@ -6,13 +6,14 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use semver::Version;
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
-use crate::profile::definitions::{DefinitionsDiff, LeftOut, left_out};
+use crate::profile::definitions::{DefinitionsDiff, LeftOut, diff, left_out};
 use crate::terminal::output;
 use crate::tools::input_file;
 use crate::tools::process::{CommandOutput, StdinSource};
@@ -181,11 +182,13 @@ impl Definitions {
         for vhost in map.get_mut("vhosts").and_then(Value::as_array_mut).into_iter().flatten() {
             remove_undefined_queue_type(vhost);
         }
+        restore_objects(&mut map);
         Self { map, left_out }
     }
 
     /// Returns all definitions of an export, in an order that does not depend on the broker.
     pub(crate) fn sorted(mut map: Map<String, Value>) -> Self {
+        restore_objects(&mut map);
         for kind in &KINDS {
             if let Some(Value::Array(entries)) = map.get_mut(kind.key) {
                 entries.sort_by_cached_key(|entry| (kind.describe(entry), entry.to_string()));
@@ -259,6 +262,24 @@ pub(super) fn entries<'a>(map: &'a Map<String, Value>, kind: &str) -> &'a [Value
 /// Returns the version of the broker that exported the definitions.
 pub(super) fn version(map: &Map<String, Value>) -> Option<&str> {
     ["rabbitmq_version", "rabbit_version"].iter().find_map(|key| map.get(*key)?.as_str())
+}
+
+/// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints some objects in this
+/// form. An import refuses such an operator policy, and stores such a global parameter as a list.
+fn restore_objects(map: &mut Map<String, Value>) {
+    let exported_by = version(map).and_then(|version| Version::parse(version).ok());
+    if exported_by.is_some_and(|version| version >= Version::new(4, 2, 6)) {
+        return;
+    }
+    for (kind, pointer) in [("parameters", "/value/definition"), ("global_parameters", "/value")] {
+        for entry in map.get_mut(kind).and_then(Value::as_array_mut).into_iter().flatten() {
+            let Some(value) = entry.pointer_mut(pointer) else { continue };
+            let pairs = diff::pairs(value).filter(|pairs| !pairs.is_empty());
+            if let Some(object) = pairs.and_then(|pairs| serde_json::to_value(pairs).ok()) {
+                *value = object;
+            }
+        }
+    }
 }
 
 /// Removes an undefined default queue type. RabbitMQ 3.11 to 3.13 export it for a virtual host that has no default

@@ -151,7 +151,7 @@ fn is_same(one: &Value, other: &Value) -> bool {
 
 /// Returns an object as a map. RabbitMQ stores an object as a list of pairs, and its CLI exports that list before
 /// 4.2.6.
-fn pairs(value: &Value) -> Option<BTreeMap<&str, &Value>> {
+pub(super) fn pairs(value: &Value) -> Option<BTreeMap<&str, &Value>> {
     fn pair(value: &Value) -> Option<(&str, &Value)> {
         match value.as_array()?.as_slice() {
             [key, value] => Some((key.as_str()?, value)),

@@ -131,3 +131,23 @@ fn import_checks_the_file_before_it_asks_the_cluster() {
     let run = world.run(&IMPORT).assert_exit(65);
     assert!(run.calls.is_empty() && run.stderr.contains("everyone can log in as user `admin`"), "{run}");
 }
+
+/// RabbitMQ 4.0.5 refuses its own export of an operator policy.
+#[test]
+fn lists_of_pairs_become_objects() {
+    let with_limits = |limits: Value| {
+        let policy = json!({"pattern": ".*", "definition": limits});
+        json!({
+            "rabbit_version": "4.0.5", "global_parameters": [{"name": "g", "value": limits}],
+            "parameters": [{"vhost": "/", "component": "operator_policy", "name": "p", "value": policy}],
+        })
+    };
+    let (pairs, objects) = (with_limits(json!([["max-length", 9]])), with_limits(json!({"max-length": 9})));
+    let world = with_brokers(&pairs);
+    world.run(&EXPORT).assert_exit(0);
+    assert_eq!(fs::read_to_string(world.path("work/b.json")).unwrap(), format!("{objects:#}\n"));
+
+    world.write("work/b.json", &pairs.to_string());
+    world.respond_once("*export_definitions*", r#"{"parameters": [], "global_parameters": []}"#);
+    assert_eq!(imported(&world.run(&IMPORT).assert_exit(0)), [objects.to_string()]);
+}
