@@ -123,7 +123,7 @@ fn plugin_hints_begin_with_kubectl_mq() {
     for (args, code, advice) in [
         (&["upgrade", "prodmq", "--yes"][..], 78, "hint: kubectl mq install prodmq\n"),
         (&["install", "prodmq"], 64, "see: kubectl mq explain CONSENT\n"),
-        (&["install", "prodmq", "--yes"], 0, "     kubectl mq status prodmq     kubectl mq credentials show prodmq\n"),
+        (&["install", "prodmq", "--yes"], 0, "from this computer   kubectl mq connect prodmq\n"),
         (&["status", "prodmq"], 1, "install it: kubectl mq install prodmq\n"),
         (
             &["credentials", "verify", "prodmq"],

@@ -14,7 +14,7 @@ fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
 
 /// Returns whether the command only has subcommands.
 fn is_group(path: &[String]) -> bool {
-    ["credentials", "profile", "chart"].iter().any(|group| path == [*group])
+    ["credentials", "definitions", "profile", "chart"].iter().any(|group| path == [*group])
 }
 
 fn page(path: &[String], flag: &str) -> String {

@@ -13,7 +13,7 @@ use crate::{credentials, doctor, expose, migrate, recover, upgrade};
 
 pub fn given(state: &str) -> World {
     match state {
-        "an empty folder" => tour::world(),
+        "an empty folder" => connectable(tour::world(), "chart"),
         "a profile" => World::new(),
         "a running release" => running(),
         "a changed profile" => upgrade::more_memory(),
@@ -28,7 +28,7 @@ pub fn given(state: &str) -> World {
 }
 
 pub fn running() -> World {
-    let world = doctor::probed(World::installed());
+    let world = connectable(doctor::probed(World::installed()), "cluster");
     expose::broker(&world);
     let mut set = objects::stateful_set(3, &world.digest());
     set["spec"]["podManagementPolicy"] = "Parallel".into();
@@ -50,5 +50,17 @@ fn installed_by_helm() -> World {
     std::fs::create_dir(world.path("work/charts")).unwrap();
     symlink(format!("{CHARTS}/stable-like"), world.path("work/charts/rabbitmq")).unwrap();
     world.object("next", &json!({"manifest": family.manifest("prodmq-mqctl-credentials")}));
+    world
+}
+
+/// Adds ports to the client Service in this folder of the world.
+fn connectable(world: World, folder: &str) -> World {
+    let mut service = objects::named("Service", "prodmq");
+    service["spec"]["ports"] = json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
+    world.write(&format!("{folder}/service.prodmq"), &service.to_string());
+    // `connect --ui` must not reach the real browser and clipboard.
+    for program in ["open", "xdg-open", "pbcopy"] {
+        symlink("/usr/bin/true", world.path("bin").join(program)).unwrap();
+    }
     world
 }
