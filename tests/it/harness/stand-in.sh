@@ -36,7 +36,8 @@ record() {
     call=$world/calls/$number
     printf '%s\n' "$program" >"$call/program"
     printf '%s\n' "$@" >"$call/args"
-    stdin=$(cat)
+    # A command from the documentation runs at a terminal, whose input never ends.
+    if [ -t 0 ]; then stdin=; else stdin=$(cat); fi
     printf '%s' "$stdin" >"$call/stdin"
 }
 
