@@ -90,13 +90,7 @@ impl Context {
 
     /// Loads the profile like `load`, but `policy` determines when mqctl asks Helm about the chart.
     pub(crate) fn load_with_policy(&self, name: Option<&str>, policy: LookupPolicy) -> Result<Release> {
-        let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
-        let (context, namespace) = (self.globals.context.as_deref(), self.globals.namespace.as_deref());
-        command_name::set_target_flags([
-            ("kubeconfig", file.as_deref()),
-            ("context", context),
-            ("namespace", namespace),
-        ]);
+        self.set_target_flags(self.globals.namespace.as_deref());
         let path = self.profile_path(name)?;
         self.report_hidden(name, &path);
         let interactivity = if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
@@ -112,6 +106,13 @@ impl Context {
         self.loaded.set((profile.keys(), profile.replicas as usize, target.clone())).ok();
         self.require_known_cluster(&profile)?;
         Ok(Release::new(profile, target))
+    }
+
+    /// Adds `--kubeconfig` and `--context` of this run, and the namespace, to the commands that mqctl suggests.
+    pub(crate) fn set_target_flags(&self, namespace: Option<&str>) {
+        let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
+        let (file, context) = (file.as_deref(), self.globals.context.as_deref());
+        command_name::set_target_flags([("kubeconfig", file), ("context", context), ("namespace", namespace)]);
     }
 
     /// Returns the release of a profile that was drafted, or loaded from another file.
@@ -184,12 +185,7 @@ impl Context {
         let name = match (name, explicit) {
             (Some(name), _) => name.to_owned(),
             (None, Some(path)) => path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
-            (None, None) => {
-                let text = "no profile name given";
-                return Err(Failure::new(ExitCode::Usage, text)
-                    .hint("mqctl status prodmq   # reads profiles/prodmq.yaml")
-                    .into());
-            }
+            (None, None) => return Ok(profile::only_profile(&self.search_path(), &self.globals.command)?),
         };
         profile::find(&name, explicit, &self.search_path()).map_err(|missing| {
             let failure = Failure::new(ExitCode::InvalidProfile, missing.to_string());

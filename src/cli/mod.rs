@@ -1,10 +1,10 @@
-//! The command line: clap types only, no logic.
+//! The command line: arguments and help.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum};
 
 use crate::terminal::command_name;
 use crate::tools::units;
@@ -13,6 +13,7 @@ use force_boot::ForceBoot;
 use upgrade::Upgrade;
 
 pub use chart::{ChartArgs, ChartCommand, Export};
+pub use check::CheckArgs;
 pub use completions::Completions;
 pub use connect::Connect;
 pub use definitions::{DefinitionsArgs, DefinitionsCommand, ExportDefinitions, ImportDefinitions};
@@ -21,15 +22,18 @@ pub use explain::Explain;
 pub use expose::Expose;
 pub use init::Init;
 pub use inspect::Inspect;
+pub use list::ListArgs;
 pub use logs::{Level, Logs};
 pub use man::Manual;
 pub use migrate::Migrate;
+pub use parse::parse;
 pub use profile::{Check, List, ProfileArgs, ProfileCommand, Schema};
 pub use recover::Recover;
 pub use stop::{Start, Stop};
 pub use unlock::Unlock;
 
 mod chart;
+mod check;
 mod completions;
 mod connect;
 pub mod credentials;
@@ -38,15 +42,19 @@ mod doctor;
 mod explain;
 mod expose;
 pub mod force_boot;
+pub mod help;
 mod init;
 mod inspect;
 mod kubectl_plugin;
+mod list;
 mod logs;
 mod man;
 mod migrate;
+mod parse;
 mod profile;
 pub mod recover;
 mod stop;
+pub(crate) mod synonyms;
 mod unlock;
 pub mod upgrade;
 
@@ -78,6 +86,9 @@ pub struct Cli {
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Clone, Args)]
 pub struct Globals {
+    /// The command that the user has run, such as `credentials show`.
+    #[arg(skip)]
+    pub command: String,
     /// Read this profile file (default: search for NAME.yaml)
     #[arg(long, global = true, value_name = "PATH", value_parser = path(), env = "MQCTL_PROFILE", hide_env_values = true, help_heading = "Target")]
     pub profile: Option<PathBuf>,
@@ -208,11 +219,13 @@ pub enum Color {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    Check(CheckArgs),
     Init(Init),
     Inspect(Inspect),
     Install(Install),
     Plan(PlanArgs),
     Upgrade(Upgrade),
+    List(ListArgs),
     Status(Status),
     Connect(Connect),
     Doctor(Doctor),
@@ -233,6 +246,7 @@ pub enum Command {
     Completions(Completions),
     Man(Manual),
     Version(Version),
+    Help(help::Help),
 }
 
 /// Install a release, or resume an interrupted installation
@@ -336,16 +350,6 @@ pub struct Version {}
 /// The command line under the name that the program was started by. As a kubectl plugin it is `kubectl mq`.
 pub fn command() -> clap::Command {
     if command_name::is_plugin() { kubectl_plugin::renamed(Cli::command()) } else { Cli::command() }
-}
-
-/// Reads the command line.
-///
-/// # Errors
-/// A mistake on the command line, or a page of help to be printed.
-pub fn parse() -> Result<Cli, clap::Error> {
-    let mut command = command();
-    let matches = command.try_get_matches_from_mut(std::env::args_os())?;
-    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
 #[cfg(test)]

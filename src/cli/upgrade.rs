@@ -13,7 +13,8 @@ use clap::Args;
 /// stable feature flags must be enabled before a version step. If pods must restart, all brokers have to run without an
 /// alarm. Exit code 78 means that the upgrade was refused.
 ///
-/// The same command resumes an interrupted upgrade.
+/// The same command resumes an interrupted upgrade. Unlike `mqctl install`, it never creates a release. `mqctl install`
+/// also applies changes, but saves no definitions and cannot change the minor version of RabbitMQ.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(

@@ -26,9 +26,25 @@ pub struct InstallOptions {
     pub missing: Vec<String>,
     /// Whether Helm and the cluster both answered, so that mqctl can look for an existing release.
     pub complete: bool,
+    pub is_reachable: bool,
+    /// The versions of Helm, kubectl and Kubernetes for messages. `None` if one of them is unknown.
+    pub versions: Option<String>,
 }
 
 impl InstallOptions {
+    /// Returns a message if the cluster lacks the desired StorageClass, or a default one if none is desired.
+    pub fn missing_class(&self, desired: Option<&str>) -> Option<String> {
+        let classes = self.classes.as_ref()?;
+        let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
+        let missing = match desired {
+            Some(class) if !names.contains(&class) => format!("no StorageClass `{class}`"),
+            None if !classes.iter().any(|class| class.default) => "no default StorageClass".to_owned(),
+            _ => return None,
+        };
+        let existing = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        Some(format!("`storage.class`: the cluster has {missing}; available: {existing}"))
+    }
+
     pub fn default_class(&self) -> Option<&str> {
         self.classes.iter().flatten().find(|class| class.default).map(|class| class.name.as_str())
     }
@@ -53,10 +69,13 @@ fn parse(
         Ok(reply) => read_objects(reply, &mut options),
         Err(error) => options.missing.push(error),
     }
-    let is_reachable = options.missing.is_empty();
+    options.is_reachable = options.missing.is_empty();
+    if let (Ok(kubectl), Ok(helm)) = (versions, helm) {
+        options.versions = describe_versions(kubectl, helm);
+    }
     options.missing.extend(versions.as_ref().map(too_old).unwrap_or_default());
     let helm = check_helm(helm);
-    options.complete = is_reachable && helm.is_ok();
+    options.complete = options.is_reachable && helm.is_ok();
     options.missing.extend(helm.err());
     options
 }
@@ -101,6 +120,14 @@ fn too_old(reply: &CommandOutput) -> Vec<String> {
     };
     let client = older(versions.client_version, OLDEST_KUBECTL, "`kubectl`");
     client.into_iter().chain(older(versions.server_version, OLDEST_KUBERNETES, "the cluster's Kubernetes")).collect()
+}
+
+fn describe_versions(kubectl: &CommandOutput, helm: &CommandOutput) -> Option<String> {
+    let versions: Versions = serde_json::from_str(&kubectl.stdout).ok()?;
+    let short = |version: &str| series(version.trim()).map(|(major, minor)| format!("{major}.{minor}"));
+    let client = short(&versions.client_version?.git_version)?;
+    let server = short(&versions.server_version?.git_version)?;
+    Some(format!("helm {}, kubectl {client}, Kubernetes {server}", short(&helm.stdout)?))
 }
 
 const OLDEST_HELM: (u64, u64) = (3, 8);

@@ -164,6 +164,12 @@ pub(crate) fn require_accepted(
     if objects.is_empty() {
         return Ok(());
     }
+    let reply = tools.run(&dry_run_install(target, namespace, objects), &SecretStore::default())?;
+    install_rejection(&reply, namespace).map_or(Ok(()), |failure| Err(failure.into()))
+}
+
+/// Returns the dry run for the objects of a first installation and their first pod.
+pub(crate) fn dry_run_install(target: &Target, namespace: Existence, objects: &[Value]) -> CommandSpec {
     // A dry run needs a namespace that exists. An object that is invalid in one namespace is invalid in all of them.
     let lacks_namespace = namespace == Existence::Missing;
     let place =
@@ -176,16 +182,17 @@ pub(crate) fn require_accepted(
             metadata.remove("namespace");
         }
     }
-    let reply = tools.run(&dry_run(&place, &with_helm_metadata(&place, checked), true), &SecretStore::default())?;
-    let reason = if lacks_namespace {
-        refused(&reply).filter(|reason| is_about_the_object(reason))
+    dry_run(&place, &with_helm_metadata(&place, checked), true)
+}
+
+/// Returns the error if the reply to `dry_run_install` proves that the installation would fail.
+pub(crate) fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
+    let reason = if namespace == Existence::Missing {
+        refused(reply).filter(|reason| is_about_the_object(reason))
     } else {
-        refused(&reply).or_else(|| forbidden(&reply))
+        refused(reply).or_else(|| forbidden(reply))
     };
-    match reason {
-        Some(reason) => Err(rejected(&reason).into()),
-        None => Ok(()),
-    }
+    Some(rejected(&reason?))
 }
 
 fn dry_run(target: &Target, objects: &str, forced: bool) -> CommandSpec {

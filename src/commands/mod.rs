@@ -7,9 +7,9 @@ use crate::cli::{ChartCommand, Command, DefinitionsCommand, ProfileCommand};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use credentials::{adopt, rotate, show, verify};
-use profile::{check, list, schema};
 
 mod chart_export;
+mod check;
 mod completions;
 mod connect;
 pub mod credentials;
@@ -19,9 +19,11 @@ mod doctor;
 mod explain;
 mod expose;
 mod force_boot;
+mod help;
 mod init;
 mod inspect;
 mod install;
+mod list;
 pub mod logs;
 mod man;
 mod migrate;
@@ -40,11 +42,13 @@ mod watch;
 
 pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
     match command {
+        Command::Check(args) => check::run(args, context),
         Command::Init(args) => init::run(args, context),
         Command::Inspect(args) => inspect::run(args, context),
         Command::Install(args) => install::run(args, context),
         Command::Plan(args) => plan::run(args, context),
         Command::Upgrade(args) => upgrade::run(args, context),
+        Command::List(args) => list::run(args, context),
         Command::Status(args) => status::run(args, context),
         Command::Connect(args) => connect::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
@@ -68,15 +72,16 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
             DefinitionsCommand::Import(import) => definitions::import(import, context),
         },
         Command::Profile(args) => match &args.command {
-            ProfileCommand::Check(check) => check::run(check, context),
-            ProfileCommand::List(_) => Ok(list::run(context)),
-            ProfileCommand::Schema(_) => Ok(schema::run()),
+            ProfileCommand::Check(check) => profile::check::run(check, context),
+            ProfileCommand::List(_) => Ok(profile::list::run(context)),
+            ProfileCommand::Schema(_) => Ok(profile::schema::run()),
         },
         Command::Chart(args) => match &args.command {
             ChartCommand::Export(export) => chart_export::run(export, context),
         },
-        Command::Explain(args) => Ok(explain::run(args, context)),
+        Command::Explain(args) => explain::run(args, context),
         Command::Completions(args) => Ok(completions::run(args)),
+        Command::Help(args) => help::run(args),
         Command::Man(args) => man::run(args, context),
         Command::Version(_) => Ok(version::run(context)),
     }

@@ -142,7 +142,7 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
             "`chart.ref`: `{reference}` exists on this computer only; put the chart beside the profile, or use REPO/CHART"
         ));
     }
-    warnings.extend(missing_class(input));
+    warnings.extend(input.options.missing_class(profile.storage.class.as_deref()));
     let name = &input.release.target.namespace;
     if input.observed.namespace == Existence::Missing && !denied(input, true).is_empty() {
         warnings.push(format!(
@@ -172,16 +172,4 @@ fn other_profile(input: &InitInput<'_>) -> Option<String> {
             format!("`{name}` refers to {path} in this folder, and to {} in others", other.display())
         }
     })
-}
-
-fn missing_class(input: &InitInput<'_>) -> Option<String> {
-    let classes = input.options.classes.as_ref()?;
-    let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
-    let missing = match &input.release.profile.storage.class {
-        Some(class) if !names.contains(&class.as_str()) => format!("no StorageClass `{class}`"),
-        None if !classes.iter().any(|class| class.default) => "no default StorageClass".to_owned(),
-        _ => return None,
-    };
-    let existing = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    Some(format!("`storage.class`: the cluster has {missing}; available: {existing}"))
 }

@@ -251,6 +251,11 @@ const LINES: [(&str, &str); 36] = [
     ("#   boot: 10m", "until the started brokers form one cluster"),
 ];
 
+/// Returns the profile that `init` writes without any answer, for commands that need no profile of the user.
+pub(crate) fn default_profile() -> Result<Profile, InvalidProfile> {
+    super::read(&InitAnswers::default().text("mqctl-default"), Path::new("mqctl-default.yaml"))
+}
+
 /// Returns the difference between two files as a unified diff. It ignores comments and the order of keys.
 pub fn difference(path: &Path, existing: &str, desired: &str) -> String {
     let [existing, desired] = [existing, desired].map(|text| yaml::canonical(text).unwrap_or_default());

@@ -22,6 +22,7 @@ pub mod shortcuts;
 pub mod spec;
 #[cfg(test)]
 mod tests;
+mod unnamed;
 mod validate;
 
 pub use crate::tools::yaml::{Diagnostic, Position};
@@ -36,6 +37,7 @@ pub(crate) use relative_path::relative_to_profile;
 pub use release::Release;
 pub use schema::schema;
 pub use spec::{Credentials, FORMAT, Image, Profile, SecretSource, Storage, Timeouts, Warning};
+pub(crate) use unnamed::only_profile;
 pub use validate::chart::ChartLookupFn;
 pub(crate) use validate::even_replicas_warning;
 pub(crate) use validate::values::remove;

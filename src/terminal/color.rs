@@ -17,9 +17,9 @@ const LABELS: [(Style, &[&str]); 4] = [
 
 /// Words that are coloured if they fill a column, or if their details follow.
 const VERDICTS: [(Style, &[&str]); 3] = [
-    (RED.bold(), &["unhealthy", "down", "DESTROYS", "alarm"]),
+    (RED.bold(), &["unhealthy", "failed", "down", "DESTROYS", "alarm"]),
     (YELLOW, &["unknown", "degraded", "changes"]),
-    (GREEN, &["healthy", "recommended"]),
+    (GREEN, &["healthy", "passed", "recommended"]),
 ];
 
 /// Adds colours to a page that contains no control characters.

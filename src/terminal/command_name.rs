@@ -29,7 +29,12 @@ pub(crate) fn is_plugin() -> bool {
 pub(crate) fn typed_without(flag: &str) -> Option<String> {
     let mut args: Vec<String> = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     args.remove(args.iter().position(|arg| arg == flag)?);
-    Some(format!("{} {}", if is_plugin() { PLUGIN_TYPED } else { "mqctl" }, shell_words::join(args)))
+    Some(format!("{} {}", typed(), shell_words::join(args)))
+}
+
+/// Returns the name of the program as the user types it.
+pub(crate) fn typed() -> &'static str {
+    if is_plugin() { PLUGIN_TYPED } else { "mqctl" }
 }
 
 /// The flags that select the cluster and the namespace of this run. The commands that mqctl prints need them, too.
@@ -50,7 +55,7 @@ pub(crate) fn localize(text: &str) -> Cow<'_, str> {
     if !is_plugin() && flags.is_empty() {
         return Cow::Borrowed(text);
     }
-    Cow::Owned(rewrite_commands(text, if is_plugin() { PLUGIN_TYPED } else { "mqctl" }, flags))
+    Cow::Owned(rewrite_commands(text, typed(), flags))
 }
 
 /// Replaces `mqctl` with the plugin name in commands such as `mqctl install` and `mqctl-install`. Other text stays the
@@ -60,8 +65,9 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 25] = [
+pub(crate) const COMMANDS: [&str; 28] = [
     "chart",
+    "check",
     "completions",
     "connect",
     "credentials",
@@ -71,9 +77,11 @@ pub(crate) const COMMANDS: [&str; 25] = [
     "explain",
     "expose",
     "force-boot",
+    "help",
     "init",
     "inspect",
     "install",
+    "list",
     "logs",
     "man",
     "migrate",
@@ -89,7 +97,7 @@ pub(crate) const COMMANDS: [&str; 25] = [
 ];
 
 /// The commands that connect to no cluster.
-const OFFLINE: [&str; 7] = ["explain", "profile", "chart", "inspect", "completions", "man", "version"];
+const OFFLINE: [&str; 8] = ["explain", "help", "profile", "chart", "inspect", "completions", "man", "version"];
 
 fn rewrite_commands(text: &str, program: &str, flags: &str) -> String {
     let man_page = program.replace(' ', "-");

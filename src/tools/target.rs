@@ -35,7 +35,7 @@ pub struct Target {
 }
 
 impl Target {
-    fn context_name(&self) -> &str {
+    pub fn context_name(&self) -> &str {
         self.context.as_deref().unwrap_or("in-cluster")
     }
 

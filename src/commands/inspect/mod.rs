@@ -1,7 +1,7 @@
 //! `mqctl inspect NAME`, `mqctl inspect --chart`
 
 mod fields;
-mod page;
+pub(super) mod page;
 
 use std::path::Path;
 
@@ -41,7 +41,7 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
 }
 
 /// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names are known.
-fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
+pub(super) fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
     let Release { profile, target, .. } = release;
     if context.tools.require_installed(&Program::Helm).is_err() {
         return Ok(ObjectSource::ByNames);

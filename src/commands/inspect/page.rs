@@ -29,7 +29,7 @@ pub(super) struct TargetOverrides {
 }
 
 /// The objects of the release, and where mqctl got them from.
-pub(super) enum ObjectSource {
+pub(crate) enum ObjectSource {
     ByHelm(Vec<Value>),
     /// Helm is not on PATH.
     ByNames,

@@ -68,6 +68,11 @@ pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])
 }
 
+/// Reads all objects of one kind in all namespaces.
+pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
+    call(target, &["get", kind, "--all-namespaces", "--output", "json"])
+}
+
 /// Returns the objects in the output of kubectl. `get` prints a List, a single object or nothing; `create` prints one
 /// object after the other.
 pub fn items(reply: &CommandOutput) -> Vec<Value> {

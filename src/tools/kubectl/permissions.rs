@@ -67,6 +67,11 @@ pub fn denied(reply: &CommandOutput) -> Vec<String> {
     denied
 }
 
+/// Returns how many permissions the API server has confirmed.
+pub fn count_allowed(reply: &CommandOutput) -> usize {
+    items(reply).iter().flat_map(objects::read::<AccessReview>).filter(|review| review.status.allowed).count()
+}
+
 /// Returns a permission for people, such as `create pods/exec`.
 pub fn in_words((verb, _, resource): &Permission) -> String {
     format!("{verb} {resource}")

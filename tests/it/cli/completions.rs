@@ -65,6 +65,7 @@ fn writes_all_manual_pages_to_a_folder() {
     for verb in Cli::command().get_subcommands() {
         let page =
             std::fs::read_to_string(world.path(&format!("work/share/man1/mqctl-{}.1", verb.get_name()))).unwrap();
+        assert!(page.contains("\\-\\-allow\\-commands"), "the global flags are missing: {page}");
         let name = verb.get_name().replace('-', "\\-");
         assert!(page.contains(&format!(".SH NAME\nmqctl\\-{name} \\- ")), "{page}");
     }
@@ -99,12 +100,11 @@ fn plugin(args: &[&str]) -> Transcript {
 fn plugin_is_called_kubectl_mq() {
     let page = plugin(&["delete", "--help"]).assert_exit(0).stdout;
     let told = |line: &&str| line.contains("mqctl") || line.contains("kubectl mq");
-    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @r"
+    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @"
     credentials, the Service for external clients and the profile are kept. `kubectl mq install` brings
     Usage: kubectl mq delete [OPTIONS] [NAME]
               mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
-              mqctl refuses a context that differs from the one in the profile.
-              By default, mqctl runs only commands that you have approved at a terminal.
+    Global flags: -n, --context, -o, --dry-run, --yes; all: kubectl mq help flags
       kubectl mq delete prodmq                              keep the data
       kubectl mq delete prodmq --purge                      delete the data; asks for the release name
       kubectl mq delete prodmq --purge --confirm prodmq     delete the data without a prompt

@@ -143,9 +143,19 @@ fn prints_pages_as_json() {
 fn suggests_a_similar_code() {
     let run = World::new().run(&["explain", "CRED-MISMACH"]).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("a similar value exists: 'CRED-MISMATCH'"), "{run}");
+    assert!(run.stderr.contains("hint: mqctl explain CRED-MISMATCH "), "{run}");
     let run = World::new().run(&["explain", "NONSENSE"]).assert_exit(64);
-    assert!(run.stderr.contains("NOT-READY, IMG, UNSCHEDULABLE"), "{run}");
+    assert_eq!(run.stderr, "error: no page contains `NONSENSE`\nhint: mqctl explain   # lists all codes\n");
+}
+
+#[test]
+fn searches_the_pages_for_words() {
+    let world = World::new();
+    let run = world.run(&["explain", "Memory"]).assert_exit(0);
+    assert!(run.stdout.starts_with("MEM ") && !run.stdout.contains("CONSENT"), "{run}");
+    assert!(world.run(&["explain", "tls"]).assert_exit(0).stdout.ends_with("see: mqctl help profile\n"));
+    let found = world.run(&["explain", "alarm", "disk", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(found["codes"][0]["code"], "DISK-ALARM");
 }
 
 #[test]

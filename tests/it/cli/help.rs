@@ -7,7 +7,7 @@ use mqctl::profile::draft::InitField;
 use crate::harness::world::World;
 
 /// Returns all commands with a help page, including the program itself.
-fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
+pub fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
     let inner = command.get_subcommands().flat_map(|sub| pages(sub, &[path, &[sub.get_name().to_owned()]].concat()));
     std::iter::once(path.to_vec()).chain(inner).collect()
 }
@@ -17,7 +17,7 @@ fn is_group(path: &[String]) -> bool {
     ["credentials", "definitions", "profile", "chart"].iter().any(|group| path == [*group])
 }
 
-fn page(path: &[String], flag: &str) -> String {
+pub fn page(path: &[String], flag: &str) -> String {
     let mut words: Vec<&str> = path.iter().map(String::as_str).collect();
     words.push(flag);
     let run = World::new().run(&words).assert_exit(0);
@@ -42,7 +42,7 @@ fn help_pages_match_the_snapshots() {
 
 #[test]
 fn each_page_has_a_working_example() {
-    for path in pages(&Cli::command(), &[]).iter().filter(|path| !is_group(path)) {
+    for path in pages(&Cli::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path)) {
         let page = page(path, "--help");
         let examples: Vec<&str> = page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
         let examples: Vec<&str> = examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
@@ -88,4 +88,53 @@ fn help_fits_into_100_columns() {
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{path:?}: {wide:?}");
     }
+}
+
+#[test]
+fn overview_and_short_topics_fit_on_one_screen() {
+    let world = World::new();
+    let overview = page(&[], "--help");
+    assert_eq!(world.run(&[]).assert_exit(64).stderr, overview);
+    assert_eq!(world.run_with(("MQCTL_CONTEXT", "test"), &[]).assert_exit(64).stderr, overview);
+    for args in [&["--help"][..], &["help"], &["help", "profile"], &["help", "exit-codes"]] {
+        let page = world.run(args).assert_exit(0).stdout;
+        assert!((10..=24).contains(&page.lines().count()), "{page}");
+        assert!(page.lines().all(|line| line.chars().count() <= 80), "{page}");
+    }
+}
+
+#[test]
+fn each_command_is_in_exactly_one_group() {
+    let overview = page(&[], "--help");
+    let rows = overview.split("\n\n").nth(1).unwrap().lines();
+    let cells = rows.map(|row| row["Change  ".len()..].split("  ").next().unwrap());
+    let mut grouped: Vec<&str> = cells.flat_map(|cell| cell.split(", ")).collect();
+    let program = Cli::command();
+    let mut commands: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();
+    grouped.sort_unstable();
+    commands.sort_unstable();
+    assert_eq!(grouped, commands, "change src/cli/help/overview.txt");
+}
+
+#[test]
+fn global_flags_have_their_own_page() {
+    let world = World::new();
+    let command = world.run(&["help", "credentials", "show"]).assert_exit(0).stdout;
+    assert_eq!(command, world.run(&["credentials", "show", "--help"]).stdout);
+    assert!(command.contains("mqctl help flags") && !command.contains("--kubeconfig"), "{command}");
+    let topic = world.run(&["help", "flags"]).assert_exit(0).stdout;
+    for flag in Cli::command().get_arguments() {
+        let name = flag.get_long().unwrap();
+        assert!(topic.contains(&format!("--{name}")), "{name}");
+        // The page states this rule instead of listing the variables.
+        assert_eq!(flag.get_env().unwrap(), format!("MQCTL_{}", name.to_uppercase().replace('-', "_")).as_str());
+    }
+}
+
+#[test]
+fn profile_topic_shows_a_valid_profile() {
+    let world = World::new();
+    let topic = world.run(&["help", "profile"]).assert_exit(0).stdout;
+    world.profile("prodmq", topic.split("\n\n").nth(1).unwrap());
+    world.run(&["profile", "check", "prodmq"]).assert_exit(0);
 }

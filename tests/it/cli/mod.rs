@@ -3,7 +3,8 @@
 mod completions;
 mod escape_sequences;
 mod explain;
-mod help;
+pub mod help;
 pub mod prompts;
 mod screen;
+mod suggestions;
 mod version;

@@ -1,5 +1,6 @@
 //! The README, the guides and the examples match the program.
 
+mod commands;
 mod consistency;
 mod examples;
 mod makefile;

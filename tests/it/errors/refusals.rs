@@ -281,7 +281,7 @@ fn rejects_contradicting_arguments() {
         (&["install", "prodmq", "-o", "yaml"], "[possible values: text, json]"),
         (&["credentials", "show", "prodmq", "--force"], "--reveal"),
         (&[], "Usage: mqctl"),
-        (&["install"], "no profile name given"),
+        (&["delete"], "no profile name given"),
     ] {
         let run = world.run(args);
         assert!(refused(&run, 64).contains(words) && run.calls.is_empty(), "{run}");

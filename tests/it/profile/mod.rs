@@ -52,8 +52,8 @@ fn checks_a_profile_by_path() {
     shop.secrets.yaml   no secrets yet
     warning: `replicas`: 4 brokers tolerate no more failures than 3; use an odd number
     ");
-    let run = offline(world.run(&["profile", "check"])).assert_exit(64);
-    assert!(run.stderr.contains("no profile name given"), "{run}");
+    let run = offline(world.run(&["profile", "check"])).assert_exit(0);
+    assert!(run.stderr.contains("using the only profile"), "{run}");
     let run = offline(world.run(&["profile", "check", "prodmp"])).assert_exit(65);
     assert!(run.stderr.contains("did you mean `prodmq`?"), "{run}");
 }

@@ -1,6 +1,7 @@
 //! `mqctl status` reads Helm, the objects and all brokers in parallel.
 
 mod failed_reads;
+mod list;
 mod logs;
 
 use insta::assert_snapshot;

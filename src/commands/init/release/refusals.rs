@@ -73,7 +73,7 @@ pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Val
     }
     let sets = manifest.iter().filter(|object| objects::kind(object) == "StatefulSet");
     let mut sets: Vec<StatefulSet> = sets.map(objects::read).collect::<Result<_, _>>()?;
-    sets.retain(runs_rabbitmq);
+    sets.retain(|set| set.broker_container().is_some());
     match sets.len() {
         1 => Ok(sets.remove(0)),
         0 => Err(refusal(&format!("`{release}` uses chart `{}`, which does not run RabbitMQ", revision.chart))
@@ -85,13 +85,6 @@ pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Val
             Err(refusal(&text).code(ErrorCode::ReleaseTaken))
         }
     }
-}
-
-/// Returns whether the StatefulSet runs RabbitMQ, by the image or the name of a container.
-fn runs_rabbitmq(set: &StatefulSet) -> bool {
-    set.spec.template.spec.containers.iter().any(|container| {
-        container.name.contains("rabbitmq") || container.image.as_ref().is_some_and(|image| image.contains("rabbitmq"))
-    })
 }
 
 /// Returns the error for a StatefulSet that was deleted outside Helm.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::container::Resources;
+use super::container::{Container, Resources};
 use super::pod::Pod;
 use super::{Metadata, kind, read};
 use crate::error::Failure;
@@ -19,6 +19,15 @@ pub struct StatefulSet {
 }
 
 impl StatefulSet {
+    /// Returns the container that runs RabbitMQ, by its name or its image.
+    pub fn broker_container(&self) -> Option<&Container> {
+        let pod = &self.spec.template.spec;
+        let is_broker = |container: &&Container| {
+            container.image.iter().chain([&container.name]).any(|text| text.contains("rabbitmq"))
+        };
+        pod.container("rabbitmq").or_else(|| pod.containers.iter().find(is_broker))
+    }
+
     /// Parses the StatefulSet with this name, if it is among the objects.
     pub fn find(objects: &[Value], name: &str) -> Result<Option<Self>, Failure> {
         let found = objects.iter().find(|object| kind(object) == "StatefulSet" && super::name(object) == name);

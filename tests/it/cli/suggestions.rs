@@ -1,0 +1,72 @@
+//! Synonyms of commands, and commands without a profile name.
+
+use clap::Parser as _;
+use mqctl::cli::Cli;
+
+use crate::harness::world::{PROFILE, World};
+
+#[test]
+fn synonyms_lead_to_the_right_command() {
+    let world = World::new();
+    for (word, command) in [
+        ("uninstall", "delete"),
+        ("restore", "definitions import"),
+        ("export", "definitions export"),
+        ("apply", "upgrade"),
+        ("get", "list"),
+        ("ui", "connect NAME --ui"),
+        ("open", "connect NAME --ui"),
+        ("shell", "connect NAME --exec"),
+        ("password", "credentials show"),
+        ("restart", "stop"),
+    ] {
+        for args in [&["-n", "shop", word, "prodmq", "--yes"][..], &["help", word]] {
+            let run = world.run(args).assert_exit(64);
+            assert!(run.stderr.contains(&format!("hint: mqctl {command} ")), "{run}");
+            assert!(run.calls.is_empty() && !run.stderr.contains("similar"), "{run}");
+        }
+    }
+    let run = world.run(&["credentials", "get"]).assert_exit(64);
+    assert!(!run.stderr.contains("mqctl list"), "{run}");
+}
+
+#[test]
+fn all_commands_in_the_table_of_synonyms_parse() {
+    let source = include_str!("../../../src/cli/synonyms.rs");
+    let hints: Vec<&str> = source.split('"').filter(|text| text.starts_with("mqctl ")).collect();
+    assert!(hints.len() > 10);
+    for command in hints.iter().flat_map(|hint| hint.split('#').next().unwrap().split("&&")) {
+        if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
+            assert!(!error.use_stderr(), "{command}: {error}");
+        }
+    }
+}
+
+#[test]
+fn uses_the_only_profile_and_says_so() {
+    let run = World::with_secrets().run(&["install", "--dry-run", "-o", "json"]).assert_exit(0);
+    assert_eq!(run.stderr.matches("using the only profile, profiles/prodmq.yaml\n").count(), 1, "{run}");
+    assert_eq!(run.json()["target"]["release"], "prodmq");
+}
+
+#[test]
+fn destructive_commands_need_the_name() {
+    let world = World::new();
+    for command in ["delete", "stop", "recover", "force-boot", "unlock", "expose", "credentials rotate"] {
+        let args: Vec<&str> = command.split(' ').chain(["--confirm", "prodmq"]).collect();
+        let run = world.run(&args).assert_exit(64);
+        assert!(run.calls.is_empty() && run.stderr.contains(&format!("hint: mqctl {command} prodmq ")), "{run}");
+    }
+}
+
+#[test]
+fn asks_for_a_name_unless_exactly_one_profile_exists() {
+    let world = World::new();
+    world.profile("shop", PROFILE);
+    let run = world.run(&["install"]).assert_exit(64);
+    assert!(run.stderr.contains("several exist: prodmq, shop\nhint: mqctl install NAME"), "{run}");
+    world.remove("work/profiles/shop.yaml");
+    world.remove("work/profiles/prodmq.yaml");
+    let run = world.run(&["install"]).assert_exit(64);
+    assert!(run.stderr.contains("no profile exists\nhint: mqctl init prodmq"), "{run}");
+}

@@ -1,0 +1,42 @@
+//! Generates the reference of all commands from their help pages.
+
+use std::path::Path;
+
+use clap::CommandFactory as _;
+use mqctl::cli::Cli;
+
+use crate::cli::help::{page, pages};
+use crate::harness::world::World;
+use crate::program::REPOSITORY;
+
+const UPDATE: &str = "MQCTL_UPDATE_DOCS=1 cargo test --test it documentation::commands";
+
+fn block(page: &str) -> String {
+    let lines: Vec<&str> = page.lines().map(str::trim_end).collect();
+    format!("```text\n{}\n```\n", lines.join("\n"))
+}
+
+fn reference() -> String {
+    let mut parts = vec![format!("# Commands\n\n<!-- Generated from src/cli by: {UPDATE} -->\n")];
+    parts.push(block(&page(&[], "--help")));
+    parts.push("## Global flags\n".to_owned());
+    parts.push(block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout));
+    let mut commands = pages(&Cli::command(), &[]).split_off(1);
+    commands.sort();
+    for path in commands {
+        parts.push(format!("#{} mqctl {}\n", "#".repeat(path.len()), path.join(" ")));
+        parts.push(block(&page(&path, "--help")));
+    }
+    parts.join("\n")
+}
+
+#[test]
+fn command_reference_is_up_to_date() {
+    let file = Path::new(REPOSITORY).join("docs/reference/commands.md");
+    let generated = reference();
+    if std::env::var("MQCTL_UPDATE_DOCS").is_ok_and(|value| value == "1") {
+        std::fs::write(&file, &generated).unwrap();
+    }
+    let is_current = std::fs::read_to_string(&file).is_ok_and(|text| text == generated);
+    assert!(is_current, "{} is stale; run: {UPDATE}", file.display());
+}

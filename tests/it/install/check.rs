@@ -1,0 +1,95 @@
+//! `mqctl check`
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::harness::objects::named;
+use crate::harness::world::World;
+
+const REVIEW: &str = "kubectl * create *SelfSubjectAccessReview*";
+const DRY_RUN: &str = "kubectl * --dry-run=server *";
+
+fn with_storage(world: World) -> World {
+    let metadata = json!({"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
+    world.object("storageclass.standard", &json!({"kind": "StorageClass", "metadata": metadata}));
+    world
+}
+
+#[test]
+fn passes_without_a_profile_and_changes_nothing() {
+    let world = with_storage(World::new());
+    world.remove("work/profiles/prodmq.yaml");
+    let run = world.run(&["check", "-n", "shop"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
+    $ mqctl check -n shop   [exit 0]
+    test / shop / default settings
+    tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
+    namespace     passed    the installation creates `shop`
+    permissions   passed    you have all 21 permissions for an installation
+    storage       passed    StorageClass `standard` exists
+    admission     passed    a dry run in namespace `default` accepts all objects
+
+    passed · next: mqctl --namespace shop init
+    ");
+}
+
+#[test]
+fn reports_all_failed_checks_at_once() {
+    let world = World::new();
+    world.object("namespace.rabbitmq", &named("Namespace", "rabbitmq"));
+    let attributes = json!({"verb": "create", "resource": "statefulsets"});
+    let review = json!({"spec": {"resourceAttributes": attributes}, "status": {"allowed": false}});
+    world.respond(REVIEW, 0, &review.to_string(), "");
+    world.respond(DRY_RUN, 1, "", "pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n");
+    let run = world.run(&["check", "prodmq"]).assert_exit(1);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @r#"
+    $ mqctl check prodmq   [exit 1]
+    test / rabbitmq / prodmq
+    tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
+    namespace     passed    `rabbitmq` exists
+    permissions   failed    not permitted in namespace `rabbitmq`: create statefulsets
+      hint: kubectl --context test --namespace rabbitmq auth can-i --list
+      hint: mqctl explain RIGHTS
+    storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
+      hint: storage: {class: NAME}   # in the profile
+    admission     failed    the API server rejects an object: pods "prodmq-0" is forbidden: failed quota: team: must specify limits.cpu
+      hint: values: {resources: {limits: {cpu: "1"}}}   # in the profile; then run the same command again
+      hint: mqctl explain ADMISSION
+
+    failed · fix before you install: permissions, storage, admission
+    "#);
+}
+
+#[test]
+fn a_check_without_an_answer_does_not_pass() {
+    for (pattern, code, stderr, name) in [
+        ("kubectl *", 1, "Unable to connect to the server: EOF", "tools"),
+        ("kubectl * version *", 0, "", "tools"),
+        (REVIEW, 0, "", "permissions"),
+        ("kubectl * get namespaces,*", 1, "storageclasses.storage.k8s.io is forbidden", "storage"),
+        (DRY_RUN, 1, "failed calling webhook", "admission"),
+    ] {
+        let world = with_storage(World::new());
+        world.respond(pattern, code, "", stderr);
+        let run = world.run(&["check"]).assert_exit(69);
+        assert!(run.stdout.lines().last().unwrap().starts_with(&format!("unknown · could not check: {name}")), "{run}");
+    }
+}
+
+#[test]
+fn fails_without_helm() {
+    let world = World::new();
+    world.remove("bin/helm");
+    let page = world.run(&["check", "-o", "json"]).assert_exit(1).json();
+    assert_eq!(page["verdict"], "failed");
+    assert_eq!(page["checks"][0]["message"], "`helm` is not on PATH");
+    assert_eq!(page["checks"][1]["status"], "unknown");
+}
+
+#[test]
+fn leaves_admission_of_an_installed_release_to_plan() {
+    let run = with_storage(World::installed()).run(&["check", "prodmq"]).assert_exit(0);
+    assert!(run.stdout.contains("skipped") && run.stdout.ends_with("next: mqctl plan prodmq\n"), "{run}");
+}

@@ -1,0 +1,140 @@
+//! `mqctl list`
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::world::{PROFILE, World};
+
+fn stateful_set(namespace: &str, name: &str, image: &str) -> Value {
+    json!({
+        "kind": "StatefulSet",
+        "metadata": {
+            "name": name, "namespace": namespace,
+            "labels": {"helm.sh/chart": "rabbitmq-16.0.1"}, "annotations": {"meta.helm.sh/release-name": name},
+        },
+        "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "main", "image": image}]}}},
+        "status": {"readyReplicas": 2},
+    })
+}
+
+fn with_release() -> World {
+    let world = World::new();
+    world.object("statefulset.a", &stateful_set("rabbitmq", "prodmq", "rabbitmq:4.3.6-management"));
+    world
+}
+
+#[test]
+fn lists_all_releases_with_one_read() {
+    let world = with_release();
+    world.object("statefulset.b", &stateful_set("shop", "prodmq", "registry:5000/rabbitmq:4.0.5@sha256:ab"));
+    world.object("statefulset.c", &stateful_set("shop", "db", "postgres:17"));
+    let mut other = stateful_set("team", "bus", "registry:5000/rabbitmq");
+    other["metadata"]["ownerReferences"] = json!([{"kind": "RabbitmqCluster"}]);
+    world.object("statefulset.d", &other);
+    other["metadata"] = json!({"name": "plain", "namespace": "team"});
+    other["spec"]["replicas"] = 0.into();
+    other["status"] = json!({});
+    world.object("statefulset.e", &other);
+    let run = world.run(&["list"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_eq!(run.calls.len(), 1, "{run}");
+    assert_snapshot!(run.output(), @"
+    $ mqctl list   [exit 0]
+    test / all namespaces
+    namespace   release   chart             version   ready     managed
+    rabbitmq    prodmq    rabbitmq-16.0.1   4.3.6     2/3       yes
+    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       after import
+    team        bus       rabbitmq-16.0.1   ?         2/3       no: operator
+    team        plain     -                 ?         stopped   no: not Helm
+
+    `ready` counts ready pods. It does not show alarms or a split cluster.
+    next: mqctl doctor prodmq
+    next: mqctl init shop-prodmq --from-release prodmq -n shop
+    ");
+}
+
+#[test]
+fn lists_one_namespace_as_json() {
+    let run = with_release().run(&["list", "-n", "rabbitmq", "-o", "json"]).assert_exit(0);
+    assert!(run.calls.len() == 1 && !run.calls[0].args.contains(&"--all-namespaces".to_owned()), "{run}");
+    assert_snapshot!(run.stdout, @r#"
+    {
+      "apiVersion": "mqctl/v1",
+      "context": "test",
+      "failedReads": [],
+      "kind": "ReleaseList",
+      "namespaces": [
+        "rabbitmq"
+      ],
+      "releases": [
+        {
+          "chart": "rabbitmq-16.0.1",
+          "imageTag": "4.3.6-management",
+          "managedBy": "profile",
+          "namespace": "rabbitmq",
+          "next": "mqctl doctor prodmq",
+          "profile": "prodmq",
+          "readyPods": 2,
+          "release": "prodmq",
+          "replicas": 3
+        }
+      ],
+      "restricted": false
+    }
+    "#);
+}
+
+#[test]
+fn ignores_the_profile_of_another_context() {
+    let world = with_release();
+    let mut builtin = stateful_set("rabbitmq", "prodmq", "rabbitmq:4.3.6");
+    builtin["metadata"]["labels"]["helm.sh/chart"] = "mqctl-rabbitmq-1.0.0".into();
+    world.object("statefulset.a", &builtin);
+    world.profile("prodmq", &format!("{PROFILE}context: other\n"));
+    let page = world.run(&["list", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(page["releases"][0]["managedBy"], "helm");
+    assert_eq!(
+        page["releases"][0]["next"],
+        "mqctl init rabbitmq-prodmq --from-release prodmq -n rabbitmq --chart builtin"
+    );
+}
+
+#[test]
+fn falls_back_to_the_namespaces_of_the_profiles() {
+    let world = with_release();
+    world.respond(
+        "kubectl * --all-namespaces*",
+        1,
+        "",
+        "Error from server (Forbidden): statefulsets.apps is forbidden",
+    );
+    let run = world.run(&["list"]).assert_exit(0);
+    assert!(run.stdout.starts_with("test / rabbitmq\nno permission to read all namespaces"), "{run}");
+    assert!(run.stdout.contains("mqctl doctor prodmq"), "{run}");
+}
+
+#[test]
+fn a_failed_read_is_not_an_empty_list() {
+    assert!(World::new().run(&["list"]).assert_exit(0).stdout.contains("no RabbitMQ release"));
+    for (code, stdout, stderr) in [(0, "", ""), (0, "{\"items\":[", ""), (1, "", "Unable to connect to the server")] {
+        let world = World::new();
+        world.respond("kubectl *", code, stdout, stderr);
+        let run = world.run(&["list"]).assert_exit(69);
+        assert!(run.stdout.contains("not read: ") && !run.stdout.contains("no RabbitMQ release"), "{run}");
+    }
+}
+
+#[test]
+fn watch_shows_a_new_release() {
+    let world = with_release();
+    world.respond_once("kubectl *", r#"{"items":[]}"#);
+    let mut child = world.command(&["list", "--watch"]).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    let pages: Vec<String> = lines.take(7).map(Result::unwrap).collect();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(pages[1] == "no RabbitMQ release found" && pages[6].contains("prodmq"), "{pages:?}");
+}
