@@ -146,7 +146,8 @@ fn check_helm(reply: &Result<CommandOutput>) -> Result<(), String> {
 /// Returns the major and the minor version: `(3, 19)` for `v3.19.0+g3d8990f`. Also reads the output of Helm 2, such as
 /// `Client: v2.17.0+ga690bad`.
 fn series(version: &str) -> Option<(u64, u64)> {
-    let version = Version::parse(version.split_once('v')?.1).ok()?;
+    // The Helm of conda-forge prints two `+`, which is no semantic version.
+    let version = Version::parse(version.split_once('v')?.1.split('+').next()?).ok()?;
     Some((version.major, version.minor))
 }
 

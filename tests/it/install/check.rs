@@ -93,3 +93,10 @@ fn leaves_admission_of_an_installed_release_to_plan() {
     let run = with_storage(World::installed()).run(&["check", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("skipped") && run.stdout.ends_with("next: mqctl plan prodmq\n"), "{run}");
 }
+
+#[test]
+fn accepts_a_helm_version_with_two_build_suffixes() {
+    let world = with_storage(World::new());
+    world.respond("helm version*", 0, "v4.2.0+conda-forge+g3e5ed4b\n", "");
+    assert!(world.run(&["check"]).assert_exit(0).stdout.contains("helm 4.2,"));
+}
