@@ -28,7 +28,7 @@ pub enum ProfileCommand {
 /// that are in the cluster.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  mqctl profile check prodmq                                     check profiles/prodmq.yaml\n  mqctl profile check --profile examples/prodmq.yaml -o json     check another file\n  mqctl profile check prodmq --no-sources                        skip its secret sources"
+    after_help = "Examples:\n  mqctl profile check prodmq                                     check profiles/prodmq.yaml\n  mqctl profile check --profile profiles/prodmq.yaml -o json     check another file\n  mqctl profile check prodmq --no-sources                        skip its secret sources"
 )]
 pub struct Check {
     /// Profile name (reads profiles/NAME.yaml)

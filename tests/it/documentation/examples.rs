@@ -69,6 +69,9 @@ fn run_command(world: &World, stop: &Stop) {
         // These scripts start a cluster, or this test.
         let output = Command::new(Path::new(REPOSITORY).join(program)).arg("--help").output().unwrap();
         assert!(output.status.success(), "{output:?}");
+    } else if program == "kubectl" {
+        // The fake kubectl reads its input to the end, so it gets no terminal.
+        world.transcribe(&[], &mut shell(world, &stop.command)).assert_exit(0);
     } else if stop.command.contains("$MQCTL_RELEASE") {
         run_download(&stop.command);
     } else if stop.command.contains("until Ctrl-C") {

@@ -14,7 +14,7 @@ use crate::{credentials, doctor, expose, migrate, recover, upgrade};
 pub fn given(state: &str) -> World {
     match state {
         "an empty folder" => connectable(tour::world(), "chart"),
-        "a profile" => World::new(),
+        "a profile" => ready_to_install(),
         "a running release" => running(),
         "a changed profile" => upgrade::more_memory(),
         "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
@@ -25,6 +25,14 @@ pub fn given(state: &str) -> World {
         "a release of another chart" => migrate::leaving(),
         _ => panic!("unknown state `{state}`"),
     }
+}
+
+fn ready_to_install() -> World {
+    let world = World::new();
+    let mut class = objects::named("StorageClass", "standard");
+    class["metadata"]["annotations"] = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+    world.object("storageclass.standard", &class);
+    world
 }
 
 pub fn running() -> World {
