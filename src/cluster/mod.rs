@@ -167,7 +167,7 @@ pub const ROTATING_ANNOTATION: &str = "mqctl/rotating";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretAnnotations {
     /// Whether the Secret exists.
-    pub there: bool,
+    pub exists: bool,
     pub username: Option<String>,
     pub tag: Option<String>,
     pub booted: Option<String>,
@@ -190,7 +190,7 @@ impl SecretAnnotations {
         let annotation = |key: &str| secret.metadata.annotations.get(key).cloned();
         let list = |key: &str| annotation(key).map(|list| list.split(',').map(str::to_owned).collect());
         Self {
-            there: true,
+            exists: true,
             username: username.and_then(|bytes| String::from_utf8(bytes).ok()),
             tag: annotation(IMAGE_TAG),
             booted: annotation(BOOTED_TAG),
@@ -233,7 +233,7 @@ pub struct ClusterState {
     /// Whether the platform assigns the user ids of a namespace and refuses all others.
     pub assigns_users: bool,
     /// What the deletion of the namespace waits for, as Kubernetes reports it; `None` if it is not being deleted.
-    pub namespace_ends: Option<String>,
+    pub namespace_deletion: Option<String>,
     pub storage_class: Existence,
     /// The StorageClasses that exist. They are fetched only if the requested one does not exist.
     pub storage_classes: Option<Vec<String>>,
@@ -302,7 +302,7 @@ impl ClusterState {
             "Lease" if is(&names.lease) => self.lease = Some(objects::read(object)?),
             "Namespace" => {
                 self.namespace = Existence::Present;
-                self.namespace_ends = objects::read::<Namespace>(object)?.deletion_blockers();
+                self.namespace_deletion = objects::read::<Namespace>(object)?.deletion_blockers();
             }
             "StorageClass" => self.storage_class = Existence::Present,
             "Event" => self.events.push(objects::read(object)?),

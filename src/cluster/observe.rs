@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde::de::DeserializeOwned;
 
-use super::permissions::{INSTALL_PERMISSIONS, LEASE_RIGHTS, RECREATE_PERMISSIONS, RESTART_RIGHTS};
+use super::permissions::{INSTALL_PERMISSIONS, LEASE_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS};
 use super::readable::{empty_answer, require_whole};
 use super::{ClusterState, Existence, Target, read_secret};
 use crate::error::code::ErrorCode;
@@ -21,27 +21,27 @@ pub(crate) struct StateQuery<'a> {
     pub(crate) release: &'a Release,
     pub(crate) storage_class: Option<&'a str>,
     /// The permissions that the plan needs in addition to those for the Lease. Empty if the command changes nothing.
-    pub(crate) rights: &'a [Permission],
+    pub(crate) permissions: &'a [Permission],
 }
 
 impl<'a> StateQuery<'a> {
-    pub(crate) fn new(release: &'a Release, rights: &'a [Permission]) -> Self {
-        Self { release, storage_class: None, rights }
+    pub(crate) fn new(release: &'a Release, permissions: &'a [Permission]) -> Self {
+        Self { release, storage_class: None, permissions }
     }
 
     /// Returns the calls that fetch the state. Helm lists the release, and one `kubectl get` reads all objects by their
     /// names. If the command changes something, another call checks the permissions.
     pub(crate) fn calls(&self) -> Vec<CommandSpec> {
-        self.with(kubectl::get(&self.release.target, &self.objects()))
+        self.calls_with(kubectl::get(&self.release.target, &self.objects()))
     }
 
-    fn with(&self, look: CommandSpec) -> Vec<CommandSpec> {
-        [helm::list(&self.release.target), look].into_iter().chain(self.permission_check()).collect()
+    fn calls_with(&self, get: CommandSpec) -> Vec<CommandSpec> {
+        [helm::list(&self.release.target), get].into_iter().chain(self.permission_check()).collect()
     }
 
     fn permission_check(&self) -> Option<CommandSpec> {
-        let rights = [self.rights, &LEASE_RIGHTS].concat();
-        (!self.rights.is_empty()).then(|| permissions::access_reviews(&self.release.target, &rights))
+        let permissions = [self.permissions, &LEASE_PERMISSIONS].concat();
+        (!self.permissions.is_empty()).then(|| permissions::access_reviews(&self.release.target, &permissions))
     }
 
     fn objects(&self) -> Vec<String> {
@@ -71,20 +71,20 @@ impl<'a> StateQuery<'a> {
     }
 
     /// Reads the state from the replies, which are in the order of `calls`.
-    pub(crate) fn understand(&self, replies: &[CommandOutput]) -> Result<ClusterState> {
+    pub(crate) fn parse_replies(&self, replies: &[CommandOutput]) -> Result<ClusterState> {
         let [list, get, review @ ..] = replies else { return Ok(ClusterState::default()) };
-        let mut observed = self.understand_objects(get)?;
-        observed.release = helm::read_list(list)?;
+        let mut state = self.parse_objects(get)?;
+        state.release = helm::read_list(list)?;
         // If the API server does not answer the permission check, nothing counts as denied. The call that lacks a
         // permission then fails with its own error.
         if let Some(review) = review.first() {
-            observed.denied = permissions::denied(review);
+            state.denied = permissions::denied(review);
         }
-        Ok(observed)
+        Ok(state)
     }
 
     /// Reads the state from the reply to `kubectl get` alone.
-    pub(crate) fn understand_objects(&self, get: &CommandOutput) -> Result<ClusterState> {
+    pub(crate) fn parse_objects(&self, get: &CommandOutput) -> Result<ClusterState> {
         tolerate_forbidden_scopes(get)?;
         require_whole(get)?;
         let mut state = ClusterState::from_objects(&kubectl::items(get), &self.release.names)?;
@@ -121,7 +121,7 @@ fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
         return Err(kubectl::from_output("kubectl get", get).into());
     }
     // The ignored lines are left out, so that the error names a permission that is needed.
-    Err(kubectl::failure_in_words("kubectl get", &serious.join("\n")).into())
+    Err(kubectl::from_error_line("kubectl get", &serious.join("\n")).into())
 }
 
 /// Fetches the state of a release.
@@ -130,11 +130,11 @@ fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
 /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
 pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
     let replies = tools.run_all(&query.calls(), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    let mut observed = query.understand(&replies)?;
-    if observed.storage_class == Existence::Missing {
-        observed.storage_classes = storage_classes(tools, &query.release.target)?;
+    let mut state = query.parse_replies(&replies)?;
+    if state.storage_class == Existence::Missing {
+        state.storage_classes = storage_classes(tools, &query.release.target)?;
     }
-    Ok(observed)
+    Ok(state)
 }
 
 /// Fetches the note of a recovery in progress if the StatefulSet is missing. During a recovery the StatefulSet, whose
@@ -145,10 +145,10 @@ pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Resu
 pub(crate) fn fetch_recovery_note(
     tools: &CommandRunner,
     query: &StateQuery<'_>,
-    observed: &mut ClusterState,
+    state: &mut ClusterState,
 ) -> Result<()> {
-    if observed.stateful_set.is_none() && !observed.claims.is_empty() {
-        observed.evidence = if_permitted(evidence(tools, query.release))?;
+    if state.stateful_set.is_none() && !state.claims.is_empty() {
+        state.evidence = if_permitted(evidence(tools, query.release))?;
     }
     Ok(())
 }
@@ -158,9 +158,10 @@ pub(crate) fn fetch_recovery_note(
 /// # Errors
 /// As `fetch_state`.
 pub(crate) fn fetch_all_objects(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
-    let look = kubectl::list(&query.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
-    let replies = tools.run_all(&query.with(look), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    query.understand(&replies)
+    let get = kubectl::list(&query.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
+    let replies =
+        tools.run_all(&query.calls_with(get), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+    query.parse_replies(&replies)
 }
 
 /// Fetches the objects and the saved evidence of an outage in one call. Helm is not asked, because it does not know
@@ -172,12 +173,12 @@ pub(crate) fn fetch_for_recovery(tools: &CommandRunner, query: &StateQuery<'_>) 
     let calls: Vec<CommandSpec> = [query.outage_query()].into_iter().chain(query.permission_check()).collect();
     let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     let [get, review @ ..] = replies.as_slice() else { return Ok(ClusterState::default()) };
-    let mut observed = query.understand_objects(get)?;
-    if query.rights.is_empty() && kubectl::items(get).is_empty() {
+    let mut state = query.parse_objects(get)?;
+    if query.permissions.is_empty() && kubectl::items(get).is_empty() {
         return Err(empty_answer().into());
     }
-    observed.denied = review.first().map(permissions::denied).unwrap_or_default();
-    Ok(observed)
+    state.denied = review.first().map(permissions::denied).unwrap_or_default();
+    Ok(state)
 }
 
 /// Fetches mqctl's own ConfigMap, which contains the saved evidence of an outage or a saved StatefulSet.
@@ -230,9 +231,9 @@ fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<
 ///
 /// # Errors
 /// The namespace is being deleted, or permissions are missing.
-pub(crate) fn require_can_change(observed: &ClusterState, target: &Target) -> Result<()> {
-    require_lasting_namespace(observed, target)?;
-    refuse_without(observed, target, |right| !is_one_of(&RECREATE_PERMISSIONS, right))
+pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Result<()> {
+    require_active_namespace(state, target)?;
+    refuse_without(state, target, |permission| !is_one_of(&RECREATE_PERMISSIONS, permission))
 }
 
 /// Checks what every change of a secret needs. The permissions to restart brokers are checked later, with the plan that
@@ -240,13 +241,13 @@ pub(crate) fn require_can_change(observed: &ClusterState, target: &Target) -> Re
 ///
 /// # Errors
 /// As `require_can_change`.
-pub(crate) fn require_can_rotate(observed: &ClusterState, target: &Target) -> Result<()> {
-    require_lasting_namespace(observed, target)?;
-    refuse_without(observed, target, |right| !is_one_of(&RESTART_RIGHTS, right))
+pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Result<()> {
+    require_active_namespace(state, target)?;
+    refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
 }
 
-fn is_one_of(rights: &[Permission], right: &str) -> bool {
-    rights.iter().any(|one| permissions::in_words(one) == right)
+fn is_one_of(permissions: &[Permission], permission: &str) -> bool {
+    permissions.iter().any(|one| permissions::describe(one) == permission)
 }
 
 /// Checks that the namespace is not being deleted, because Kubernetes creates no more objects in it.
@@ -254,8 +255,8 @@ fn is_one_of(rights: &[Permission], right: &str) -> bool {
 /// # Errors
 /// The namespace is being deleted. The message says what the deletion waits for. The exit code is 75, because the same
 /// command can succeed after the deletion.
-fn require_lasting_namespace(observed: &ClusterState, target: &Target) -> Result<()> {
-    let Some(words) = &observed.namespace_ends else { return Ok(()) };
+fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()> {
+    let Some(words) = &state.namespace_deletion else { return Ok(()) };
     let namespace = &target.namespace;
     let why = if words.is_empty() { String::new() } else { format!(" ({words})") };
     let text = format!("namespace `{namespace}` is being deleted{why}");
@@ -273,30 +274,30 @@ fn require_lasting_namespace(observed: &ClusterState, target: &Target) -> Result
 ///
 /// # Errors
 /// At least one permission is denied.
-pub(crate) fn require_rights(observed: &ClusterState, target: &Target) -> Result<()> {
-    refuse_without(observed, target, |_| true)
+pub(crate) fn require_permissions(state: &ClusterState, target: &Target) -> Result<()> {
+    refuse_without(state, target, |_| true)
 }
 
 /// Checks only the permissions in `needed`. Before a recovery strategy is chosen, those that only some strategies need
 /// do not matter.
 ///
 /// # Errors
-/// As `require_rights`.
-pub(crate) fn require_permissions_in(needed: &[Permission], observed: &ClusterState, target: &Target) -> Result<()> {
-    refuse_without(observed, target, |right| is_one_of(needed, right))
+/// As `require_permissions`.
+pub(crate) fn require_permissions_in(needed: &[Permission], state: &ClusterState, target: &Target) -> Result<()> {
+    refuse_without(state, target, |permission| is_one_of(needed, permission))
 }
 
 /// Checks only the permissions that the calls of a plan need.
 ///
 /// # Errors
-/// As `require_rights`.
+/// As `require_permissions`.
 pub(crate) fn require_permissions_for<'a>(
     calls: impl Iterator<Item = &'a CommandSpec>,
-    observed: &ClusterState,
+    state: &ClusterState,
     target: &Target,
 ) -> Result<()> {
     let needed: Vec<Permission> = calls.flat_map(needed).collect();
-    require_permissions_in(&needed, observed, target)
+    require_permissions_in(&needed, state, target)
 }
 
 /// Returns the permissions that a call needs. Helm may create any object of the release, so that it needs all
@@ -306,8 +307,8 @@ fn needed(call: &CommandSpec) -> Vec<Permission> {
 }
 
 /// Returns an error if a denied permission is needed.
-fn refuse_without(observed: &ClusterState, target: &Target, needs: impl Fn(&str) -> bool) -> Result<()> {
-    let missing: Vec<&str> = observed.denied.iter().map(String::as_str).filter(|right| needs(right)).collect();
+fn refuse_without(state: &ClusterState, target: &Target, needs: impl Fn(&str) -> bool) -> Result<()> {
+    let missing: Vec<&str> = state.denied.iter().map(String::as_str).filter(|permission| needs(permission)).collect();
     if missing.is_empty() {
         return Ok(());
     }

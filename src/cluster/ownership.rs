@@ -47,11 +47,11 @@ pub(crate) struct Conflicts {
     /// The same objects as the chart defines them, with Helm's ownership metadata for this release; a JSON List.
     pub(crate) desired: String,
     /// Why the API server refuses to replace the existing objects with those of the chart.
-    pub(crate) unlike: Option<String>,
+    pub(crate) rejection: Option<String>,
 }
 
 /// Returns whether Helm accepts this object as one of the release.
-pub(crate) fn is_ours(object: &Value, target: &Target) -> bool {
+pub(crate) fn belongs_to_release(object: &Value, target: &Target) -> bool {
     release_of(object) == Some(&target.release)
         && annotation(object, NAMESPACE) == Some(&target.namespace)
         && object["metadata"]["labels"][MANAGED_BY] == "Helm"
@@ -73,7 +73,7 @@ pub(crate) fn add_helm_metadata(object: &mut Value, target: &Target) {
 ///
 /// # Errors
 /// Helm or kubectl cannot be started.
-pub(crate) fn look(tools: &CommandRunner, target: &Target, desired: &[Value]) -> Result<Conflicts> {
+pub(crate) fn fetch_conflicts(tools: &CommandRunner, target: &Target, desired: &[Value]) -> Result<Conflicts> {
     let mut names = Vec::new();
     for object in desired {
         let (kind, name) = (objects::kind(object), objects::name(object));
@@ -88,7 +88,8 @@ pub(crate) fn look(tools: &CommandRunner, target: &Target, desired: &[Value]) ->
     }
     // Helm itself reports objects that the user may not read or whose kind does not exist.
     let reply = tools.run(&kubectl::get(target, &names), &SecretStore::default())?;
-    let live: Vec<Value> = kubectl::items(&reply).into_iter().filter(|object| !is_ours(object, target)).collect();
+    let live: Vec<Value> =
+        kubectl::items(&reply).into_iter().filter(|object| !belongs_to_release(object, target)).collect();
     if live.is_empty() {
         return Ok(Conflicts::default());
     }
@@ -99,8 +100,8 @@ pub(crate) fn look(tools: &CommandRunner, target: &Target, desired: &[Value]) ->
     let exists = |object: &&Value| all.iter().any(|conflict| conflict.object == object_name(object));
     let desired = with_helm_metadata(target, desired.iter().filter(exists).cloned().collect());
     let dry_run = kubectl::dry_run_apply(target, vec![StdinPart::Text(desired.clone())], true);
-    let unlike = refused(&tools.run(&dry_run, &SecretStore::default())?);
-    Ok(Conflicts { all, desired, unlike })
+    let rejection = refused(&tools.run(&dry_run, &SecretStore::default())?);
+    Ok(Conflicts { all, desired, rejection })
 }
 
 /// Returns the owner of an object. An object that remains after its release was deleted still has the release's name,

@@ -23,7 +23,7 @@ pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
 ];
 
 /// The additional permissions that `init` needs to create a missing namespace.
-pub(crate) const INIT_RIGHTS: [Permission; 2] = [("create", "", "namespaces"), ("patch", "", "namespaces")];
+pub(crate) const INIT_PERMISSIONS: [Permission; 2] = [("create", "", "namespaces"), ("patch", "", "namespaces")];
 
 /// The additional permissions for an upgrade that recreates the StatefulSet.
 pub(crate) const RECREATE_PERMISSIONS: [Permission; 4] = [
@@ -34,11 +34,11 @@ pub(crate) const RECREATE_PERMISSIONS: [Permission; 4] = [
 ];
 
 /// The additional permissions for a new secret if brokers have to restart for it.
-pub(crate) const RESTART_RIGHTS: [Permission; 4] =
+pub(crate) const RESTART_PERMISSIONS: [Permission; 4] =
     [("get", "", "pods"), ("delete", "", "pods"), ("patch", "", "services"), ("patch", "apps", "statefulsets/scale")];
 
 /// The permissions that `stop` and `start` may need.
-pub(crate) const STOP_RIGHTS: [Permission; 7] = [
+pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("get", "", "pods"),
     ("list", "", "pods"),
     ("patch", "", "pods"),
@@ -49,7 +49,7 @@ pub(crate) const STOP_RIGHTS: [Permission; 7] = [
 ];
 
 /// The permissions that `delete` needs.
-pub(crate) const DELETE_RIGHTS: [Permission; 8] = [
+pub(crate) const DELETE_PERMISSIONS: [Permission; 8] = [
     ("list", "", "pods"),
     ("list", "coordination.k8s.io", "leases"),
     ("patch", "", "pods"),
@@ -61,7 +61,7 @@ pub(crate) const DELETE_RIGHTS: [Permission; 8] = [
 ];
 
 /// The additional permissions that `delete --purge` needs.
-pub(crate) const PURGE_RIGHTS: [Permission; 1] = [("delete", "", "persistentvolumeclaims")];
+pub(crate) const PURGE_PERMISSIONS: [Permission; 1] = [("delete", "", "persistentvolumeclaims")];
 
 /// The permissions to create the Service for clients outside the cluster. mqctl applies it server-side, which needs
 /// `patch`.
@@ -69,13 +69,13 @@ pub(crate) const EXPOSE_PERMISSIONS: [Permission; 3] =
     [("get", "", "services"), ("create", "", "services"), ("patch", "", "services")];
 
 /// The permissions that `unlock` needs to read the state of the Helm release.
-pub(crate) const UNLOCK_RIGHTS: [Permission; 2] = [("get", "", "secrets"), ("list", "", "secrets")];
+pub(crate) const UNLOCK_PERMISSIONS: [Permission; 2] = [("get", "", "secrets"), ("list", "", "secrets")];
 
 /// The permissions to delete the Service for clients outside the cluster.
 pub(crate) const UNEXPOSE_PERMISSIONS: [Permission; 2] = [("get", "", "services"), ("delete", "", "services")];
 
 /// The permissions for the Lease, which each command needs that changes a release.
-pub(crate) const LEASE_RIGHTS: [Permission; 5] = [
+pub(crate) const LEASE_PERMISSIONS: [Permission; 5] = [
     ("get", "coordination.k8s.io", "leases"),
     ("create", "coordination.k8s.io", "leases"),
     ("update", "coordination.k8s.io", "leases"),
@@ -84,7 +84,7 @@ pub(crate) const LEASE_RIGHTS: [Permission; 5] = [
 ];
 
 /// The permissions that a recovery needs with every strategy.
-pub(crate) const RECOVER_RIGHTS: [Permission; 14] = [
+pub(crate) const RECOVER_PERMISSIONS: [Permission; 14] = [
     ("get", "", "pods"),
     ("list", "", "pods"),
     ("create", "", "pods"),

@@ -28,12 +28,12 @@ impl StateQuery<'_> {
         let code = if rest.is_empty() && !refused.is_empty() { Some(0) } else { get.code };
         let readable =
             CommandOutput { code, stdout: get.stdout.clone(), stderr: rest.join("\n"), timed_out: get.timed_out };
-        let observed = self.understand_objects(&readable)?;
+        let state = self.parse_objects(&readable)?;
         if kubectl::items(get).is_empty() && others.iter().any(CommandOutput::success) {
             return Err(empty_answer().into());
         }
-        let one = |line: &str| FailedRead::from_failure(GET, kubectl::failure_in_words(GET, line));
-        Ok((observed, refused.into_iter().map(one).collect()))
+        let one = |line: &str| FailedRead::from_failure(GET, kubectl::from_error_line(GET, line));
+        Ok((state, refused.into_iter().map(one).collect()))
     }
 }
 

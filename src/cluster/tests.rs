@@ -4,10 +4,10 @@ use super::*;
 
 #[test]
 fn rollout_is_complete_if_all_pods_have_the_newest_template() {
-    let object = |observed: u64, updated: u64| {
+    let object = |state: u64, updated: u64| {
         StatefulSet::read(&json!({
             "metadata": {"generation": 3}, "spec": {"replicas": 3},
-            "status": {"observedGeneration": observed, "readyReplicas": 3, "updatedReplicas": updated},
+            "status": {"observedGeneration": state, "readyReplicas": 3, "updatedReplicas": updated},
         }))
         .unwrap()
     };
@@ -52,9 +52,9 @@ fn without_image() -> ClusterState {
 #[test]
 fn finds_the_image_that_wrote_the_volumes() {
     let image = |change: fn(&mut ClusterState)| {
-        let mut observed = without_image();
-        change(&mut observed);
-        observed.volume_image().map(str::to_owned)
+        let mut state = without_image();
+        change(&mut state);
+        state.volume_image().map(str::to_owned)
     };
     assert_eq!(image(|_| ()), None, "a slip of the pen binds nobody");
     let bound = Some("4.0.55".to_owned());

@@ -59,8 +59,8 @@ mod tests {
             let object = json!({"metadata": {"name": "q-0"}, "spec": {"nodeName": machine}});
             let claim = json!({"metadata": {"name": "data-q-0"}, "spec": {"accessModes": modes}});
             let (pods, claims) = (vec![Pod::read(&object, "rabbitmq").unwrap()], vec![objects::read(&claim).unwrap()]);
-            let observed = ClusterState { pods, claims, ..ClusterState::default() };
-            observed.node_for_helper_pod("q-0", "data-q-0").map(|machine| machine.map(str::to_owned))
+            let state = ClusterState { pods, claims, ..ClusterState::default() };
+            state.node_for_helper_pod("q-0", "data-q-0").map(|machine| machine.map(str::to_owned))
         };
         let same_node = Ok(Some("m-2".to_owned()));
         assert_eq!(helper_node(&["ReadWriteOnce"], Some("m-2")), same_node);

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::cli::{ExportDefinitions, ImportDefinitions};
-use crate::cluster::observe::{StateQuery, fetch_state, require_rights};
+use crate::cluster::observe::{StateQuery, fetch_state, require_permissions};
 use crate::cluster::permissions::IMPORT_PERMISSIONS;
 use crate::context::Context;
 use crate::error::Failure;
@@ -27,8 +27,8 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     };
     require_regular_file(&file)?;
     context.require_tools()?;
-    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
-    let pod = require_ready_pod(&release.profile, &observed)?;
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let pod = require_ready_pod(&release.profile, &state)?;
     let definitions = Definitions::sorted(backup::fetch(context, target, &pod.name)?);
     let is_written = !context.globals.dry_run;
     if is_written {
@@ -62,12 +62,12 @@ pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<Exit
         return Err(failure.into());
     }
     context.require_tools()?;
-    let observed = lease::fetch_when_free(context, &StateQuery::new(&release, &IMPORT_PERMISSIONS), fetch_state)?;
-    require_rights(&observed, &release.target)?;
-    let pod = &require_ready_pod(&release.profile, &observed)?.name;
+    let state = lease::fetch_when_free(context, &StateQuery::new(&release, &IMPORT_PERMISSIONS), fetch_state)?;
+    require_permissions(&state, &release.target)?;
+    let pod = &require_ready_pod(&release.profile, &state)?.name;
     let input = RestoreInput {
         release: &release,
-        observed: &observed,
+        state: &state,
         pod,
         exported: backup::fetch(context, &release.target, pod)?.into(),
         backup: backup::file(&context.state_folder()?, &release.target.release, context.now()),

@@ -4,8 +4,8 @@ use anyhow::Result;
 
 use super::migrate;
 use crate::cli::Delete;
-use crate::cluster::observe::{StateQuery, fetch_all_objects, require_rights};
-use crate::cluster::permissions::{DELETE_RIGHTS, PURGE_RIGHTS};
+use crate::cluster::observe::{StateQuery, fetch_all_objects, require_permissions};
+use crate::cluster::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
 use crate::cluster::{ClusterState, helm_records};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -18,8 +18,8 @@ use crate::tools::secret::SecretStore;
 pub(crate) fn run(args: &Delete, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let (mut plan, observed) = plan(context, &release, args)?;
-    let first = migrate::first_step_of_delete(context, &release, &observed, args.purge)?;
+    let (mut plan, state) = plan(context, &release, args)?;
+    let first = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, first);
     context.run_plan(&plan, &mut SecretStore::default())
 }
@@ -27,11 +27,12 @@ pub(crate) fn run(args: &Delete, context: &Context) -> Result<ExitCode> {
 /// Reads the release and plans its deletion.
 pub(super) fn plan(context: &Context, release: &Release, args: &Delete) -> Result<(Plan, ClusterState)> {
     let Release { profile, target, .. } = release;
-    let rights = if args.purge { [&DELETE_RIGHTS[..], &PURGE_RIGHTS].concat() } else { DELETE_RIGHTS.to_vec() };
+    let rights =
+        if args.purge { [&DELETE_PERMISSIONS[..], &PURGE_PERMISSIONS].concat() } else { DELETE_PERMISSIONS.to_vec() };
     let query = StateQuery::new(release, &rights);
-    let observed = lease::fetch_when_free(context, &query, fetch_all_objects)?;
-    require_rights(&observed, target)?;
-    let records = match &observed.release {
+    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    require_permissions(&state, target)?;
+    let records = match &state.release {
         Some(_) => helm_records::fetch(&context.tools, release)?,
         None => helm_records::HelmRecords::default(),
     };
@@ -39,13 +40,13 @@ pub(super) fn plan(context: &Context, release: &Release, args: &Delete) -> Resul
         Some(refusal) if !context.allows(args.repair_record) => return Err(refusal.into()),
         // If `helm uninstall` failed because of the record, no Helm process runs any more.
         Some(_) => {}
-        None => pending_release::require_no_running_helm(release, &observed, context.now())?,
+        None => pending_release::require_no_running_helm(release, &state, context.now())?,
     }
-    let set = observed.stateful_set.as_ref().filter(|_| !args.purge);
+    let set = state.stateful_set.as_ref().filter(|_| !args.purge);
     if let Some(refusal) = set.and_then(|set| deletes_volumes(target, set, &["whenScaled", "whenDeleted"])) {
         return Err(refusal.into());
     }
-    let mut plan = delete::delete(release, &observed, args.purge, context.timeout_or(profile.timeouts.boot));
+    let mut plan = delete::delete(release, &state, args.purge, context.timeout_or(profile.timeouts.boot));
     plan.steps.splice(0..0, repair_record::steps(release, &records));
-    Ok((plan, observed))
+    Ok((plan, state))
 }

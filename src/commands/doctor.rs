@@ -30,14 +30,14 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
     let input = DoctorInput { release: &release, vault: &found.vault };
     let strict = args.fail_on == FailOn::Warning;
     let filter = CodeFilter { only: args.only.clone(), suppress: args.suppress.clone(), strict };
-    let is_healthy = |snapshot: &Snapshot| Page::of(target, snapshot, &filter).verdict() == Verdict::Healthy;
+    let is_healthy = |snapshot: &Snapshot| Page::new(target, snapshot, &filter).verdict() == Verdict::Healthy;
     let timeout = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
     let snapshot = examine_until(context, &input, timeout, &is_healthy)
         .map_err(|error| unknown(context, "Findings", target, error))?;
     if snapshot.foreign_chart().is_none() {
         chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
     }
-    let page = Page::of(target, &snapshot, &filter);
+    let page = Page::new(target, &snapshot, &filter);
     show(context, &page);
     let warned = args.detailed_exitcode && page.worst() == Some(Severity::Warning);
     Ok(match page.verdict() {

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::open_users;
 use crate::cli::Expose;
-use crate::cluster::observe::{StateQuery, fetch_state, require_can_change, require_rights};
+use crate::cluster::observe::{StateQuery, fetch_state, require_can_change, require_permissions};
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::context::Context;
 use crate::error::Failure;
@@ -22,16 +22,16 @@ pub(crate) fn run(args: &Expose, context: &Context) -> Result<ExitCode> {
     let exposure = desired_exposure(args, profile)?;
     context.require_tools()?;
     let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
-    let observed = lease::fetch_when_free(context, &StateQuery::new(&release, permissions), fetch_state)?;
+    let state = lease::fetch_when_free(context, &StateQuery::new(&release, permissions), fetch_state)?;
     let timeout = context.timeout_or(exposure::LIMIT);
-    let input = ExposeInput { release: &release, observed: &observed, exposure: &exposure, timeout };
+    let input = ExposeInput { release: &release, state: &state, exposure: &exposure, timeout };
     let plan = if args.remove {
-        require_rights(&observed, target)?;
+        require_permissions(&state, target)?;
         expose::remove(&input)?
     } else {
-        require_can_change(&observed, target)?;
+        require_can_change(&state, target)?;
         let mut plan = expose::expose(&input)?;
-        plan.warnings.extend(open_users::refuse(context, target, &observed, &[])?);
+        plan.warnings.extend(open_users::refuse(context, target, &state, &[])?);
         plan
     };
     context.run_plan(&plan, &mut SecretStore::default())

@@ -4,7 +4,7 @@ use anyhow::{Error, Result};
 
 use super::recover::{SelectedStrategy, carry_out, select_requested, show_evidence, strategies};
 use crate::cli::force_boot::{ForceBoot, MethodChoice};
-use crate::cluster::permissions::RECOVER_RIGHTS;
+use crate::cluster::permissions::RECOVER_PERMISSIONS;
 use crate::context::Context;
 use crate::doctor::outage::Outage;
 use crate::error::Failure;
@@ -16,16 +16,16 @@ use crate::terminal::output;
 
 pub(crate) fn run(args: &ForceBoot, context: &Context) -> Result<ExitCode> {
     let via = via(args, context)?;
-    let mut stop = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_RIGHTS)?;
-    require_started(&stop.release.profile, &stop.observed)?;
-    stop.read_volumes(context, false)?;
-    let options = strategies(&stop, args.node.as_deref());
-    show_evidence(context, &stop, &options, false)?;
-    let requested = select_requested(&stop, Strategy::ForceBoot, args.node.as_deref(), via);
+    let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
+    require_started(&outage.release.profile, &outage.state)?;
+    outage.read_volumes(context, false)?;
+    let options = strategies(&outage, args.node.as_deref());
+    show_evidence(context, &outage, &options, false)?;
+    let requested = select_requested(&outage, Strategy::ForceBoot, args.node.as_deref(), via);
     // If the user cannot confirm, the reason for the refusal helps more than a plan that is not carried out.
     let chosen = requested
         .or_else(|refused| if context.can_confirm() { select_safer(&options, refused) } else { Err(refused) })?;
-    carry_out(context, &mut stop, &chosen, "force-boot")
+    carry_out(context, &mut outage, &chosen, "force-boot")
 }
 
 /// Selects a less harmful strategy if one is allowed, because the user wants a running cluster.

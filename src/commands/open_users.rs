@@ -17,10 +17,10 @@ use crate::tools::target::Target;
 pub(super) fn refuse(
     context: &Context,
     target: &Target,
-    observed: &ClusterState,
+    state: &ClusterState,
     ignored: &[&str],
 ) -> Result<Option<String>> {
-    let pod = observed.ready().next();
+    let pod = state.ready().next();
     let reply =
         pod.map(|pod| context.tools.run(&open_users::question(target, pod), &SecretStore::default())).transpose()?;
     context.stop_if_interrupted()?;

@@ -16,10 +16,10 @@ pub(crate) fn run(args: &Start, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, .. } = &release;
     context.require_tools()?;
     let local = credentials::local(context, profile)?;
-    let mut observed = read_all_objects(context, &release)?;
+    let mut state = read_all_objects(context, &release)?;
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let plan = stop::start(&StopInput { release: &release, observed: &observed, timeout })?;
-    require_permissions_for(plan.calls(), &observed, target)?;
-    let mut found = credentials::check_against_cluster(local, profile, &mut observed)?;
+    let plan = stop::start(&StopInput { release: &release, state: &state, timeout })?;
+    require_permissions_for(plan.calls(), &state, target)?;
+    let mut found = credentials::check_against_cluster(local, profile, &mut state)?;
     context.run_plan(&plan, &mut found.vault)
 }

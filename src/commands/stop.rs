@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::cli::Stop;
 use crate::cluster::ClusterState;
 use crate::cluster::observe::{StateQuery, fetch_all_objects, require_permissions_for};
-use crate::cluster::permissions::STOP_RIGHTS;
+use crate::cluster::permissions::STOP_PERMISSIONS;
 use crate::context::Context;
 use crate::credentials;
 use crate::error::exit_code::ExitCode;
@@ -18,25 +18,25 @@ use crate::tools::secret::SecretStore;
 pub(crate) fn run(args: &Stop, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let observed = read_all_objects(context, &release)?;
+    let state = read_all_objects(context, &release)?;
     // Only running brokers can finish an interrupted rotation, and a start needs its result.
-    if let Some(secret) = &observed.secret
-        && let Some(name) = credentials::interrupted_rotation(secret, &observed.secret_annotations)
+    if let Some(secret) = &state.secret
+        && let Some(name) = credentials::interrupted_rotation(secret, &state.secret_annotations)
     {
         return Err(credentials::unfinished(name, &release.profile));
     }
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let input = StopInput { release: &release, observed: &observed, timeout };
+    let input = StopInput { release: &release, state: &state, timeout };
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let plan = stop::stop(&input, context.user(), now)?;
-    require_permissions_for(plan.calls(), &observed, &release.target)?;
+    require_permissions_for(plan.calls(), &state, &release.target)?;
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
 /// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm may be running.
 pub(super) fn read_all_objects(context: &Context, release: &Release) -> Result<ClusterState> {
-    let query = StateQuery::new(release, &STOP_RIGHTS);
-    let observed = lease::fetch_when_free(context, &query, fetch_all_objects)?;
-    pending_release::require_no_running_helm(release, &observed, context.now())?;
-    Ok(observed)
+    let query = StateQuery::new(release, &STOP_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
+    Ok(state)
 }

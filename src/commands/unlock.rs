@@ -4,8 +4,8 @@ use anyhow::Result;
 
 use crate::cli::Unlock;
 use crate::cluster::helm_records;
-use crate::cluster::observe::{StateQuery, evidence, fetch_state, require_rights};
-use crate::cluster::permissions::UNLOCK_RIGHTS;
+use crate::cluster::observe::{StateQuery, evidence, fetch_state, require_permissions};
+use crate::cluster::permissions::UNLOCK_PERMISSIONS;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::plan::{repair_record, unlock};
@@ -15,9 +15,9 @@ use crate::tools::secret::SecretStore;
 pub(crate) fn run(args: &Unlock, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let mut observed = fetch_state(&context.tools, &StateQuery::new(&release, &UNLOCK_RIGHTS))?;
-    require_rights(&observed, &release.target)?;
-    if observed.release.as_ref().is_some_and(HelmRelease::pending) {
+    let mut state = fetch_state(&context.tools, &StateQuery::new(&release, &UNLOCK_PERMISSIONS))?;
+    require_permissions(&state, &release.target)?;
+    if state.release.as_ref().is_some_and(HelmRelease::pending) {
         // If Helm cannot use a record, the commands that clear the release make it worse.
         let records = helm_records::fetch(&context.tools, &release)?;
         if let Some(refusal) =
@@ -26,8 +26,8 @@ pub(crate) fn run(args: &Unlock, context: &Context) -> Result<ExitCode> {
             return Err(refusal.into());
         }
     }
-    if observed.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
-        observed.evidence = evidence(&context.tools, &release)?;
+    if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
+        state.evidence = evidence(&context.tools, &release)?;
     }
-    context.run_plan(&unlock::unlock(&release, &observed), &mut SecretStore::default())
+    context.run_plan(&unlock::unlock(&release, &state), &mut SecretStore::default())
 }

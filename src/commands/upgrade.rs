@@ -31,8 +31,8 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
 fn show_upgrade_path(name: Option<&str>, to: &str, context: &Context) -> Result<ExitCode> {
     let release = context.load(name)?;
     context.require_tools()?;
-    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
-    let from = series(observed.volume_image().unwrap_or(&release.profile.image.tag))?;
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let from = series(state.volume_image().unwrap_or(&release.profile.image.tag))?;
     let to = series(to)?;
     let path = versions::upgrade_path(from, to);
     if path.is_empty() && from != to {

@@ -1,7 +1,7 @@
 //! Decides which cookie and which password are right, and where they have to be written. Pure.
 
 use super::broker_check::{CheckResult, Holder};
-use super::rotation::Next;
+use super::rotation::NewSecretSource;
 use super::{CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -34,13 +34,13 @@ pub struct Adoption {
     /// Sources in the profile that lack the right secret and that mqctl cannot write, with the secret's fingerprint.
     pub external_sources: Vec<(SecretKind, String, Fingerprint)>,
     /// Where a new password comes from.
-    pub next: Next,
+    pub next: NewSecretSource,
     /// Whether a booted broker checked the passwords. Such a broker can also set a new one.
     pub booted: bool,
 }
 
 impl Adoption {
-    pub fn truth(&self, name: SecretKind) -> &ChosenSecret {
+    pub fn chosen(&self, name: SecretKind) -> &ChosenSecret {
         match name {
             SecretKind::ErlangCookie | SecretKind::NextErlangCookie => &self.cookie,
             SecretKind::Password | SecretKind::NextPassword => &self.password,
@@ -59,7 +59,7 @@ pub(crate) struct AdoptionInput<'a> {
     pub(crate) found: &'a ResolvedCredentials,
     pub(crate) new_password: bool,
     /// A pod that already has a cookie but does not run, so that mqctl cannot ask it.
-    pub(crate) unheard: Option<&'a str>,
+    pub(crate) stopped_pod: Option<&'a str>,
     /// Whether the profile's file exists, so that hints can name commands that read it.
     pub(crate) written: bool,
 }
@@ -72,11 +72,12 @@ pub(crate) struct AdoptionInput<'a> {
 /// 78, nothing changed.
 pub(crate) fn decide(input: &AdoptionInput<'_>, mut checked: CheckResult) -> Result<(Adoption, SecretStore), Failure> {
     let next = match secret_from(&checked, &Holder::Cluster, SecretKind::NextPassword) {
-        Some(_) => Next::Resumed,
-        None => Next::Generated,
+        Some(_) => NewSecretSource::Resumed,
+        None => NewSecretSource::Generated,
     };
     let cookie = choose_cookie(input, &checked)?;
-    let password = if next == Next::Resumed && checked.booted { None } else { choose_password(input, &checked)? };
+    let password =
+        if next == NewSecretSource::Resumed && checked.booted { None } else { choose_password(input, &checked)? };
     let adopted = compare(input, &checked, cookie, password, next);
     if let Some((name, source, right)) = adopted.external_sources.first().filter(|_| adopted.changes_nothing()) {
         return Err(input.wrong_source(*name, source, right));
@@ -99,7 +100,7 @@ fn choose_cookie(input: &AdoptionInput<'_>, checked: &CheckResult) -> Result<Opt
         return Ok(checked.cookie);
     }
     let known = first_with(checked, SecretKind::ErlangCookie);
-    let Some(pod) = input.unheard.filter(|_| known.is_none()) else { return Ok(known) };
+    let Some(pod) = input.stopped_pod.filter(|_| known.is_none()) else { return Ok(known) };
     let name = &input.profile.name;
     let text = format!("the Erlang cookie was not found: `{pod}` has it, but does not run and cannot be asked");
     let failure = Failure::before_changes(ExitCode::Mismatch, text).code(ErrorCode::CredUnknown);
@@ -189,7 +190,7 @@ fn compare(
     checked: &CheckResult,
     cookie: Option<usize>,
     password: Option<usize>,
-    next: Next,
+    next: NewSecretSource,
 ) -> Adoption {
     let chosen = |index: Option<usize>| {
         index.map_or(ChosenSecret::New, |n| ChosenSecret::Known(checked.candidates[n].holder.clone()))
@@ -211,7 +212,7 @@ fn compare(
         let local = secret_from(checked, &Holder::Local, name).map(Secret::fingerprint);
         if right.is_none() || in_cluster != right {
             adopted.to_secret.push(name);
-            adopted.superseded.extend(in_cluster.map(|print| (name, print)));
+            adopted.superseded.extend(in_cluster.map(|fingerprint| (name, fingerprint)));
         }
         match (right, input.found.origin(name)) {
             (Some(right), _) if local.as_ref() == Some(&right) => {}

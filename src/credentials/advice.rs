@@ -23,8 +23,8 @@ impl AdviceInput<'_> {
         let name = &self.profile.name;
         let adopt = format!("adopt the cookie and set a new password: mqctl credentials adopt {name} --new-password");
         match wrong {
-            [SecretKind::Password] => self.on_the_password(failure),
-            [_] => self.on_the_cookie(failure),
+            [SecretKind::Password] => self.password_hints(failure),
+            [_] => self.cookie_hints(failure),
             _ if self.source_of_password().is_some() => {
                 failure.hint("remove `credentials.password` from the profile").hint(format!("then {adopt}"))
             }
@@ -39,7 +39,7 @@ impl AdviceInput<'_> {
         }
     }
 
-    fn on_the_password(&self, mut failure: Failure) -> Failure {
+    fn password_hints(&self, mut failure: Failure) -> Failure {
         let name = &self.profile.name;
         let (place, new) = match self.source_of_password() {
             Some(source) => (source.to_owned(), format!("write a new password to {source}, then: ")),
@@ -52,7 +52,7 @@ impl AdviceInput<'_> {
         failure.hint(format!("or write the brokers' password to {place}, then: mqctl credentials adopt {name}"))
     }
 
-    fn on_the_cookie(&self, failure: Failure) -> Failure {
+    fn cookie_hints(&self, failure: Failure) -> Failure {
         let name = &self.profile.name;
         let own = self.found.vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
         let (mut has_same, mut other) = (false, None);

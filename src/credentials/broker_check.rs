@@ -78,10 +78,10 @@ pub(crate) fn check_candidates(
     context: &Context,
     target: &Target,
     user: &str,
-    observed: &ClusterState,
+    state: &ClusterState,
     candidates: Vec<Candidate>,
 ) -> Result<CheckResult> {
-    let answers = answers(context, target, user, observed)?;
+    let answers = answers(context, target, user, state)?;
     let brokers = Brokers { context, target, user, answers };
     let cookie = brokers.common_cookie()?;
     let booted = brokers.booted().is_some() && !brokers.answers.iter().any(|(_, a)| a.external_login().is_some());
@@ -102,10 +102,10 @@ fn answers(
     context: &Context,
     target: &Target,
     user: &str,
-    observed: &ClusterState,
+    state: &ClusterState,
 ) -> Result<Vec<(String, BrokerStatus)>> {
     let (mut answers, mut silent) = (Vec::new(), None);
-    for (pod, answer) in ask(context, target, user, observed.running(), &SecretStore::default())? {
+    for (pod, answer) in ask(context, target, user, state.running(), &SecretStore::default())? {
         match answer {
             Ok(answer) => answers.push((pod, answer)),
             Err(error) => silent = silent.or(Some((pod, error))),

@@ -27,10 +27,10 @@ struct Commands<'a> {
 
 /// Returns whether every command of the profile may run without a question.
 pub(crate) fn are_approved(context: &Context, profile: &Profile) -> bool {
-    let commands = Commands::of(profile);
+    let commands = Commands::new(profile);
     context.globals.allow_commands
         || commands.list.is_empty()
-        || commands.note(context).is_some_and(|note| exists(&note))
+        || commands.approval_file(context).is_some_and(|approval_file| exists(&approval_file))
 }
 
 /// Asks the user to approve the commands of the profile, unless they are approved already.
@@ -41,25 +41,27 @@ pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<(
     if are_approved(context, profile) {
         return Ok(());
     }
-    let commands = Commands::of(profile);
+    let commands = Commands::new(profile);
     if context.interactivity == Interactivity::NonInteractive {
         return Err(commands.refusal().into());
     }
-    output::print_status_verbatim(&format!("the profile runs a command to get a secret:\n{}", commands.in_words()));
+    output::print_status_verbatim(&format!("the profile runs a command to get a secret:\n{}", commands.listing()));
     if !prompt::agrees("Run it now, and later without asking until it changes? [y/N]")? {
         return Err(Failure::before_changes(ExitCode::Failed, "the command was not approved").into());
     }
     // Without a state folder mqctl asks again next time.
-    commands.note(context).map_or(Ok(()), |note| atomic_file::write(&note, &commands.in_words(), Readers::OwnerOnly))
+    commands
+        .approval_file(context)
+        .map_or(Ok(()), |approval_file| atomic_file::write(&approval_file, &commands.listing(), Readers::OwnerOnly))
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: looks for an approval")]
-fn exists(note: &Path) -> bool {
-    note.is_file()
+fn exists(approval_file: &Path) -> bool {
+    approval_file.is_file()
 }
 
 impl<'a> Commands<'a> {
-    fn of(profile: &'a Profile) -> Self {
+    fn new(profile: &'a Profile) -> Self {
         let command = |name| match source_of(profile, name) {
             Some(SecretSource::Command(words)) => Some((name, words.as_slice())),
             _ => None,
@@ -68,7 +70,7 @@ impl<'a> Commands<'a> {
     }
 
     /// Returns the file whose existence approves exactly these commands of this profile.
-    fn note(&self, context: &Context) -> Option<PathBuf> {
+    fn approval_file(&self, context: &Context) -> Option<PathBuf> {
         Some(context.state_folder().ok()?.join("mqctl/.approved-commands").join(self.digest()))
     }
 
@@ -91,7 +93,7 @@ impl<'a> Commands<'a> {
 
     /// Returns one line for each command: its place in the profile, its field, and the command as a shell would take
     /// it.
-    fn in_words(&self) -> String {
+    fn listing(&self) -> String {
         let places = profile::read_document(&self.profile.path).ok();
         let line = |(name, words): &(SecretKind, &[String])| {
             let path = ["credentials", name.key(), "command"];
@@ -104,7 +106,7 @@ impl<'a> Commands<'a> {
     }
 
     fn refusal(&self) -> Failure {
-        let text = format!("the profile runs a command that was not approved on this computer\n{}", self.in_words());
+        let text = format!("the profile runs a command that was not approved on this computer\n{}", self.listing());
         let approve = format!("mqctl credentials show {}   # at a terminal, asks for your approval", self.profile.name);
         Failure::before_changes(ExitCode::Usage, text)
             .hint(approve)

@@ -119,9 +119,9 @@ impl ResolvedCredentials {
 /// # Errors
 /// A source that fails, a secrets file with mistakes, a command that the user did not approve.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let kept = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let from_file = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
     commands::require_approval(context, profile)?;
-    gather(context, profile, kept, &SecretKind::BOTH)
+    resolve_all(context, profile, from_file, &SecretKind::BOTH)
 }
 
 /// Returns the secrets to compare with those of the brokers. If neither the profile nor the secrets file has the
@@ -144,13 +144,13 @@ pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<Resolve
 /// # Errors
 /// As `local`.
 pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let mut kept = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let mut from_file = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
     let approved = commands::are_approved(context, profile);
     let mut wanted = Vec::new();
     for name in SecretKind::BOTH {
         match source_of(profile, name) {
             Some(source @ SecretSource::Command(_)) if !approved => {
-                kept.remove(name);
+                from_file.remove(name);
                 output::print_status(&format!(
                     "warning: the {name} is not compared: its {source} is not approved on this computer (--allow-commands runs it)"
                 ));
@@ -158,13 +158,13 @@ pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<R
             _ => wanted.push(name),
         }
     }
-    gather(context, profile, kept, &wanted)
+    resolve_all(context, profile, from_file, &wanted)
 }
 
-fn gather(
+fn resolve_all(
     context: &Context,
     profile: &Profile,
-    kept: SecretStore,
+    from_file: SecretStore,
     wanted: &[SecretKind],
 ) -> Result<ResolvedCredentials> {
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
@@ -175,7 +175,7 @@ fn gather(
             found.insert(name, secret, CredentialOrigin::Profile(source.to_string()));
         }
     }
-    found.add_missing(kept, &CredentialOrigin::File);
+    found.add_missing(from_file, &CredentialOrigin::File);
     Ok(found)
 }
 
@@ -186,10 +186,10 @@ fn gather(
 pub(crate) fn check_against_cluster(
     mut found: ResolvedCredentials,
     profile: &Profile,
-    observed: &mut ClusterState,
+    state: &mut ClusterState,
 ) -> Result<ResolvedCredentials> {
-    if let Some(mut secret) = observed.secret.take() {
-        if let Some(name) = interrupted_rotation(&secret, &observed.secret_annotations) {
+    if let Some(mut secret) = state.secret.take() {
+        if let Some(name) = interrupted_rotation(&secret, &state.secret_annotations) {
             return Err(unfinished(name, profile));
         }
         require_same_secrets(&found, &secret, profile)?;
@@ -201,8 +201,8 @@ pub(crate) fn check_against_cluster(
         found.add_missing(secret, &CredentialOrigin::Cluster);
     }
     let missing = found.to_generate();
-    if !missing.is_empty() && observed.has_existing_data() {
-        return Err(unknown(&missing, profile, observed));
+    if !missing.is_empty() && state.has_existing_data() {
+        return Err(not_found_error(&missing, profile, state));
     }
     Ok(found)
 }
@@ -211,12 +211,14 @@ pub(crate) fn check_against_cluster(
 ///
 /// If the new password is already the current one in mqctl's Secret, the rotation does not count as interrupted,
 /// because only the brokers still have to get it. It does count if pods still have the old password (`rotating`).
-pub(crate) fn interrupted_rotation(cluster: &SecretStore, noted: &SecretAnnotations) -> Option<SecretKind> {
-    if noted.rotating.is_some() {
+pub(crate) fn interrupted_rotation(cluster: &SecretStore, annotations: &SecretAnnotations) -> Option<SecretKind> {
+    if annotations.rotating.is_some() {
         return Some(SecretKind::Password);
     }
-    let print = |name| cluster.get(name).map(Secret::fingerprint);
-    SecretKind::BOTH.into_iter().find(|name| print(name.next()).is_some_and(|next| print(*name) != Some(next)))
+    let fingerprint = |name| cluster.get(name).map(Secret::fingerprint);
+    SecretKind::BOTH
+        .into_iter()
+        .find(|name| fingerprint(name.next()).is_some_and(|next| fingerprint(*name) != Some(next)))
 }
 
 pub(crate) fn unfinished(name: SecretKind, profile: &Profile) -> anyhow::Error {
@@ -277,13 +279,13 @@ fn join(names: &[SecretKind]) -> String {
     names.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and the ")
 }
 
-fn unknown(missing: &[SecretKind], profile: &Profile, observed: &ClusterState) -> anyhow::Error {
+fn not_found_error(missing: &[SecretKind], profile: &Profile, state: &ClusterState) -> anyhow::Error {
     let (what, verb) = (join(missing), if missing.len() == 1 { "was" } else { "were" });
-    let volumes = observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect::<Vec<_>>().join(", ");
+    let volumes = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect::<Vec<_>>().join(", ");
     let text = format!("the {what} for the existing volumes of `{}` ({volumes}) {verb} not found", profile.release);
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
     Failure::before_changes(ExitCode::Mismatch, text)
-        .hint(hint_for_missing(missing, &profile.name, observed))
+        .hint(hint_for_missing(missing, &profile.name, state))
         .hint(format!("or restore {} (keys erlangCookie, password; chmod 600)", file.display()))
         .code(ErrorCode::CredUnknown)
         .into()
@@ -291,8 +293,8 @@ fn unknown(missing: &[SecretKind], profile: &Profile, observed: &ClusterState) -
 
 /// Returns the hint for missing secrets. Running brokers have both of them. Without a running broker, mqctl can
 /// generate a new cookie, and also a new password if the user asks for it.
-fn hint_for_missing(missing: &[SecretKind], name: &str, observed: &ClusterState) -> String {
-    if observed.running().next().is_some() {
+fn hint_for_missing(missing: &[SecretKind], name: &str, state: &ClusterState) -> String {
+    if state.running().next().is_some() {
         return format!("read them from the brokers: mqctl credentials adopt {name}");
     }
     let flag = if missing.contains(&SecretKind::Password) { " --new-password" } else { "" };

@@ -10,7 +10,7 @@ use crate::tools::secret::{SecretKind, SecretStore};
 
 /// Where the new secret comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum NewSecretSource {
     Generated,
     /// The profile's source or the secrets file has another secret than the cluster: that is the new one.
     Profile,
@@ -28,49 +28,49 @@ pub enum Next {
 pub(crate) fn prepare(
     found: &mut ResolvedCredentials,
     mut cluster: SecretStore,
-    what: SecretKind,
+    kind: SecretKind,
     profile: &Profile,
     a_broker_runs: bool,
-) -> Result<Next> {
-    let other = if what == SecretKind::Password { SecretKind::ErlangCookie } else { SecretKind::Password };
+) -> Result<NewSecretSource> {
+    let other = if kind == SecretKind::Password { SecretKind::ErlangCookie } else { SecretKind::Password };
     if cluster.get(other.next()).is_some() {
         return Err(super::unfinished(other, profile));
     }
-    let next = match source(found, &cluster, what)? {
-        Next::Resumed if what == SecretKind::Password && !a_broker_runs => Next::NotYetApplied,
+    let next = match source(found, &cluster, kind)? {
+        NewSecretSource::Resumed if kind == SecretKind::Password && !a_broker_runs => NewSecretSource::NotYetApplied,
         next => next,
     };
     let new = match next {
-        Next::Generated => None,
-        Next::Profile => found.vault.remove(what),
-        Next::Resumed | Next::NotYetApplied => cluster.remove(what.next()),
+        NewSecretSource::Generated => None,
+        NewSecretSource::Profile => found.vault.remove(kind),
+        NewSecretSource::Resumed | NewSecretSource::NotYetApplied => cluster.remove(kind.next()),
     };
     if let Some(secret) = new {
-        found.vault.insert(what.next(), secret);
+        found.vault.insert(kind.next(), secret);
     }
     for name in SecretKind::BOTH {
         if let Some(secret) = cluster.remove(name) {
             found.vault.insert(name, secret);
         }
     }
-    if next == Next::NotYetApplied {
+    if next == NewSecretSource::NotYetApplied {
         // No broker has to be asked with the old password any more, so that the new one replaces it at once.
-        drop(found.vault.remove(what));
+        drop(found.vault.remove(kind));
     }
     Ok(next)
 }
 
-fn source(found: &ResolvedCredentials, cluster: &SecretStore, what: SecretKind) -> Result<Next> {
-    if cluster.get(what.next()).is_some() {
-        return Ok(Next::Resumed);
+fn source(found: &ResolvedCredentials, cluster: &SecretStore, kind: SecretKind) -> Result<NewSecretSource> {
+    if cluster.get(kind.next()).is_some() {
+        return Ok(NewSecretSource::Resumed);
     }
-    if let (Some(ours), Some(theirs)) = (found.vault.get(what), cluster.get(what))
+    if let (Some(ours), Some(theirs)) = (found.vault.get(kind), cluster.get(kind))
         && ours.fingerprint() != theirs.fingerprint()
     {
-        return Ok(Next::Profile);
+        return Ok(NewSecretSource::Profile);
     }
-    let CredentialOrigin::Profile(source) = found.origin(what) else { return Ok(Next::Generated) };
-    let text = format!("the {what} comes from {source}, which has no new one");
+    let CredentialOrigin::Profile(source) = found.origin(kind) else { return Ok(NewSecretSource::Generated) };
+    let text = format!("the {kind} comes from {source}, which has no new one");
     Err(Failure::before_changes(ExitCode::Mismatch, text)
         .hint("change it there, then run the same command again")
         .into())

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::snapshot::BrokerSnapshot;
-use crate::recovery::last_run::{START, plain};
+use crate::recovery::last_run::{START, strip_colours};
 use crate::tools::pattern::pattern;
 
 /// The maximum number of lines of one Erlang term. A longer term is the dump of a state.
@@ -13,9 +13,9 @@ const LONGEST_TERM: usize = 200;
 /// The maximum number of characters of one reason. The rest is usually a stack trace.
 const LONGEST_REASON: usize = 1000;
 /// The maximum number of reasons that are returned for one start.
-const REASONS: usize = 8;
+const MAX_REASONS: usize = 8;
 /// The maximum number of errors of other Erlang processes among the reasons.
-const OF_OTHERS: usize = 3;
+const MAX_OTHER_ERRORS: usize = 3;
 
 /// The beginning of a line in RabbitMQ's log: time, level and Erlang process.
 static STAMP: LazyLock<Regex> = LazyLock::new(|| {
@@ -57,7 +57,7 @@ fn line(line: &str) -> Line<'_> {
 }
 
 /// Returns why the last start of this broker failed, or else why the one before it failed.
-pub(super) fn of(broker: &BrokerSnapshot) -> Vec<String> {
+pub(super) fn last_reasons(broker: &BrokerSnapshot) -> Vec<String> {
     let reasons = reasons(&broker.log);
     if reasons.is_empty() { self::reasons(&broker.previous_log) } else { reasons }
 }
@@ -90,7 +90,7 @@ pub(super) fn errors(log: &str) -> Vec<String> {
 /// Returns every event whose first line is accepted by `fits`, each as one line. A line without a stamp is an event of
 /// its own, together with the Erlang term that begins on it.
 fn events(log: &str, fits: impl Fn(&Line<'_>) -> bool) -> Vec<String> {
-    let log = plain(log);
+    let log = strip_colours(log);
     let lines: Vec<Line<'_>> = log.lines().map(line).collect();
     let is_first = |n: &usize| lines[*n].event.is_empty() || *n == 0 || lines[n - 1].event != lines[*n].event;
     let whole = |n: usize| if lines[n].event.is_empty() { joined(&lines, n) } else { event(&lines, n) };
@@ -100,7 +100,7 @@ fn events(log: &str, fits: impl Fn(&Line<'_>) -> bool) -> Vec<String> {
 
 /// Returns a line of a log without its stamp.
 pub(super) fn text(log_line: &str) -> String {
-    line(&plain(log_line)).text.trim().to_owned()
+    line(&strip_colours(log_line)).text.trim().to_owned()
 }
 
 /// Returns the last event in the log as one line.
@@ -110,7 +110,7 @@ pub(super) fn last(log: &str) -> Option<String> {
 
 /// Returns why the last start in this log failed, most informative reason first. Empty if the log reports no failure.
 pub(super) fn reasons(log: &str) -> Vec<String> {
-    let log = plain(log);
+    let log = strip_colours(log);
     let lines: Vec<Line<'_>> = log.lines().map(line).collect();
     let start = lines.iter().rposition(|line| START.is_match(line.text)).unwrap_or(0);
     let lines = &lines[start..];
@@ -122,7 +122,7 @@ pub(super) fn reasons(log: &str) -> Vec<String> {
             reasons.push(reason);
         }
     }
-    reasons.truncate(REASONS);
+    reasons.truncate(MAX_REASONS);
     reasons
 }
 
@@ -154,8 +154,9 @@ fn errors_before(lines: &[Line<'_>], at: usize) -> Vec<String> {
     let (own, others): (Vec<usize>, Vec<usize>) =
         (0..before.len()).rev().filter(begins).partition(|n| before[*n].process == process);
     let own = own.into_iter().map(|n| event(lines, n));
-    let others = others.into_iter().map(|n| event(lines, n)).filter(|text| !REPORT.is_match(text)).take(OF_OTHERS);
-    own.chain(others).filter(|text| !text.is_empty() && !text.ends_with([':', '?'])).take(REASONS).collect()
+    let others =
+        others.into_iter().map(|n| event(lines, n)).filter(|text| !REPORT.is_match(text)).take(MAX_OTHER_ERRORS);
+    own.chain(others).filter(|text| !text.is_empty() && !text.ends_with([':', '?'])).take(MAX_REASONS).collect()
 }
 
 /// Returns all lines of an event as one line.

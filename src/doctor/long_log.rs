@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use anyhow::Result;
 use regex::Regex;
 
-use super::read_nodes::LINES;
+use super::read_nodes::LOG_LINES;
 use crate::cluster::Pod;
 use crate::context::Context;
 use crate::tools::kubectl;
@@ -21,7 +21,7 @@ const LINES_OF_EVENT: usize = 60;
 const BYTES_OF_LINE: usize = 8192;
 /// The maximum number of relevant lines that are kept from the beginning of a log. As many are kept from the part
 /// before its last lines.
-const EARLIER: usize = 2000;
+const MAX_EARLIER_LINES: usize = 2000;
 
 /// Lines that are not errors, but show how a run went. The rules and `LastRun` read them.
 static STEP: LazyLock<Regex> = LazyLock::new(|| {
@@ -39,7 +39,7 @@ static STAMP: LazyLock<Regex> =
 ///
 /// # Errors
 /// kubectl cannot be started.
-pub(super) fn read_on(
+pub(super) fn fetch_complete(
     context: &Context,
     target: &Target,
     pods: &[&Pod],
@@ -52,7 +52,8 @@ pub(super) fn read_on(
             continue;
         }
         let prefixes = long.iter().map(|pod| prefix(pod, &target.container));
-        let mut gists: BTreeMap<String, Gist> = prefixes.map(|prefix| (prefix, Gist::default())).collect();
+        let mut excerpts: BTreeMap<String, LogExcerpt> =
+            prefixes.map(|prefix| (prefix, LogExcerpt::default())).collect();
         let call = if which == 1 {
             kubectl::previous_logs(target, None)
         } else {
@@ -60,13 +61,13 @@ pub(super) fn read_on(
         };
         let reply = context.tools.stream_within(&call, &|| context.interrupted(), &mut |line| {
             let end = line.find("] ").map_or(0, |end| end + 2);
-            if let Some(gist) = gists.get_mut(&line[..end]) {
-                gist.take(&line[end..], masked);
+            if let Some(excerpt) = excerpts.get_mut(&line[..end]) {
+                excerpt.take(&line[end..], masked);
             }
             ControlFlow::Continue(())
         })?;
         if reply.success() {
-            *log = replaced(log, &gists);
+            *log = replaced(log, &excerpts);
         }
     }
     Ok(())
@@ -79,21 +80,21 @@ fn prefix(pod: &Pod, container: &str) -> String {
 /// Returns whether the pod has as many lines as were requested, so that there may be more.
 fn is_cut(log: &str, container: &str, pod: &Pod) -> bool {
     let prefix = prefix(pod, container);
-    log.lines().filter(|line| line.starts_with(&prefix)).count() >= LINES as usize
+    log.lines().filter(|line| line.starts_with(&prefix)).count() >= LOG_LINES as usize
 }
 
-fn replaced(log: &str, gists: &BTreeMap<String, Gist>) -> String {
-    let others = log.lines().filter(|line| !gists.keys().any(|prefix| line.starts_with(prefix)));
+fn replaced(log: &str, excerpts: &BTreeMap<String, LogExcerpt>) -> String {
+    let others = log.lines().filter(|line| !excerpts.keys().any(|prefix| line.starts_with(prefix)));
     let mut text: String = others.flat_map(|line| [line, "\n"]).collect();
-    for (prefix, gist) in gists {
-        text.extend(gist.lines().flat_map(|line| [prefix, line, "\n"]));
+    for (prefix, excerpt) in excerpts {
+        text.extend(excerpt.lines().flat_map(|line| [prefix, line, "\n"]));
     }
     text
 }
 
 /// The errors and steps of a complete log, and its last lines. Its size in memory is limited.
 #[derive(Default)]
-struct Gist {
+struct LogExcerpt {
     first: Vec<String>,
     later: VecDeque<String>,
     /// The last lines, and whether each is relevant.
@@ -102,20 +103,20 @@ struct Gist {
     lines_of_event: usize,
 }
 
-impl Gist {
+impl LogExcerpt {
     fn take(&mut self, line: &str, masked: &dyn Fn(&str) -> String) {
         let is_relevant = self.is_relevant(line);
         self.last.push_back((shortened(line, masked), is_relevant));
-        if self.last.len() <= LINES as usize {
+        if self.last.len() <= LOG_LINES as usize {
             return;
         }
         let Some((line, true)) = self.last.pop_front() else { return };
-        if self.first.len() < EARLIER {
+        if self.first.len() < MAX_EARLIER_LINES {
             self.first.push(line);
             return;
         }
         self.later.push_back(line);
-        if self.later.len() > EARLIER {
+        if self.later.len() > MAX_EARLIER_LINES {
             self.later.pop_front();
         }
     }
@@ -155,10 +156,10 @@ fn shortened(line: &str, masked: &dyn Fn(&str) -> String) -> String {
 mod tests {
     use super::*;
 
-    fn gist(lines: impl Iterator<Item = String>) -> Gist {
-        let mut gist = Gist::default();
-        lines.for_each(|line| gist.take(&line, &|line| line.to_owned()));
-        gist
+    fn excerpt(lines: impl Iterator<Item = String>) -> LogExcerpt {
+        let mut excerpt = LogExcerpt::default();
+        lines.for_each(|line| excerpt.take(&line, &|line| line.to_owned()));
+        excerpt
     }
 
     #[test]
@@ -166,16 +167,16 @@ mod tests {
         let error = "2026-03-02 08:00:01.2+00:00 [error] <0.1.0> Error during startup: {error,not_json}".to_owned();
         let state = (0..50_000).map(|n| format!("2026-03-02 08:00:02.3+00:00 [error] <0.2.0>     state: {n}"));
         let info = (0..50_000).map(|n| format!("2026-03-02 08:00:{:02}.4+00:00 [info] <0.3.0> {n}", n % 60));
-        let gist = gist(std::iter::once(error.clone()).chain(state).chain(info));
-        assert_eq!(gist.lines().next(), Some(error.as_str()));
-        assert_eq!(gist.lines().count(), 1 + LINES_OF_EVENT + LINES as usize);
+        let excerpt = excerpt(std::iter::once(error.clone()).chain(state).chain(info));
+        assert_eq!(excerpt.lines().next(), Some(error.as_str()));
+        assert_eq!(excerpt.lines().count(), 1 + LINES_OF_EVENT + LOG_LINES as usize);
     }
 
     #[test]
     fn limits_the_memory() {
         let errors = (0..100_000).map(|n| format!("2026-03-02 08:00:02.{n}+00:00 [error] <0.2.0> {n}"));
-        assert_eq!(gist(errors).lines().count(), 2 * EARLIER + LINES as usize);
-        let long = gist(std::iter::once("é".repeat(BYTES_OF_LINE)));
+        assert_eq!(excerpt(errors).lines().count(), 2 * MAX_EARLIER_LINES + LOG_LINES as usize);
+        let long = excerpt(std::iter::once("é".repeat(BYTES_OF_LINE)));
         assert!(long.lines().all(|line| line.len() <= BYTES_OF_LINE));
     }
 }

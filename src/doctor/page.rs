@@ -37,7 +37,7 @@ pub struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    pub fn of(target: &'a Target, snapshot: &'a Snapshot, filter: &CodeFilter) -> Self {
+    pub fn new(target: &'a Target, snapshot: &'a Snapshot, filter: &CodeFilter) -> Self {
         let (selected, hidden): (Vec<_>, Vec<_>) =
             findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
         let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();

@@ -22,7 +22,7 @@ pub struct ProbeFailure {
 
 impl ProbeFailure {
     /// Finds the event for this container among the events of the namespace.
-    pub fn of(events: &[Event], pod: &str, container: &str) -> Option<Self> {
+    pub fn find(events: &[Event], pod: &str, container: &str) -> Option<Self> {
         let kills = events.iter().filter(|event| event.involved_object.name == pod && event.reason == "Killing");
         kills.filter_map(|event| read(event, container)).max_by_key(|kill| kill.at)
     }

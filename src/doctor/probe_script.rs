@@ -43,7 +43,7 @@ pub struct QueueProblems {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Asked {
+struct DoctorAnswer {
     trouble: Option<QueueProblems>,
 }
 
@@ -78,12 +78,14 @@ impl ProbeResult {
     pub fn read(text: &str) -> Self {
         let sections = sections(text);
         let get = |name: &str| sections.get(name).map(String::as_str).unwrap_or_default();
-        let asked = get("vm").lines().find_map(|line| line.strip_prefix("asked "));
+        let answer = get("vm").lines().find_map(|line| line.strip_prefix("asked "));
         let mut vms: Vec<Process> = get("vms").lines().filter_map(process).collect();
         vms.sort_by_key(|vm| std::cmp::Reverse(vm.age));
         Self {
-            answer: asked.and_then(|json| serde_json::from_str(json).ok()),
-            queues: asked.and_then(|json| serde_json::from_str::<Asked>(json).ok()?.trouble).unwrap_or_default(),
+            answer: answer.and_then(|json| serde_json::from_str(json).ok()),
+            queues: answer
+                .and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.trouble)
+                .unwrap_or_default(),
             cookie_mode: get("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             unresolved_peers: get("names").lines().filter(|line| !line.is_empty()).map(str::to_owned).collect(),
@@ -92,27 +94,27 @@ impl ProbeResult {
 }
 
 /// Returns the variables of the script that name the pod and its folders.
-fn place(pod: &str, names: &ResourceNames) -> String {
+fn pod_variables(pod: &str, names: &ResourceNames) -> String {
     let quoted = |path| shell_words::quote(path);
     format!("pod={pod}\nplace={}\nvolume={}\n", quoted(&names.data_dir), quoted(&names.volume))
 }
 
 /// Returns the script for a volume whose broker does not run.
 pub(super) fn script(pod: &str, names: &ResourceNames) -> String {
-    format!("{}pods=\nvm=no\nquestion=\n{PROBE}", place(pod, names))
+    format!("{}pods=\nvm=no\nquestion=\n{PROBE}", pod_variables(pod, names))
 }
 
 /// Returns the script for a broker's container. It also asks the broker for the evidence of an outage.
 pub(super) fn script_for_vm(pod: &Pod, names: &ResourceNames) -> Vec<StdinPart> {
     let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
-    vec![StdinPart::Text(format!("{}pods=\nvm={vm}\nquestion=\n{PROBE}", place(&pod.name, names)))]
+    vec![StdinPart::Text(format!("{}pods=\nvm={vm}\nquestion=\n{PROBE}", pod_variables(&pod.name, names)))]
 }
 
 /// Returns the script with all questions of the doctor, which need only one start of an Erlang VM. If the broker does
 /// not serve clients, the script also looks up the host names of all pods.
-pub(super) fn script_of_doctor(pod: &str, names: &ResourceNames, username: &str, with_login: bool) -> Vec<StdinPart> {
+pub(super) fn doctor_script(pod: &str, names: &ResourceNames, username: &str, with_login: bool) -> Vec<StdinPart> {
     let all = names.pods.join(" ");
-    let mut parts = vec![StdinPart::Text(format!("{}pods='{all}'\nvm=yes\nquestion='", place(pod, names)))];
+    let mut parts = vec![StdinPart::Text(format!("{}pods='{all}'\nvm=yes\nquestion='", pod_variables(pod, names)))];
     parts.extend(rabbitmq::status_script("asked", QUEUES, username, with_login));
     parts.push(StdinPart::Text(format!("'\n{PROBE}")));
     parts

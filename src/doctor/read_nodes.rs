@@ -21,12 +21,12 @@ use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::FailedRead;
 
 /// The number of log lines to read of each pod. This is enough to see which peers went up and down before a long wait.
-pub(super) const LINES: u32 = 400;
+pub(super) const LOG_LINES: u32 = 400;
 
 /// The release whose brokers are read.
 pub(crate) struct ReadRequest<'a> {
     pub(crate) release: &'a Release,
-    pub(crate) observed: &'a ClusterState,
+    pub(crate) state: &'a ClusterState,
     /// The readings that were saved earlier in this outage, or in an earlier one.
     pub(crate) saved: &'a SavedReadings,
     pub(crate) taken: Timestamp,
@@ -74,8 +74,8 @@ pub(super) struct PartialReading {
     pub(super) logs: [String; 2],
 }
 
-pub(super) fn is_current_outage(kept: &SavedReadings, found: &[PartialReading]) -> bool {
-    kept.is_same_outage(found.iter().filter_map(|node| node.reading.as_ref().ok()))
+pub(super) fn is_current_outage(saved: &SavedReadings, found: &[PartialReading]) -> bool {
+    saved.is_same_outage(found.iter().filter_map(|node| node.reading.as_ref().ok()))
 }
 
 /// The logs and the output of the probes, before they are parsed.
@@ -86,7 +86,7 @@ pub struct PodOutput {
     pub logs: [String; 2],
     /// In the order of the pods; `None` for pods that were not probed.
     pub probes: Vec<Option<ProbeOutput>>,
-    /// Reads without a usable answer. For the doctor, `Snapshot::of` adds the failed probes.
+    /// Reads without a usable answer. For the doctor, `Snapshot::new` adds the failed probes.
     pub failed: Vec<FailedRead>,
 }
 
@@ -109,10 +109,10 @@ impl ProbeOutput {
 /// kubectl cannot be started, or the user presses Ctrl-C.
 pub(crate) fn read_nodes(context: &Context, request: &ReadRequest<'_>) -> Result<NodeReadings> {
     let Release { target, names, .. } = request.release;
-    let observed = request.observed;
-    let pods = all_pods(names, observed);
+    let state = request.state;
+    let pods = all_pods(names, state);
     let probes: Vec<Option<CommandSpec>> = pods.iter().map(|pod| probe(target, names, pod)).collect();
-    let logs = logs(target, observed);
+    let logs = logs(target, state);
     let first = logs.len();
     let calls: Vec<CommandSpec> = logs.into_iter().chain(probes.iter().flatten().cloned()).collect();
     let replies =
@@ -124,18 +124,18 @@ pub(crate) fn read_nodes(context: &Context, request: &ReadRequest<'_>) -> Result
         |(probe, pod): (Option<CommandSpec>, &Pod)| Some(ProbeOutput::new(pod, probe.and_then(|_| answers.next())?));
     let probes: Vec<Option<ProbeOutput>> = probes.into_iter().zip(&pods).map(output).collect();
     let unanswered = probes.iter().zip(&pods).filter_map(|(output, pod)| output.as_ref()?.failed_read(pod, false));
-    let failed = logs.first().and_then(|logs| unread::of_logs(logs, &pods, &names.container));
-    let heard = PodOutput {
+    let failed = logs.first().and_then(|logs| unread::logs_failure(logs, &pods, &names.container));
+    let outputs = PodOutput {
         logs: [0, 1].map(|which| logs.get(which).map_or_else(String::new, |r| r.stdout.to_string())),
         failed: unanswered.chain(failed).collect(),
         probes,
     };
-    let mut nodes = understood(names, pods, &heard);
+    let mut nodes = parse_outputs(names, pods, &outputs);
     for node in &mut nodes {
-        node.mark_empty_volume(request.taken, observed);
+        node.mark_empty_volume(request.taken, state);
     }
     use_saved_readings(request, &mut nodes);
-    Ok(NodeReadings::new(request, nodes, heard.failed, Vec::new()))
+    Ok(NodeReadings::new(request, nodes, outputs.failed, Vec::new()))
 }
 
 /// Uses the saved readings of pods that do not exist, so that their volumes need not be read again. This requires a
@@ -146,33 +146,33 @@ fn use_saved_readings(request: &ReadRequest<'_>, nodes: &mut [PartialReading]) {
         let reading = node.reading.as_ref().ok().filter(|_| node.pod.is_running());
         started.zip(reading).is_some_and(|(started, reading)| request.saved.has_waited_since(started, reading))
     });
-    if !has_waited || request.observed.recovery().is_some() {
+    if !has_waited || request.state.recovery().is_some() {
         return;
     }
     for node in nodes.iter_mut().filter(|node| node.pod.state == PodState::Missing && node.reading.is_err()) {
-        let claim = request.observed.claims.iter().find(|claim| claim.metadata.name == node.claim);
+        let claim = request.state.claims.iter().find(|claim| claim.metadata.name == node.claim);
         let created = claim.and_then(|claim| Timestamp::read(&claim.metadata.creation_timestamp));
-        if let Some(saved) = request.saved.of_volume(&node.pod.name, created) {
+        if let Some(saved) = request.saved.for_volume(&node.pod.name, created) {
             node.reading = Ok(saved.clone());
         }
     }
 }
 
 /// Returns the pods that the release should have, in the order of their names. Pods that do not exist are included.
-pub(super) fn all_pods(names: &ResourceNames, observed: &ClusterState) -> Vec<Pod> {
-    let pod = |name: &String| observed.pods.iter().find(|p| p.name == *name).cloned();
+pub(super) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<Pod> {
+    let pod = |name: &String| state.pods.iter().find(|p| p.name == *name).cloned();
     names.pods.iter().map(|name| pod(name).unwrap_or_else(|| Pod::missing(name))).collect()
 }
 
-pub(super) fn understood(names: &ResourceNames, pods: Vec<Pod>, heard: &PodOutput) -> Vec<PartialReading> {
+pub(super) fn parse_outputs(names: &ResourceNames, pods: Vec<Pod>, outputs: &PodOutput) -> Vec<PartialReading> {
     let one = |(n, pod): (usize, Pod)| PartialReading {
-        reading: match heard.probes.get(n) {
+        reading: match outputs.probes.get(n) {
             Some(Some(output)) => NodeReading::parse(&output.text)
                 .map_err(|_| output.failure.reason.clone())
                 .and_then(NodeReading::require_expected_location),
             _ => Err(pod.state.to_string()),
         },
-        logs: [0, 1].map(|which| kubectl::container_lines(&heard.logs[which], &pod.name, &names.container)),
+        logs: [0, 1].map(|which| kubectl::container_lines(&outputs.logs[which], &pod.name, &names.container)),
         claim: names.claims[n].clone(),
         pod,
     };
@@ -180,13 +180,13 @@ pub(super) fn understood(names: &ResourceNames, pods: Vec<Pod>, heard: &PodOutpu
 }
 
 /// Returns the calls that read the logs of the current containers and, if any pod has restarted, of the previous ones.
-fn logs(target: &Target, observed: &ClusterState) -> Vec<CommandSpec> {
-    if observed.pods.is_empty() {
+fn logs(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
+    if state.pods.is_empty() {
         return Vec::new();
     }
-    let restarted = observed.pods.iter().any(|pod| pod.restarts > 0);
-    let previous = restarted.then(|| kubectl::previous_logs(target, Some(LINES)));
-    std::iter::once(kubectl::logs(target, Some(LINES))).chain(previous).collect()
+    let restarted = state.pods.iter().any(|pod| pod.restarts > 0);
+    let previous = restarted.then(|| kubectl::previous_logs(target, Some(LOG_LINES)));
+    std::iter::once(kubectl::logs(target, Some(LOG_LINES))).chain(previous).collect()
 }
 
 /// Returns the call that probes a pod: in the broker's container, or in the start gate that holds the pod back.
@@ -215,9 +215,8 @@ impl PartialReading {
 
     /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to. If the container
     /// runs, it has a volume, even if the claim has an unexpected name.
-    pub(super) fn mark_empty_volume(&mut self, taken: Timestamp, observed: &ClusterState) {
-        let bound =
-            observed.claims.iter().any(|claim| claim.metadata.name == self.claim && claim.status.phase == "Bound");
+    pub(super) fn mark_empty_volume(&mut self, taken: Timestamp, state: &ClusterState) {
+        let bound = state.claims.iter().any(|claim| claim.metadata.name == self.claim && claim.status.phase == "Bound");
         if !bound && self.reading.is_err() && !self.pod.is_running() {
             self.reading = Ok(NodeReading::blank(&self.pod.name, taken));
         }
@@ -230,7 +229,7 @@ impl PartialReading {
     }
 
     pub(super) fn attach_last_run(&mut self) {
-        let last_run = self.logs.iter().find_map(|log| LastRun::of(log)).filter(|_| !self.runs());
+        let last_run = self.logs.iter().find_map(|log| LastRun::from_log(log)).filter(|_| !self.runs());
         // If the container runs and its log does not report the lock, the upgrade may still be in progress.
         let says_locked = self.logs.iter().any(|log| log.contains("previous_upgrade_failed"));
         let is_stale = says_locked || !self.pod.is_running();
@@ -242,19 +241,19 @@ impl PartialReading {
 
     /// Returns when the broker's container started, if the broker has not served clients since.
     fn started(&self) -> Option<Timestamp> {
-        let serves = LastRun::of(&self.logs[0]).is_some();
+        let serves = LastRun::from_log(&self.logs[0]).is_some();
         self.pod.started.as_deref().filter(|_| !serves).and_then(Timestamp::read)
     }
 
-    pub(super) fn into_evidence(self, kept: &SavedReadings) -> NodeEvidence {
+    pub(super) fn into_evidence(self, saved: &SavedReadings) -> NodeEvidence {
         let is_booting = matches!(self.pod.state, PodState::Booting(_));
         let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
         let runs = self.runs();
         let started = self.started().filter(|_| !runs);
         let unread = self.reading.as_ref().err().cloned();
-        let (reading, origin) = kept.select(&self.pod.name, self.reading.ok());
+        let (reading, origin) = saved.select(&self.pod.name, self.reading.ok());
         NodeEvidence {
-            standing: phase.as_ref().map_or_else(|| self.pod.state.to_string(), BootPhase::to_string),
+            state: phase.as_ref().map_or_else(|| self.pod.state.to_string(), BootPhase::to_string),
             runs,
             is_separate_broker: false,
             crashes: matches!(self.pod.state, PodState::Crashed(_)),

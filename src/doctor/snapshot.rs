@@ -36,10 +36,10 @@ const LONGEST_PROBE_DELAY: i64 = 660;
 
 /// The answers of Helm, kubectl and the brokers, from which a snapshot is made.
 pub struct SnapshotInput {
-    pub observed: ClusterState,
-    /// The objects that `observed` was read from.
+    pub state: ClusterState,
+    /// The objects that `state` was read from.
     pub objects: Vec<Value>,
-    pub heard: PodOutput,
+    pub outputs: PodOutput,
     pub now: Timestamp,
 }
 
@@ -92,16 +92,16 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Makes a snapshot from the answers.
-    pub fn of(input: SnapshotInput, profile: &Profile, names: &ResourceNames, local: &SecretStore) -> Self {
-        let SnapshotInput { observed: cluster, objects, heard, now } = input;
+    pub fn new(input: SnapshotInput, profile: &Profile, names: &ResourceNames, local: &SecretStore) -> Self {
+        let SnapshotInput { state: cluster, objects, outputs, now } = input;
         let pods =
             read_nodes::all_pods(names, &cluster).into_iter().map(|pod| with_refusal(pod, &cluster.events)).collect();
-        let readings = read_nodes::understood(names, pods, &heard);
+        let readings = read_nodes::parse_outputs(names, pods, &outputs);
         let saved = cluster.evidence.as_ref().map(SavedReadings::read);
         let saved = saved.filter(|saved| read_nodes::is_current_outage(saved, &readings)).unwrap_or_default();
-        let mut failed_reads = heard.failed;
+        let mut failed_reads = outputs.failed;
         let mut brokers = Vec::new();
-        for (mut reading, output) in readings.into_iter().zip(&heard.probes) {
+        for (mut reading, output) in readings.into_iter().zip(&outputs.probes) {
             reading.mark_empty_volume(now, &cluster);
             reading.attach_last_run();
             let probe = output.as_ref().map(|output| ProbeResult::read(&output.text)).unwrap_or_default();
@@ -231,7 +231,7 @@ impl BrokerSnapshot {
                 .unwrap_or_default(),
             warning: probe_failure::warning(&cluster.events, &pod.metadata).filter(|_| reading.pod.exists()),
             claim_warning: claim.and_then(|claim| probe_failure::warning(&cluster.events, &claim.metadata)),
-            probe_failure: ProbeFailure::of(&cluster.events, &reading.pod.name, &names.container),
+            probe_failure: ProbeFailure::find(&cluster.events, &reading.pod.name, &names.container),
             claim: claim.cloned(),
             pod: reading.pod.clone(),
             evidence: reading.into_evidence(saved),
@@ -320,7 +320,7 @@ impl BrokerSnapshot {
     pub fn cookie(&self) -> Option<String> {
         let running = self.probe.answer.as_ref().and_then(|answer| answer.cookie.as_deref());
         match running.and_then(Fingerprint::from_hex) {
-            Some(print) => Some(print.long()),
+            Some(fingerprint) => Some(fingerprint.long()),
             None => self.evidence.reading.as_ref()?.cookie.clone(),
         }
     }
@@ -371,6 +371,6 @@ fn cookies(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Ve
         return Vec::new();
     }
     let of = |vault: &SecretStore| vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
-    let secret = cluster.secret.as_ref().and_then(of).map(|print| ("mqctl's Secret", print));
-    secret.into_iter().chain(of(local).map(|print| ("the profile", print))).collect()
+    let secret = cluster.secret.as_ref().and_then(of).map(|fingerprint| ("mqctl's Secret", fingerprint));
+    secret.into_iter().chain(of(local).map(|fingerprint| ("the profile", fingerprint))).collect()
 }

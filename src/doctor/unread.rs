@@ -12,7 +12,7 @@ use crate::tools::verdict::FailedRead;
 const END: &str = "@@ end";
 
 /// Returns why the logs cannot be used. Each ready pod has written at least one line, so an empty log is a failed read.
-pub(super) fn of_logs(reply: &CommandOutput, pods: &[Pod], container: &str) -> Option<FailedRead> {
+pub(super) fn logs_failure(reply: &CommandOutput, pods: &[Pod], container: &str) -> Option<FailedRead> {
     const LOGS: &str = "kubectl logs";
     let has_lines = |pod: &Pod| !kubectl::container_lines(&reply.stdout, &pod.name, container).is_empty();
     let silent = pods.iter().find(|pod| pod.state == PodState::Ready && !has_lines(pod));
@@ -26,14 +26,14 @@ pub(super) fn of_logs(reply: &CommandOutput, pods: &[Pod], container: &str) -> O
     // With `--ignore-errors`, kubectl prints the error of a pod among the log lines and exits with 0.
     let error = reply.stdout.lines().find(|line| line.starts_with("error: "));
     Some(match error {
-        Some(line) => FailedRead::from_failure(LOGS, kubectl::failure_in_words(LOGS, line)),
+        Some(line) => FailedRead::from_failure(LOGS, kubectl::from_error_line(LOGS, line)),
         None => FailedRead::from_reply(LOGS, reply),
     })
 }
 
 impl ProbeOutput {
     /// Returns why the broker in a running container did not answer. A broker that is still booting need not answer.
-    pub(super) fn failed_read(&self, pod: &Pod, asked: bool) -> Option<FailedRead> {
+    pub(super) fn failed_read(&self, pod: &Pod, needs_status: bool) -> Option<FailedRead> {
         if !pod.is_running() && pod.state != PodState::HeldBack {
             return None;
         }
@@ -42,28 +42,29 @@ impl ProbeOutput {
             return Some(FailedRead::new(&self.failure.read, "the answer is incomplete"));
         }
         let answered = reading.vm.is_some_and(|vm| vm != VmReport::default());
-        let words = reading.vm_error.unwrap_or_else(|| "the broker did not answer".to_owned());
-        if !must_answer(pod, &words)
-            || (answered && (!asked || ProbeResult::read(&self.text).answer.is_some_and(|answer| answer.is_whole())))
+        let error = reading.vm_error.unwrap_or_else(|| "the broker did not answer".to_owned());
+        if !must_answer(pod, &error)
+            || (answered
+                && (!needs_status || ProbeResult::read(&self.text).answer.is_some_and(|answer| answer.is_whole())))
         {
             return None;
         }
-        Some(silent(pod, &words))
+        Some(silent(pod, &error))
     }
 }
 
 /// Returns whether the broker should have answered. A booting broker need not answer, unless its pod has only IPv6
 /// addresses and Erlang cannot resolve its name.
-pub(crate) fn must_answer(pod: &Pod, words: &str) -> bool {
-    let is_lost = ["nxdomain", "non-existing domain"].iter().any(|word| words.contains(word));
+pub(crate) fn must_answer(pod: &Pod, error: &str) -> bool {
+    let is_lost = ["nxdomain", "non-existing domain"].iter().any(|word| error.contains(word));
     pod.state == PodState::Ready || (pod.is_running() && pod.ipv6_only.is_some() && is_lost)
 }
 
 /// Explains why a broker whose container runs did not answer `rabbitmqctl`.
-pub(crate) fn silent(pod: &Pod, words: &str) -> FailedRead {
+pub(crate) fn silent(pod: &Pod, error: &str) -> FailedRead {
     let read = format!("kubectl exec {}", pod.name);
-    let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, words) };
-    let reason = format!("{words}; the pod has IPv6 addresses only ({address}), and Erlang looks for IPv4 by default");
+    let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, error) };
+    let reason = format!("{error}; the pod has IPv6 addresses only ({address}), and Erlang looks for IPv4 by default");
     let arguments = "`-proto_dist inet6_tcp -kernel inetrc FILE`, where FILE contains `{inet6, true}.`";
     FailedRead::new(read, reason).hint(format!("start the broker and `rabbitmqctl` with {arguments}"))
 }

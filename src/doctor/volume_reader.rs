@@ -25,7 +25,7 @@ pub(crate) fn read_unread_volumes(
     let mut nodes = readings.nodes.clone();
     let (mut unread, mut helpers) = (Vec::new(), Vec::new());
     for (n, node) in nodes.iter_mut().enumerate().filter(|(_, node)| node.reading.is_err() && !node.runs()) {
-        match request.observed.node_for_helper_pod(&node.pod.name, &node.claim) {
+        match request.state.node_for_helper_pod(&node.pod.name, &node.claim) {
             Ok(machine) => {
                 helpers.push(helper_pod(request, n, machine));
                 unread.push(node);
@@ -36,7 +36,7 @@ pub(crate) fn read_unread_volumes(
     let mut readers = Vec::new();
     if !unread.is_empty() {
         let pods: Vec<&str> = unread.iter().map(|node| node.pod.name.as_str()).collect();
-        let plan = read_volumes(request.release, request.observed, &pods, &helpers);
+        let plan = read_volumes(request.release, request.state, &pods, &helpers);
         let outputs = context.run_reading_plan(&plan, is_optional)?;
         let skipped = if context.globals.dry_run {
             "--dry-run does not read its volume"
@@ -56,10 +56,10 @@ pub(crate) fn read_unread_volumes(
 
 /// Returns the manifest of the helper pod that reads the volume of the n-th broker.
 fn helper_pod(request: &ReadRequest<'_>, n: usize, machine: Option<&str>) -> Value {
-    let ReadRequest { release, observed, .. } = *request;
+    let ReadRequest { release, state, .. } = *request;
     let Release { profile, target, names } = release;
     // The image that has booted on the volumes is used only if the StatefulSet does not name one.
-    let tag = observed.volume_image().unwrap_or(&profile.image.tag);
+    let tag = state.volume_image().unwrap_or(&profile.image.tag);
     let helper = HelperPod {
         name: &names.volume_readers[n],
         release: &target.release,
@@ -67,9 +67,9 @@ fn helper_pod(request: &ReadRequest<'_>, n: usize, machine: Option<&str>) -> Val
         machine,
         volume: &names.volume,
         broker: &names.container,
-        set: observed.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest),
+        set: state.stateful_set.as_ref().map_or(&Value::Null, |set| &set.manifest),
         image: &format!("{}:{tag}", profile.image.repository),
-        user: (!observed.assigns_users).then_some(names.user),
+        user: (!state.assigns_users).then_some(names.user),
         script: script(&names.pods[n], names),
         writes: false,
         seconds: 50,

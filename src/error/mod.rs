@@ -21,8 +21,8 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub fn new(outcome: ExitCode, text: impl Into<String>) -> Self {
-        Self { exit_code: outcome, message: text.into(), hints: Vec::new(), code: None, unchanged: false }
+    pub fn new(exit_code: ExitCode, text: impl Into<String>) -> Self {
+        Self { exit_code, message: text.into(), hints: Vec::new(), code: None, unchanged: false }
     }
 
     /// Returns an error that occurred before mqctl changed anything.

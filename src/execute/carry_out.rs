@@ -92,7 +92,7 @@ impl Context {
             ));
         }
         let lock = ReleaseLease::new(self, plan);
-        lock.take()?;
+        lock.acquire()?;
         let progress =
             Progress::new(self.interactivity == Interactivity::Interactive && !self.globals.quiet, self.globals.quiet);
         let run = Execution {
@@ -102,7 +102,7 @@ impl Context {
             progress: &progress,
             lock: &lock,
             report: ExecutionReport::default(),
-            instead: None,
+            done_message: None,
         };
         let report = lock.with_renewal(|| run::execute(run));
         lock.release();

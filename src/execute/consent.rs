@@ -26,8 +26,8 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<()> {
     }
 }
 
-fn confirm_changes(person: Interactivity, plan: &Plan) -> Result<()> {
-    if person == Interactivity::NonInteractive {
+fn confirm_changes(interactivity: Interactivity, plan: &Plan) -> Result<()> {
+    if interactivity == Interactivity::NonInteractive {
         let text = format!("{} needs confirmation, but mqctl runs non-interactively", plan.verb);
         return Err(Failure::before_changes(ExitCode::Usage, text)
             .hint("check the plan with --dry-run, then confirm with --yes")
@@ -42,7 +42,7 @@ fn confirm_changes(person: Interactivity, plan: &Plan) -> Result<()> {
 
 /// Requires the release's name for a plan that deletes data. If the profile is protected, the user must type the name
 /// at a terminal, and `--confirm` is not enough.
-fn confirm_by_name(person: Interactivity, plan: &Plan, confirm: Option<&str>) -> Result<()> {
+fn confirm_by_name(interactivity: Interactivity, plan: &Plan, confirm: Option<&str>) -> Result<()> {
     let release = &plan.target.release;
     let refuse = |text: String, hint: String| {
         Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).code(ErrorCode::Consent).into())
@@ -53,7 +53,7 @@ fn confirm_by_name(person: Interactivity, plan: &Plan, confirm: Option<&str>) ->
             format!("mqctl {} … --confirm {release}", plan.verb),
         ),
         Some(_) if !plan.protected => Ok(()),
-        _ if person == Interactivity::Interactive => read_release_name(release),
+        _ if interactivity == Interactivity::Interactive => read_release_name(release),
         Some(_) => refuse(
             format!("`{release}` is protected: to delete its data, type its name at a terminal"),
             "or remove `protected: true` from the profile".to_owned(),

@@ -21,14 +21,14 @@ use crate::tools::units::{named, show_messages, show_queues};
 
 /// The address of a release for clients outside the cluster, and whether mqctl could connect to it.
 pub(crate) struct ReachableAddress {
-    pub(crate) way: ExternalAddress,
+    pub(crate) address: ExternalAddress,
     pub(crate) username: String,
     pub(crate) answers: bool,
 }
 
 impl Display for ReachableAddress {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "external address: {}", self.way.urls(&self.username).join("   "))
+        write!(f, "external address: {}", self.address.urls(&self.username).join("   "))
     }
 }
 
@@ -190,7 +190,7 @@ impl ExecutionReport {
             "done": self.done, "failed": failed, "notReached": self.not_reached,
         });
         if let Some(exposed) = &self.exposed {
-            report["exposed"] = exposed.way.to_json(&exposed.username);
+            report["exposed"] = exposed.address.to_json(&exposed.username);
             report["exposed"]["answers"] = json!(exposed.answers);
         }
         if let Some(counted) = self.counted.to_json() {
@@ -212,7 +212,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) lock: &'a ReleaseLease<'a>,
     pub(crate) report: ExecutionReport,
     /// Replaces the completion message of the current step if the step could not do everything that was planned.
-    pub(crate) instead: Option<String>,
+    pub(crate) done_message: Option<String>,
 }
 
 impl Execution<'_> {

@@ -29,10 +29,10 @@ const FIRST_ANSWER: Duration = Duration::from_secs(15);
 /// # Errors
 /// The Service has no address within the time limit (exit 75), the user presses Ctrl-C, or the API server stays
 /// unreachable.
-pub(crate) fn find_reachable_address(run: &Execution<'_>, reach: &AddressCheck) -> Result<ReachableAddress> {
-    let way = wait_for_address(run, reach)?;
-    let answers = try_connect(run, &way, reach.timeout)?;
-    Ok(ReachableAddress { way, username: reach.username.clone(), answers })
+pub(crate) fn find_reachable_address(run: &Execution<'_>, check: &AddressCheck) -> Result<ReachableAddress> {
+    let address = wait_for_address(run, check)?;
+    let answers = try_connect(run, &address, check.timeout)?;
+    Ok(ReachableAddress { address, username: check.username.clone(), answers })
 }
 
 /// Reads the Service once, and its address if it has one. Also reads the pods, because clients reach a NodePort Service
@@ -52,46 +52,46 @@ fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(Service, O
     }
     nodes.dedup();
     let live = services.first().map(objects::read).transpose()?.unwrap_or_default();
-    let way = ExternalAddress::from_service(&live, &nodes);
-    Ok(Some((live, way)))
+    let address = ExternalAddress::from_service(&live, &nodes);
+    Ok(Some((live, address)))
 }
 
-fn wait_for_address(run: &Execution<'_>, reach: &AddressCheck) -> Result<ExternalAddress> {
+fn wait_for_address(run: &Execution<'_>, check: &AddressCheck) -> Result<ExternalAddress> {
     let mut last = None;
-    wait::poll(run, reach.timeout, || {
-        let Some(seen) = read_service(run, &reach.service)? else { return Ok(None) };
+    wait::poll(run, check.timeout, || {
+        let Some(seen) = read_service(run, &check.service)? else { return Ok(None) };
         let found = seen.1.is_some();
         last = Some(seen);
         Ok(Some(found))
     })?;
     match last {
-        Some((_, Some(way))) => Ok(way),
-        Some((live, None)) => Err(no_address(run, reach, &live)?),
+        Some((_, Some(address))) => Ok(address),
+        Some((live, None)) => Err(no_address(run, check, &live)?),
         None => Err(anyhow!("mqctl could not read the Service")),
     }
 }
 
 /// Returns the error for a Service without an address. The newest event of the Service gives the reason. If a
 /// LoadBalancer Service has no event, the cluster has no controller for it.
-fn no_address(run: &Execution<'_>, reach: &AddressCheck, live: &Service) -> Result<anyhow::Error> {
+fn no_address(run: &Execution<'_>, check: &AddressCheck, live: &Service) -> Result<anyhow::Error> {
     let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
     let reason = match events::newest_message(&objects::read_all(&reply)?, &live.metadata.uid) {
         Some(message) => message,
         None if live.service_type() == "NodePort" => "no broker runs on any node".to_owned(),
         None => "the cluster has no load balancer; kind, k3d and bare metal need one to be installed".to_owned(),
     };
-    let text = format!("`{}` has no address after {}: {reason}", reach.service, format_duration(reach.timeout));
+    let text = format!("`{}` has no address after {}: {reason}", check.service, format_duration(check.timeout));
     let hint = match live.service_type() {
-        "NodePort" => format!("mqctl doctor {}", reach.profile),
-        _ => format!("mqctl expose {} --type NodePort   # needs no load balancer", reach.profile),
+        "NodePort" => format!("mqctl doctor {}", check.profile),
+        _ => format!("mqctl expose {} --type NodePort   # needs no load balancer", check.profile),
     };
     Ok(Failure::new(ExitCode::TimedOut, text).hint(hint).hint("run the same command again to wait longer").into())
 }
 
 /// Returns whether a broker answers at the address. If none does, that is only a warning, because a firewall may block
 /// this computer and not the clients.
-fn try_connect(run: &Execution<'_>, way: &ExternalAddress, limit: Duration) -> Result<bool> {
-    let (host, port, speaks_amqp) = way.test_address();
+fn try_connect(run: &Execution<'_>, address: &ExternalAddress, limit: Duration) -> Result<bool> {
+    let (host, port, speaks_amqp) = address.test_address();
     let mut refused = String::new();
     let answered = wait::poll(run, limit.min(FIRST_ANSWER), || {
         let greeted = network::check_listener(host, port, speaks_amqp);

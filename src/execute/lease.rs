@@ -49,8 +49,8 @@ pub(crate) struct ReleaseLease<'a> {
 
 /// Whether this process holds the Lease.
 enum LeaseState {
-    NotYet,
-    Mine {
+    NotAcquired,
+    Held {
         lease: Box<Lease>,
         /// When this process last acquired or renewed the Lease, by its own clock.
         written: Instant,
@@ -67,11 +67,12 @@ impl<'a> ReleaseLease<'a> {
             target,
             name,
             request,
-            state: Mutex::new(LeaseState::NotYet),
+            state: Mutex::new(LeaseState::NotAcquired),
             additional,
         };
         let additional = request.and_then(|request| request.additional.as_ref());
-        let additional = additional.map(|it| Box::new(new(&it.target, it.lease.as_str(), Some(&it.claim), None)));
+        let additional =
+            additional.map(|other| Box::new(new(&other.target, other.lease.as_str(), Some(&other.claim), None)));
         new(&plan.target, &plan.names.lease, request, additional)
     }
 
@@ -80,13 +81,13 @@ impl<'a> ReleaseLease<'a> {
     ///
     /// # Errors
     /// Another mqctl process holds a Lease that the plan needs (exit 75). This process then holds none.
-    pub(crate) fn take(&self) -> Result<()> {
-        let Some(additional) = &self.additional else { return self.take_own(self.plan.creates_secret_first()) };
-        additional.take_own(false)?;
-        self.take_own(self.plan.creates_secret_first()).inspect_err(|_| additional.release())
+    pub(crate) fn acquire(&self) -> Result<()> {
+        let Some(additional) = &self.additional else { return self.acquire_own(self.plan.creates_secret_first()) };
+        additional.acquire_own(false)?;
+        self.acquire_own(self.plan.creates_secret_first()).inspect_err(|_| additional.release())
     }
 
-    fn take_own(&self, by_a_step: bool) -> Result<()> {
+    fn acquire_own(&self, by_a_step: bool) -> Result<()> {
         let Some(request) = self.request else { return Ok(()) };
         match &request.from {
             Some(lease) => self.replace(request, lease),
@@ -103,34 +104,34 @@ impl<'a> ReleaseLease<'a> {
     /// Another mqctl process holds the Lease (exit 75), or kubectl reports another error.
     pub(crate) fn create(&self, with_namespace: bool, secret: &[StdinPart], vault: &SecretStore) -> Result<bool> {
         let target = self.target;
-        let object = self.lease().is_none().then(|| self.mine().manifest(target, self.name));
-        let asked = object.is_some();
+        let object = self.lease().is_none().then(|| self.own_lease().manifest(target, self.name));
+        let creates_lease = object.is_some();
         let namespace = with_namespace.then(|| kubectl::namespace(target));
         let reply = self.context.tools.run(&lease::create_with(target, namespace, object, secret), vault)?;
-        let made = kubectl::items(&reply);
-        let of_kind = |kind: &str| made.iter().find(|object| objects::kind(object) == kind);
+        let created = kubectl::items(&reply);
+        let of_kind = |kind: &str| created.iter().find(|object| objects::kind(object) == kind);
         if let Some(object) = of_kind("Lease") {
             self.hold(objects::read(object)?);
-        } else if asked && already_exists(&reply, "leases") {
-            return Err(self.outrun());
+        } else if creates_lease && already_exists(&reply, "leases") {
+            return Err(self.lost_race_error());
         }
-        refuse_others(&reply)?;
+        require_created(&reply)?;
         Ok(of_kind("Secret").is_some())
     }
 
     /// Takes over the Lease of a dead process or, for `mqctl unlock`, of a process that may still run.
-    fn replace(&self, request: &LeaseRequest, left: &Lease) -> Result<()> {
+    fn replace(&self, request: &LeaseRequest, previous: &Lease) -> Result<()> {
         let target = self.target;
-        let resource_version = self.version_of(left)?;
-        let mine = Lease { resource_version, ..self.mine() };
-        let call = lease::replace(target, &mine.manifest(target, self.name));
+        let resource_version = self.version_of(previous)?;
+        let own_lease = Lease { resource_version, ..self.own_lease() };
+        let call = lease::replace(target, &own_lease.manifest(target, self.name));
         let reply = self.context.tools.run(&call, &SecretStore::default())?;
         if let (true, Some(object)) = (reply.success(), kubectl::items(&reply).first()) {
-            output::print_status(&format!("took over the lock of {left}"));
+            output::print_status(&format!("took over the lock of {previous}"));
             self.hold(objects::read(object)?);
             return Ok(());
         }
-        if !is_another(&reply) {
+        if !is_conflict(&reply) {
             return Err(kubectl::from_output("kubectl replace", &reply).into());
         }
         let text = format!("another mqctl process has meanwhile locked `{}`", target.release);
@@ -140,13 +141,13 @@ impl<'a> ReleaseLease<'a> {
 
     /// Returns the resource version that the replacement must name. A live holder may have renewed the Lease while the
     /// user confirmed `mqctl unlock`. The new version is used only if the holder is still the same.
-    fn version_of(&self, left: &Lease) -> Result<String> {
-        let now = if left.is_expired { None } else { read_lease(self.context, self.target, self.name)? };
-        let same = now.filter(|now| (&now.holder, &now.acquired) == (&left.holder, &left.acquired));
-        Ok(same.unwrap_or_else(|| left.clone()).resource_version)
+    fn version_of(&self, previous: &Lease) -> Result<String> {
+        let now = if previous.is_expired { None } else { read_lease(self.context, self.target, self.name)? };
+        let same = now.filter(|now| (&now.holder, &now.acquired) == (&previous.holder, &previous.acquired));
+        Ok(same.unwrap_or_else(|| previous.clone()).resource_version)
     }
 
-    fn mine(&self) -> Lease {
+    fn own_lease(&self) -> Lease {
         let process = machine::current_process();
         let holder = format!("{} pid {} {}", self.context.user(), process.pid, self.plan.verb);
         Lease::new(holder, process, self.now())
@@ -163,7 +164,7 @@ impl<'a> ReleaseLease<'a> {
 
     /// Returns the error that names the process which acquired the Lease first. If that process has released the Lease
     /// since, its name is not known.
-    fn outrun(&self) -> anyhow::Error {
+    fn lost_race_error(&self) -> anyhow::Error {
         let (target, profile) = (self.target, self.profile());
         match read_lease(self.context, target, self.name) {
             Ok(Some(lease)) => lease.held_error(&target.release, profile).into(),
@@ -178,11 +179,11 @@ impl<'a> ReleaseLease<'a> {
 
 /// Removes the Lease of a dead process if the plan changes nothing. Otherwise the plan takes the Lease over.
 pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
-    let left = plan.lease.as_ref().and_then(|claim| claim.from.as_ref()).filter(|lease| lease.is_expired);
-    let Some(left) = left.filter(|_| !plan.changes()) else { return };
-    let reply = context.tools.run(&lease::remove(&plan.target, &plan.names.lease, left), &SecretStore::default());
+    let previous = plan.lease.as_ref().and_then(|claim| claim.from.as_ref()).filter(|lease| lease.is_expired);
+    let Some(previous) = previous.filter(|_| !plan.changes()) else { return };
+    let reply = context.tools.run(&lease::remove(&plan.target, &plan.names.lease, previous), &SecretStore::default());
     if reply.is_ok_and(|reply| reply.success()) {
-        output::print_status(&format!("removed the lock of {left}: that process has ended"));
+        output::print_status(&format!("removed the lock of {previous}: that process has ended"));
     }
 }
 
@@ -210,12 +211,12 @@ impl ReleaseLease<'_> {
     }
 
     fn renew(&self) {
-        let Some(mine) = self.lease() else { return };
-        let call = lease::renew(self.target, self.name, &mine, &self.now());
+        let Some(own_lease) = self.lease() else { return };
+        let call = lease::renew(self.target, self.name, &own_lease, &self.now());
         let Ok(reply) = self.context.tools.run(&call, &SecretStore::default()) else { return };
         match objects::read_all(&reply).unwrap_or_default().pop().filter(|_| reply.success()) {
             Some(renewed) => self.hold(renewed),
-            None if is_another(&reply) => self.set(LeaseState::Lost),
+            None if is_conflict(&reply) => self.set(LeaseState::Lost),
             // The API server may be unreachable for a moment. This process still holds the Lease.
             None => {}
         }
@@ -226,13 +227,13 @@ impl ReleaseLease<'_> {
     /// # Errors
     /// The Lease was removed by `mqctl unlock`, taken over, or not renewed for too long (exit 75).
     pub(crate) fn require_held(&self) -> Result<()> {
-        self.both().try_for_each(Self::not_lost)
+        self.both().try_for_each(Self::require_own_held)
     }
 
-    fn not_lost(&self) -> Result<()> {
+    fn require_own_held(&self) -> Result<()> {
         let lost = self.state.lock().is_ok_and(|state| match &*state {
-            LeaseState::NotYet => false,
-            LeaseState::Mine { written, .. } => written.elapsed() > LEASE_DURATION,
+            LeaseState::NotAcquired => false,
+            LeaseState::Held { written, .. } => written.elapsed() > LEASE_DURATION,
             LeaseState::Lost => true,
         });
         if !lost {
@@ -252,9 +253,9 @@ impl ReleaseLease<'_> {
     }
 
     fn remove(&self) {
-        let Some(mine) = self.lease() else { return };
-        let reply = self.context.tools.run(&lease::remove(self.target, self.name, &mine), &SecretStore::default());
-        if !reply.is_ok_and(|reply| reply.success() || is_another(&reply)) {
+        let Some(own_lease) = self.lease() else { return };
+        let reply = self.context.tools.run(&lease::remove(self.target, self.name, &own_lease), &SecretStore::default());
+        if !reply.is_ok_and(|reply| reply.success() || is_conflict(&reply)) {
             let (name, profile) = (self.name, self.profile());
             output::print_status(&format!("warning: cannot delete the Lease {name}; run mqctl unlock {profile}"));
         }
@@ -262,14 +263,14 @@ impl ReleaseLease<'_> {
 
     fn lease(&self) -> Option<Lease> {
         match &*self.state.lock().ok()? {
-            LeaseState::Mine { lease, .. } => Some(Lease::clone(lease)),
-            LeaseState::NotYet | LeaseState::Lost => None,
+            LeaseState::Held { lease, .. } => Some(Lease::clone(lease)),
+            LeaseState::NotAcquired | LeaseState::Lost => None,
         }
     }
 
     #[expect(clippy::disallowed_methods, reason = "door: our own clock says how long it was not renewed")]
     fn hold(&self, lease: Lease) {
-        self.set(LeaseState::Mine { lease: Box::new(lease), written: Instant::now() });
+        self.set(LeaseState::Held { lease: Box::new(lease), written: Instant::now() });
     }
 
     fn set(&self, new: LeaseState) {
@@ -290,15 +291,15 @@ pub(crate) fn fetch_when_free(
     query: &StateQuery<'_>,
     observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
 ) -> Result<ClusterState> {
-    let mut silent = None;
+    let mut expired_version = None;
     loop {
-        let mut observed = observe(&context.tools, query)?;
-        let Some(lease) = &mut observed.lease else { return Ok(observed) };
-        lease.is_expired |= silent.as_ref() == Some(&lease.resource_version);
+        let mut state = observe(&context.tools, query)?;
+        let Some(lease) = &mut state.lease else { return Ok(state) };
+        lease.is_expired |= expired_version.as_ref() == Some(&lease.resource_version);
         if lease.is_expired || context.globals.dry_run {
-            return Ok(observed);
+            return Ok(state);
         }
-        silent = watch(context, query.release, lease)?;
+        expired_version = watch(context, query.release, lease)?;
     }
 }
 
@@ -338,14 +339,14 @@ fn already_exists(reply: &CommandOutput, kind: &str) -> bool {
 }
 
 /// Returns whether the API server refused a call because the Lease is gone or is not the expected one.
-fn is_another(reply: &CommandOutput) -> bool {
+fn is_conflict(reply: &CommandOutput) -> bool {
     let error = reply.stderr.to_lowercase();
     let words = ["not found", "notfound", "conflict", "has been modified", "precondition", "request is invalid"];
     !reply.success() && words.iter().any(|word| error.contains(word))
 }
 
 /// Returns the error if kubectl could not create an object. Objects that exist already are no error.
-fn refuse_others(reply: &CommandOutput) -> Result<()> {
+fn require_created(reply: &CommandOutput) -> Result<()> {
     let harmless = |line: &str| line.contains("already exists") || line.starts_with("Warning:");
     let mut lines = reply.stderr.lines().skip_while(|line| line.trim().is_empty() || harmless(line));
     let first = lines.next();

@@ -21,11 +21,11 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
     let reply = run.run(&queues::question(&run.plan.target, pod))?;
     run.report.counted.before = queues::read(&reply);
-    let words = match &run.report.counted.before {
+    let text = match &run.report.counted.before {
         Some(queues) => format!("{}, {}", show_queues(queues.queues.len()), show_messages(queues.messages)),
         None => format!("{pod} did not report its queues"),
     };
-    run.progress.message(&words);
+    run.progress.message(&text);
     Ok(())
 }
 
@@ -35,27 +35,27 @@ pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
 /// Queues still have no leader at the time limit. The error names them.
 pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()> {
     let question = queues::question(&run.plan.target, pod);
-    let mut seen = QueueOverview::default();
-    let led = wait::poll(run, LIMIT.min(run.plan.timeout), || {
+    let mut overview = QueueOverview::default();
+    let has_leaders = wait::poll(run, LIMIT.min(run.plan.timeout), || {
         let reply = run.run(&question)?;
         let Some(answer) = queues::read(&reply) else { return Ok(Some(false)) };
-        seen = answer;
-        Ok(Some(seen.leaderless.is_empty()))
+        overview = answer;
+        Ok(Some(overview.leaderless.is_empty()))
     })?;
-    if !led {
-        return Err(leaderless(pod, &seen).into());
+    if !has_leaders {
+        return Err(leaderless(pod, &overview).into());
     }
     let before =
         run.report.counted.before.as_ref().map(|before| format!("; before: {}", show_messages(before.messages)));
-    let (queues, messages) = (show_queues(seen.queues.len()), show_messages(seen.messages));
+    let (queues, messages) = (show_queues(overview.queues.len()), show_messages(overview.messages));
     run.progress.message(&format!("{queues}, each with a leader, {messages}{}", before.unwrap_or_default()));
     run.report.counted.agreed = run.plan.impact() == Impact::Destructive;
-    run.report.counted.after = Some(seen);
+    run.report.counted.after = Some(overview);
     Ok(())
 }
 
-fn leaderless(pod: &str, seen: &QueueOverview) -> Failure {
-    let leaderless: Vec<&String> = seen.leaderless.iter().collect();
+fn leaderless(pod: &str, overview: &QueueOverview) -> Failure {
+    let leaderless: Vec<&String> = overview.leaderless.iter().collect();
     let text = if leaderless.is_empty() {
         format!("`{pod}` did not report its queues")
     } else {

@@ -35,7 +35,7 @@ pub(super) fn read(run: &mut Execution<'_>, create: &CommandSpec, helpers: &[Str
     delete_helper_pods(context, target, helpers)?;
     run.report.volumes = read?;
     let count = run.report.volumes.iter().filter(|volume| volume.is_ok()).count();
-    run.instead = Some(format!("{count} of {} volumes read", helpers.len()));
+    run.done_message = Some(format!("{count} of {} volumes read", helpers.len()));
     Ok(())
 }
 

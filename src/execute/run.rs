@@ -21,7 +21,7 @@ use crate::tools::secrets_file;
 /// # Errors
 /// The first file that cannot be written, with a hint that names an alternative.
 pub(crate) fn require_writable(plan: &Plan) -> Result<()> {
-    for (path, hint) in plan.steps.iter().flat_map(|step| &step.actions).filter_map(written) {
+    for (path, hint) in plan.steps.iter().flat_map(|step| &step.actions).filter_map(file_to_write) {
         if let Err(error) = atomic_file::require_writable(path) {
             return Err(Failure::before_changes(ExitCode::Failed, format!("{error:#}")).hint(hint).into());
         }
@@ -30,7 +30,7 @@ pub(crate) fn require_writable(plan: &Plan) -> Result<()> {
 }
 
 /// Returns the file that the action must write, and the hint for the error if it cannot be written.
-fn written(action: &Action) -> Option<(&Path, &'static str)> {
+fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
     match action {
         Action::ReplaceSecrets { file, .. }
         | Action::ActivateNextSecret { file: Some(file), .. }
@@ -53,7 +53,7 @@ pub(crate) fn execute(mut run: Execution<'_>) -> ExecutionReport {
         match run_step(&mut run, step) {
             Ok(()) => {
                 let seconds = begun.elapsed().as_secs_f64();
-                let done = run.instead.take().unwrap_or_else(|| step.done.clone());
+                let done = run.done_message.take().unwrap_or_else(|| step.done.clone());
                 run.progress.finish_step(&done, seconds);
                 run.report.done.push(CompletedStep { title: done, seconds: (seconds * 10.0).round() / 10.0 });
             }
@@ -81,7 +81,7 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
             }
             // The profile may be in a read-only checkout. The Secret in the cluster contains all credentials.
             if let Err(error) = secrets_file::write_secrets(file, run.vault, write) {
-                run.instead = Some(format!("{error:#}; the credentials are only in the Secret in the cluster"));
+                run.done_message = Some(format!("{error:#}; the credentials are only in the Secret in the cluster"));
             }
         }
         Action::CreateSecret { with_namespace, secret, generate } => {
@@ -108,10 +108,10 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
         Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod)?,
         Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
-        Action::CheckTransfer(it) => transfer::check(run, it)?,
+        Action::CheckTransfer(check) => transfer::check(run, check)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
-        Action::WaitForAddress(reach) => {
-            run.report.exposed = Some(external_address::find_reachable_address(run, reach)?);
+        Action::WaitForAddress(check) => {
+            run.report.exposed = Some(external_address::find_reachable_address(run, check)?);
         }
     }
     Ok(())

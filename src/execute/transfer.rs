@@ -18,8 +18,8 @@ use crate::tools::units::{format_duration, named, show_clients, show_messages, s
 const ELECTION: Duration = Duration::from_secs(60);
 
 fn totals(old: &ClusterInventory, new: Option<&ClusterInventory>) -> BothTotals {
-    let of = |all: &ClusterInventory| Totals { queues: all.queues.len(), messages: all.messages() };
-    BothTotals { old: of(old), new: new.map(of).unwrap_or_default() }
+    let for_cluster = |all: &ClusterInventory| Totals { queues: all.queues.len(), messages: all.messages() };
+    BothTotals { old: for_cluster(old), new: new.map(for_cluster).unwrap_or_default() }
 }
 
 /// Runs the check of the current stage.
@@ -27,78 +27,78 @@ fn totals(old: &ClusterInventory, new: Option<&ClusterInventory>) -> BothTotals 
 /// # Errors
 /// A cluster does not answer, the time limit expires, clients are still connected, or something is left in the old
 /// cluster or missing in the new one.
-pub(super) fn check(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
-    match it.stage {
-        TransferStage::Count { both } => count(run, it, both),
-        TransferStage::Empty => until_empty(run, it),
-        TransferStage::Compare => compare(run, it),
-        TransferStage::NoClients => require_no_clients(run, it),
-        TransferStage::ReadyToRetire => require_ready_to_retire(run, it),
+pub(super) fn check(run: &mut Execution<'_>, check: &TransferCheck) -> Result<()> {
+    match check.stage {
+        TransferStage::Count { both } => count(run, check, both),
+        TransferStage::Empty => until_empty(run, check),
+        TransferStage::Compare => compare(run, check),
+        TransferStage::NoClients => require_no_clients(run, check),
+        TransferStage::ReadyToRetire => require_ready_to_retire(run, check),
     }
 }
 
-fn read_inventory(run: &Execution<'_>, side: &ClusterEndpoint) -> Result<Option<ClusterInventory>> {
-    Ok(inventory::read(&run.run(&inventory::question(&side.target, &side.pod))?))
+fn read_inventory(run: &Execution<'_>, cluster: &ClusterEndpoint) -> Result<Option<ClusterInventory>> {
+    Ok(inventory::read(&run.run(&inventory::question(&cluster.target, &cluster.pod))?))
 }
 
 /// Asks a cluster until the leader of every queue has reported its messages and every broker its clients.
-fn complete_inventory(run: &Execution<'_>, side: &ClusterEndpoint) -> Result<ClusterInventory> {
+fn complete_inventory(run: &Execution<'_>, cluster: &ClusterEndpoint) -> Result<ClusterInventory> {
     let mut last = None;
     let is_complete = wait::poll(run, ELECTION.min(run.plan.timeout), || {
-        last = read_inventory(run, side)?;
+        last = read_inventory(run, cluster)?;
         let is_complete = |all: &ClusterInventory| all.unresponsive_queues().is_empty() && all.clients.is_some();
         Ok(Some(last.as_ref().is_some_and(is_complete)))
     })?;
     match last {
         Some(inventory) if is_complete => Ok(inventory),
-        last => Err(silent(side, last.as_ref()).into()),
+        last => Err(silent(cluster, last.as_ref()).into()),
     }
 }
 
-pub(crate) fn silent(side: &ClusterEndpoint, inventory: Option<&ClusterInventory>) -> Failure {
+pub(crate) fn silent(cluster: &ClusterEndpoint, inventory: Option<&ClusterInventory>) -> Failure {
     let queues = inventory.map(ClusterInventory::unresponsive_queues).unwrap_or_default();
     let text = match inventory {
-        None => format!("`{}` did not report its queues", side.pod),
-        Some(_) if queues.is_empty() => format!("a broker of `{}` did not report its clients", side.name),
+        None => format!("`{}` did not report its queues", cluster.pod),
+        Some(_) if queues.is_empty() => format!("a broker of `{}` did not report its clients", cluster.name),
         Some(_) => {
             let count = show_queues(queues.len());
-            format!("no broker reported the messages in {count} of `{}`: {}", side.name, named(&queues))
+            format!("no broker reported the messages in {count} of `{}`: {}", cluster.name, named(&queues))
         }
     };
-    Failure::new(ExitCode::TimedOut, text).hint(format!("mqctl doctor {}", side.name))
+    Failure::new(ExitCode::TimedOut, text).hint(format!("mqctl doctor {}", cluster.name))
 }
 
 /// Counts both clusters before the transfer. Asks the new cluster first, so that messages that move between the two
 /// requests are not counted twice.
-fn count(run: &mut Execution<'_>, it: &TransferCheck, both: bool) -> Result<()> {
-    let new = if both { Some(complete_inventory(run, &it.new)?) } else { None };
-    let old = complete_inventory(run, &it.old)?;
+fn count(run: &mut Execution<'_>, check: &TransferCheck, both: bool) -> Result<()> {
+    let new = if both { Some(complete_inventory(run, &check.new)?) } else { None };
+    let old = complete_inventory(run, &check.old)?;
     let before = totals(&old, new.as_ref());
     let is_moving = new.as_ref().is_some_and(|new| !new.shovels.is_empty());
     let certain = before.new.messages + if is_moving { old.ready() } else { old.messages() };
-    run.progress.message(&format!("before: {}", describe(it, before)));
-    let served = is_served(&old) || new.as_ref().is_some_and(is_served);
+    run.progress.message(&format!("before: {}", describe(check, before)));
+    let served = has_clients(&old) || new.as_ref().is_some_and(has_clients);
     run.report.moved = TransferResult { before: Some(before), certain, served, ..TransferResult::default() };
     Ok(())
 }
 
-fn is_served(inventory: &ClusterInventory) -> bool {
+fn has_clients(inventory: &ClusterInventory) -> bool {
     inventory.clients.as_ref().is_none_or(|clients| !clients.is_empty())
 }
 
-fn describe(it: &TransferCheck, BothTotals { old, new }: BothTotals) -> String {
-    let of = |side: &ClusterEndpoint, all: Totals| {
-        format!("{} has {} with {}", side.name, show_queues(all.queues), show_messages(all.messages))
+fn describe(check: &TransferCheck, BothTotals { old, new }: BothTotals) -> String {
+    let for_cluster = |cluster: &ClusterEndpoint, all: Totals| {
+        format!("{} has {} with {}", cluster.name, show_queues(all.queues), show_messages(all.messages))
     };
-    format!("{}, {}", of(&it.old, old), of(&it.new, new))
+    format!("{}, {}", for_cluster(&check.old, old), for_cluster(&check.new, new))
 }
 
-fn until_empty(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
+fn until_empty(run: &mut Execution<'_>, check: &TransferCheck) -> Result<()> {
     let limit = run.plan.timeout;
     let all = run.report.moved.before.map_or(0, |before| before.old.messages);
     let (mut last_count, mut last) = (None, None);
     let is_empty = wait::poll(run, limit, || {
-        let Some(inventory) = read_inventory(run, &it.old)? else { return Ok(Some(false)) };
+        let Some(inventory) = read_inventory(run, &check.old)? else { return Ok(Some(false)) };
         let left = inventory.messages();
         if last_count.replace(left) != Some(left) {
             run.progress.message(&format!("{} of {all} left", show_messages(left)));
@@ -107,32 +107,32 @@ fn until_empty(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
         last = Some(inventory);
         Ok(Some(is_empty))
     })?;
-    run.report.moved.served |= last.as_ref().is_none_or(is_served);
-    if is_empty { Ok(()) } else { Err(not_empty(it, last.as_ref(), limit).into()) }
+    run.report.moved.served |= last.as_ref().is_none_or(has_clients);
+    if is_empty { Ok(()) } else { Err(not_empty(check, last.as_ref(), limit).into()) }
 }
 
-fn not_empty(it: &TransferCheck, last: Option<&ClusterInventory>, limit: Duration) -> Failure {
-    let Some(inventory) = last else { return silent(&it.old, None) };
+fn not_empty(check: &TransferCheck, last: Option<&ClusterInventory>, limit: Duration) -> Failure {
+    let Some(inventory) = last else { return silent(&check.old, None) };
     let text = format!(
         "{} left in `{}` after {}: {}; the shovels continue",
         show_messages(inventory.messages()),
-        it.old.name,
+        check.old.name,
         format_duration(limit),
         named(&inventory.non_empty_queues())
     );
-    let status = format!("exec {} -- rabbitmqctl shovel_status   # shows the state of each shovel", it.new.pod);
-    timed_out(text).hint(it.new.target.kubectl(&status))
+    let status = format!("exec {} -- rabbitmqctl shovel_status   # shows the state of each shovel", check.new.pod);
+    timed_out(text).hint(check.new.target.kubectl(&status))
 }
 
 /// Counts both clusters after the transfer. Missing queues are no error here: the report at the end names them.
-fn compare(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
-    let new = complete_inventory(run, &it.new)?;
-    let old = complete_inventory(run, &it.old)?;
+fn compare(run: &mut Execution<'_>, check: &TransferCheck) -> Result<()> {
+    let new = complete_inventory(run, &check.new)?;
+    let old = complete_inventory(run, &check.old)?;
     let after = totals(&old, Some(&new));
-    run.progress.message(&format!("now: {}", describe(it, after)));
+    run.progress.message(&format!("now: {}", describe(check, after)));
     run.report.moved.after = Some(after);
     run.report.moved.missing = missing(&old, &new);
-    run.report.moved.served |= is_served(&old) || is_served(&new);
+    run.report.moved.served |= has_clients(&old) || has_clients(&new);
     Ok(())
 }
 
@@ -142,50 +142,50 @@ fn missing(old: &ClusterInventory, new: &ClusterInventory) -> Vec<String> {
     old.lacking_in(new).into_iter().filter(|queue| !streams.contains(queue)).collect()
 }
 
-fn require_no_clients(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
-    let inventory = complete_inventory(run, &it.old)?;
+fn require_no_clients(run: &mut Execution<'_>, check: &TransferCheck) -> Result<()> {
+    let inventory = complete_inventory(run, &check.old)?;
     let clients = inventory.clients.as_deref().unwrap_or_default();
     if clients.is_empty() {
         return Ok(());
     }
-    let (old, new) = (&it.old.name, &it.new.name);
+    let (old, new) = (&check.old.name, &check.new.name);
     let text = format!(
         "all messages of `{old}` are in `{new}`, but {}; the shovels continue to move new messages",
         still_connected(old, clients)
     );
     Err(Failure::new(ExitCode::TimedOut, text)
-        .hint(format!("point the clients to {}, then run the same command again", it.new.address()))
+        .hint(format!("point the clients to {}, then run the same command again", check.new.address()))
         .code(ErrorCode::Migration)
         .into())
 }
 
 /// Counts both clusters once more before the old one is stopped.
-fn require_ready_to_retire(run: &mut Execution<'_>, it: &TransferCheck) -> Result<()> {
-    let new = complete_inventory(run, &it.new)?;
-    let old = complete_inventory(run, &it.old)?;
+fn require_ready_to_retire(run: &mut Execution<'_>, check: &TransferCheck) -> Result<()> {
+    let new = complete_inventory(run, &check.new)?;
+    let old = complete_inventory(run, &check.old)?;
     let both = totals(&old, Some(&new));
-    run.progress.message(&format!("now: {}", describe(it, both)));
+    run.progress.message(&format!("now: {}", describe(check, both)));
     run.report.moved.before = Some(both);
     run.report.moved.after = Some(both);
-    still_in_use(it, &old, &new).map_or(Ok(()), |failure| Err(failure.into()))
+    still_in_use(check, &old, &new).map_or(Ok(()), |failure| Err(failure.into()))
 }
 
 /// Returns why the old cluster cannot be stopped yet.
-pub(crate) fn still_in_use(it: &TransferCheck, old: &ClusterInventory, new: &ClusterInventory) -> Option<Failure> {
-    let (name, missing) = (&it.old.name, missing(old, new));
+pub(crate) fn still_in_use(check: &TransferCheck, old: &ClusterInventory, new: &ClusterInventory) -> Option<Failure> {
+    let (name, missing) = (&check.old.name, missing(old, new));
     let clients = old.clients.as_deref().unwrap_or_default();
     let reason = if !old.non_empty_queues().is_empty() {
         format!("{} in `{name}`: {}", show_messages(old.messages()), named(&old.non_empty_queues()))
     } else if !clients.is_empty() {
         still_connected(name, clients)
     } else if !missing.is_empty() {
-        format!("`{}` does not have {} of `{name}`: {}", it.new.name, show_queues(missing.len()), named(&missing))
+        format!("`{}` does not have {} of `{name}`: {}", check.new.name, show_queues(missing.len()), named(&missing))
     } else {
         return None;
     };
     let failure = Failure::before_changes(ExitCode::Mismatch, format!("cannot retire `{name}`: {reason}"))
         .hint(format!("mqctl migrate {name}   # moves what is left"))
-        .hint(format!("point its clients to {}", it.new.address()));
+        .hint(format!("point its clients to {}", check.new.address()));
     Some(failure.code(ErrorCode::Migration))
 }
 

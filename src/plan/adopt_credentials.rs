@@ -16,7 +16,7 @@ use crate::tools::secret::SecretKind;
 /// The input of the planner.
 pub struct AdoptionInput<'a> {
     pub release: &'a Release,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub adopted: &'a Adoption,
     /// The secrets file.
     pub file: &'a PathBuf,
@@ -46,7 +46,7 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
         no_change_message: "nothing to adopt: secrets file, Secret and brokers have the same credentials".to_owned(),
         next_steps: vec![next_step(input)],
         timeout: input.timeout,
-        ..Plan::new("credentials adopt", input.release, input.observed, steps)
+        ..Plan::new("credentials adopt", input.release, input.state, steps)
     }
 }
 
@@ -66,7 +66,7 @@ fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
     let name = &input.release.profile.name;
     let mut warnings: Vec<String> = Vec::new();
     for (what, print) in &adopted.superseded {
-        if adopted.truth(*what) != &ChosenSecret::New {
+        if adopted.chosen(*what) != &ChosenSecret::New {
             warnings.push(format!("replaces the {what} {} in the Secret", print.long()));
         }
     }
@@ -79,7 +79,7 @@ fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
     if !adopted.booted && !steps.is_empty() {
         warnings.push("no broker has booted yet, so mqctl could not test the adopted credentials".to_owned());
     }
-    if !steps.is_empty() && input.observed.image_tag().is_none() {
+    if !steps.is_empty() && input.state.image_tag().is_none() {
         let tag = &input.release.profile.image.tag;
         warnings.push(format!(
             "mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was `image.tag` {tag}"
@@ -89,7 +89,7 @@ fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
 }
 
 fn source(input: &AdoptionInput<'_>, name: SecretKind) -> String {
-    match input.adopted.truth(name) {
+    match input.adopted.chosen(name) {
         ChosenSecret::New => "generated".to_owned(),
         ChosenSecret::Known(Holder::Cluster) => "from the Secret".to_owned(),
         ChosenSecret::Known(Holder::Local) => "from the profile".to_owned(),
@@ -130,16 +130,16 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
 }
 
 fn write_secret(input: &AdoptionInput<'_>) -> Step {
-    let object = CredentialsSecret::new(input.release, input.observed);
+    let object = CredentialsSecret::new(input.release, input.state);
     note_boot(input, object.write(sources(input, &input.adopted.to_secret)))
 }
 
 /// Adds the action that notes on mqctl's Secret which image has booted on the volumes. A lost Secret has lost this note
 /// too, and a ready pod proves the boot.
 fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
-    let mut ready = input.observed.pods.iter().filter(|pod| pod.state == PodState::Ready);
+    let mut ready = input.state.pods.iter().filter(|pod| pod.state == PodState::Ready);
     match ready.find_map(|pod| pod.tag()) {
-        Some(tag) if input.observed.secret_annotations.booted.is_none() => {
+        Some(tag) if input.state.secret_annotations.booted.is_none() => {
             step.run(kubectl::note_boot(&input.release.target, &input.release.names.secret, tag))
         }
         _ => step,
@@ -147,10 +147,10 @@ fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
 }
 
 fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
-    let AdoptionInput { release, observed, adopted, timeout, .. } = *input;
+    let AdoptionInput { release, state, adopted, timeout, .. } = *input;
     let (file, backup) = (Some(input.file.clone()), input.backup.clone());
     let what = SecretKind::Password;
-    let rotation = rotate::RotationInput { release, observed, what, next: adopted.next, file, backup, timeout };
+    let rotation = rotate::RotationInput { release, state, what, next: adopted.next, file, backup, timeout };
     if !adopted.booted {
         return rotate::store_pending_password(&rotation);
     }

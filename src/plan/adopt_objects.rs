@@ -20,7 +20,7 @@ pub(crate) fn refusal(profile: &Profile, verb: &str, conflicts: &Conflicts) -> O
     if can_adopt(conflicts) {
         let command = format!("mqctl {verb} {} --adopt-objects", profile.name);
         hints.insert(0, format!("{command}   # adopts it, with the content from the chart"));
-    } else if let Some(reason) = conflicts.unlike.as_ref().filter(|_| !is_in_use(first)) {
+    } else if let Some(reason) = conflicts.rejection.as_ref().filter(|_| !is_in_use(first)) {
         text += &format!("; the chart cannot replace it: {reason}");
     }
     let failure = Failure::before_changes(ExitCode::Mismatch, text).code(ErrorCode::Ownership);
@@ -35,7 +35,7 @@ fn is_in_use(conflict: &ConflictingObject) -> bool {
 /// Returns whether mqctl can adopt the objects: no other release uses them, and the API server accepts the chart's
 /// version of each.
 pub(crate) fn can_adopt(conflicts: &Conflicts) -> bool {
-    !conflicts.all.iter().any(is_in_use) && conflicts.unlike.is_none()
+    !conflicts.all.iter().any(is_in_use) && conflicts.rejection.is_none()
 }
 
 fn owner(conflict: &ConflictingObject) -> String {
@@ -47,7 +47,7 @@ fn owner(conflict: &ConflictingObject) -> String {
 }
 
 /// Returns the plan that adopts the objects. It runs before the change, which Helm would refuse otherwise.
-pub(crate) fn plan(release: &Release, observed: &ClusterState, verb: &'static str, conflicts: &Conflicts) -> Plan {
+pub(crate) fn plan(release: &Release, state: &ClusterState, verb: &'static str, conflicts: &Conflicts) -> Plan {
     let objects = super::count(conflicts.all.len(), "object");
     let notes = conflicts.all.iter().map(|one| format!("{} {}", one.object, owner(one))).collect();
     let call = kubectl::reclaim_fields(&release.target, vec![StdinPart::Text(conflicts.desired.clone())]);
@@ -56,5 +56,5 @@ pub(crate) fn plan(release: &Release, observed: &ClusterState, verb: &'static st
         .run(call)
         .done(format!("{objects} adopted"));
     let summary = "adopt existing objects; the change itself is planned after that".to_owned();
-    Plan { summary, ..Plan::new(verb, release, observed, vec![step]) }
+    Plan { summary, ..Plan::new(verb, release, state, vec![step]) }
 }

@@ -27,8 +27,8 @@ pub struct AdditionalLease {
 
 impl LeaseRequest {
     /// Returns the request for this release. Only an expired Lease can be taken over.
-    pub(crate) fn on(profile: &Profile, observed: &ClusterState) -> Self {
-        let from = observed.lease.clone().filter(|lease| lease.is_expired);
+    pub(crate) fn on(profile: &Profile, state: &ClusterState) -> Self {
+        let from = state.lease.clone().filter(|lease| lease.is_expired);
         Self { profile: profile.name.clone(), from, additional: None }
     }
 }

@@ -27,8 +27,8 @@ pub(super) struct CredentialsSecret<'a> {
 
 impl<'a> CredentialsSecret<'a> {
     /// Returns the Secret without a rotation. It keeps the image tag that the cluster has.
-    pub(super) fn new(release: &'a Release, observed: &'a ClusterState) -> Self {
-        let tag = observed.image_tag().unwrap_or(&release.profile.image.tag);
+    pub(super) fn new(release: &'a Release, state: &'a ClusterState) -> Self {
+        let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
         Self { release, tag, next: None, ahead: None }
     }
 

@@ -11,22 +11,22 @@ use crate::tools::target::Target;
 use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
 
-/// Plans a deletion. `observed` contains all pods and volume claims of the release, including those beyond the
+/// Plans a deletion. `state` contains all pods and volume claims of the release, including those beyond the
 /// profile's replicas.
-pub fn delete(release: &Release, observed: &ClusterState, purge: bool, timeout: Duration) -> Plan {
+pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Duration) -> Plan {
     let Release { target, names, .. } = release;
-    let mut steps = stop(target, observed);
-    if observed.release.is_some() {
-        steps.push(uninstall(target, observed));
+    let mut steps = stop(target, state);
+    if state.release.is_some() {
+        steps.push(uninstall(target, state));
     }
     if purge {
-        steps.extend(expose::delete_service(release, observed));
-        steps.extend(delete_volumes(release, observed));
-        steps.extend(delete_secret(release, observed));
-        steps.extend(delete_record_copies(target, observed));
+        steps.extend(expose::delete_service(release, state));
+        steps.extend(delete_volumes(release, state));
+        steps.extend(delete_secret(release, state));
+        steps.extend(delete_record_copies(target, state));
     }
     // A Service of another owner is not deleted.
-    let service = match &observed.external {
+    let service = match &state.external {
         Some(service) if service.is_managed_by_mqctl() => format!(", Service {}", names.external_service),
         _ => String::new(),
     };
@@ -36,20 +36,20 @@ pub fn delete(release: &Release, observed: &ClusterState, purge: bool, timeout: 
         } else {
             format!("delete release; keeps volumes, Secret{service}, profile")
         },
-        no_change_message: match observed.claims.len() {
+        no_change_message: match state.claims.len() {
             0 => "nothing to delete".to_owned(),
             n => format!("nothing to delete without --purge ({} kept)", super::count(n, "volume")),
         },
-        next_steps: next_steps(release, observed, purge, &service),
+        next_steps: next_steps(release, state, purge, &service),
         timeout,
-        ..Plan::new("delete", release, observed, steps)
+        ..Plan::new("delete", release, state, steps)
     }
 }
 
 /// Returns the steps that stop the brokers, the highest ordinal first. Pod 0 stops last, so it has the newest metadata.
 /// On Mnesia it can then boot without the others.
-pub(super) fn stop(target: &Target, observed: &ClusterState) -> Vec<Step> {
-    let Some(set) = observed.stateful_set.as_ref().filter(|set| set.replicas > 0) else { return Vec::new() };
+pub(super) fn stop(target: &Target, state: &ClusterState) -> Vec<Step> {
+    let Some(set) = state.stateful_set.as_ref().filter(|set| set.replicas > 0) else { return Vec::new() };
     let announce = Step::changes("announce the shutdown", "so that no broker waits for a quorum")
         .try_run(kubectl::announce_full_stop(target))
         .done("shutdown announced");
@@ -82,8 +82,8 @@ fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
     step.done(format!("{pod} stopped")).wait(Condition::Deleted(vec![pod]))
 }
 
-fn uninstall(target: &Target, observed: &ClusterState) -> Step {
-    let pods = observed.pods.iter().map(|p| p.name.clone()).collect();
+fn uninstall(target: &Target, state: &ClusterState) -> Step {
+    let pods = state.pods.iter().map(|p| p.name.clone()).collect();
     Step::changes("helm uninstall", "deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret")
         .run(helm::uninstall(target))
         .wait(Condition::Deleted(pods))
@@ -91,31 +91,31 @@ fn uninstall(target: &Target, observed: &ClusterState) -> Step {
 }
 
 /// Returns the step that deletes the volumes, and the ConfigMap with the evidence that was saved from them.
-fn delete_volumes(release: &Release, observed: &ClusterState) -> Option<Step> {
-    if observed.claims.is_empty() {
+fn delete_volumes(release: &Release, state: &ClusterState) -> Option<Step> {
+    if state.claims.is_empty() {
         return None;
     }
     let mut objects: Vec<String> =
-        observed.claims.iter().map(|c| format!("persistentvolumeclaim/{}", c.metadata.name)).collect();
-    let title = format!("{} ({})", super::count(objects.len(), "volume"), total(observed));
+        state.claims.iter().map(|c| format!("persistentvolumeclaim/{}", c.metadata.name)).collect();
+    let title = format!("{} ({})", super::count(objects.len(), "volume"), total(state));
     objects.push(format!("configmap/{}", release.names.evidence));
     Some(destroy(&release.target, &title, "with all messages, queues, users and definitions", &objects))
 }
 
-fn delete_secret(release: &Release, observed: &ClusterState) -> Option<Step> {
-    observed.secret.as_ref()?;
+fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
+    state.secret.as_ref()?;
     let title = format!("Secret {}", release.names.secret);
     let objects = [format!("secret/{}", release.names.secret)];
     Some(destroy(&release.target, &title, "the secrets file beside the profile is kept", &objects))
 }
 
 /// Returns the step that deletes the copies of Helm release records, which a repair has kept.
-fn delete_record_copies(target: &Target, observed: &ClusterState) -> Option<Step> {
-    if observed.copies.is_empty() {
+fn delete_record_copies(target: &Target, state: &ClusterState) -> Option<Step> {
+    if state.copies.is_empty() {
         return None;
     }
-    let objects: Vec<String> = observed.copies.iter().map(|name| format!("secret/{name}")).collect();
-    Some(destroy(target, "old Helm release records", &observed.copies.join(", "), &objects))
+    let objects: Vec<String> = state.copies.iter().map(|name| format!("secret/{name}")).collect();
+    Some(destroy(target, "old Helm release records", &state.copies.join(", "), &objects))
 }
 
 fn destroy(target: &Target, title: &str, detail: &str, objects: &[String]) -> Step {
@@ -123,21 +123,20 @@ fn destroy(target: &Target, title: &str, detail: &str, objects: &[String]) -> St
 }
 
 /// Returns the total size, such as `24Gi`. It is in Mi if it is not a whole number of Gi.
-fn total(observed: &ClusterState) -> String {
-    let bytes =
-        observed.claims.iter().filter_map(|c| c.size().parse::<Quantity>().ok()).map(|q| q.bytes()).sum::<u64>();
+fn total(state: &ClusterState) -> String {
+    let bytes = state.claims.iter().filter_map(|c| c.size().parse::<Quantity>().ok()).map(|q| q.bytes()).sum::<u64>();
     let gi = 1 << 30;
     if bytes % gi == 0 { format!("{}Gi", bytes / gi) } else { format!("{}Mi", bytes / (1 << 20)) }
 }
 
-fn next_steps(release: &Release, observed: &ClusterState, purge: bool, service: &str) -> Vec<String> {
+fn next_steps(release: &Release, state: &ClusterState, purge: bool, service: &str) -> Vec<String> {
     let name = &release.profile.name;
     if purge {
         return vec![format!(
             "purged. Profile and secrets file are kept: mqctl install {name} creates an empty cluster with the same credentials."
         )];
     }
-    let volumes: Vec<&str> = observed.claims.iter().map(|c| c.metadata.name.as_str()).collect();
+    let volumes: Vec<&str> = state.claims.iter().map(|c| c.metadata.name.as_str()).collect();
     let volumes = if volumes.is_empty() { String::new() } else { format!("volumes {}, ", volumes.join(", ")) };
     vec![
         format!("kept: {volumes}Secret {}{service}, profile", release.names.secret),

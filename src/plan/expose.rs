@@ -25,12 +25,12 @@ use crate::tools::units::format_duration;
 /// changed.
 pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     let release = input.release.name();
-    if input.observed.stateful_set.is_none() {
+    if input.state.stateful_set.is_none() {
         let text = format!("`{release}` is not installed, so there is nothing to expose");
         let hint = format!("mqctl install {}", input.release.profile.name);
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    require_brokers(&input.release.profile, input.observed)?;
+    require_brokers(&input.release.profile, input.state)?;
     let mut service = apply(input)?;
     if input.release.profile.expose.is_none() {
         let note = "the profile has no `expose`, so install and upgrade keep this Service as it is";
@@ -43,7 +43,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     if input.release.profile.expose.as_ref().is_some_and(|own| own != input.exposure) {
         warnings.push("the next install or upgrade reverts this, because `expose` in the profile differs".to_owned());
     }
-    let address = input.observed.external_address();
+    let address = input.state.external_address();
     let urls = address.map(|address| address.urls(&input.release.profile.credentials.username).join("   "));
     let no_change_message = format!("nothing to change   {}", urls.unwrap_or_default());
     Ok(Plan { warnings, no_change_message, ..plan(input, about, steps) })
@@ -55,7 +55,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
 /// Another owner has a Service with this name.
 pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
     refuse_foreign(input)?;
-    let steps = delete_service(input.release, input.observed).into_iter().collect();
+    let steps = delete_service(input.release, input.state).into_iter().collect();
     let mut warnings = Vec::new();
     if input.release.profile.expose.is_some() {
         warnings.push("the next install or upgrade creates it again, because the profile contains `expose`".to_owned());
@@ -72,7 +72,7 @@ fn plan(input: &ExposeInput<'_>, about: String, steps: Vec<Step>) -> Plan {
         summary: about,
         no_change_message: "nothing to remove: the release is not exposed".to_owned(),
         timeout: input.timeout,
-        ..Plan::new("expose", input.release, input.observed, steps)
+        ..Plan::new("expose", input.release, input.state, steps)
     }
 }
 
@@ -83,7 +83,7 @@ fn plan(input: &ExposeInput<'_>, about: String, steps: Vec<Step>) -> Plan {
 pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
     refuse_foreign(input)?;
     let manifest = manifest(input);
-    let live = input.observed.external.as_ref();
+    let live = input.state.external.as_ref();
     let detail = match live.map(|live| differences(live, input, &manifest)) {
         Some(changes) if changes.is_empty() => return Ok(None),
         Some(changes) => changes.join("; "),
@@ -107,9 +107,9 @@ pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
 /// Returns the step that waits for an external address and connects to it. `None` if the existing Service matches and
 /// has an address.
 pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
-    let live = input.observed.external.as_ref();
+    let live = input.state.external.as_ref();
     let stays = live.is_some_and(|live| differences(live, input, &manifest(input)).is_empty());
-    if stays && input.observed.external_address().is_some() {
+    if stays && input.state.external_address().is_some() {
         return None;
     }
     let detail = format!("up to {}, then tests a connection", format_duration(input.timeout));
@@ -123,8 +123,8 @@ pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
 }
 
 /// Returns the step that deletes mqctl's external Service, if it exists.
-pub(super) fn delete_service(release: &Release, observed: &ClusterState) -> Option<Step> {
-    observed.external.as_ref().filter(|service| service.is_managed_by_mqctl())?;
+pub(super) fn delete_service(release: &Release, state: &ClusterState) -> Option<Step> {
+    state.external.as_ref().filter(|service| service.is_managed_by_mqctl())?;
     let title = format!("Service {}", release.names.external_service);
     let call = kubectl::delete(&release.target, &[format!("service/{}", release.names.external_service)]);
     let step = Step::changes(&title, "deleted with its address; external clients lose their access");
@@ -132,7 +132,7 @@ pub(super) fn delete_service(release: &Release, observed: &ClusterState) -> Opti
 }
 
 fn refuse_foreign(input: &ExposeInput<'_>) -> Result<()> {
-    if input.observed.external.as_ref().is_none_or(Service::is_managed_by_mqctl) {
+    if input.state.external.as_ref().is_none_or(Service::is_managed_by_mqctl) {
         return Ok(());
     }
     let name = &input.release.names.external_service;
@@ -166,7 +166,7 @@ mod tests {
         let text = format!("format: 1\nnamespace: mq\nexpose: {expose}\n");
         let profile = profile::read(&text, Path::new("q.yaml")).unwrap();
         let target = Target { namespace: "mq".to_owned(), release: "q".to_owned(), ..Target::default() };
-        let observed = ClusterState {
+        let state = ClusterState {
             stateful_set: Some(crate::cluster::StatefulSet::read(&json!({"spec": {"replicas": 3}})).unwrap()),
             external: live.map(|service| objects::read(service).unwrap()),
             nodes: vec!["10.0.0.1".to_owned()],
@@ -174,7 +174,7 @@ mod tests {
         };
         let release = Release::new(profile, target);
         let exposure = release.profile.expose.as_ref().unwrap();
-        super::expose(&ExposeInput { release: &release, observed: &observed, exposure, timeout: LIMIT })
+        super::expose(&ExposeInput { release: &release, state: &state, exposure, timeout: LIMIT })
     }
 
     /// Returns the Service as the API server would have it after the plan, with an address.

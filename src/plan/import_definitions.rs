@@ -43,7 +43,7 @@ impl Import {
 
 pub(crate) struct RestoreInput<'a> {
     pub(crate) release: &'a Release,
-    pub(crate) observed: &'a ClusterState,
+    pub(crate) state: &'a ClusterState,
     /// A ready pod.
     pub(crate) pod: &'a str,
     /// The definitions that the brokers have now.
@@ -56,7 +56,7 @@ pub(crate) struct RestoreInput<'a> {
 /// # Errors
 /// The file has mistakes.
 pub(crate) fn restore(input: &RestoreInput<'_>, checked: CheckedDefinitions) -> Result<Plan, Failure> {
-    let RestoreInput { release, observed, pod, .. } = *input;
+    let RestoreInput { release, state, pod, .. } = *input;
     let definitions = checked.definitions.clone();
     let file = definitions.file.display().to_string();
     let diff = DefinitionsDiff::for_restore(&checked.content, &input.exported);
@@ -75,7 +75,7 @@ pub(crate) fn restore(input: &RestoreInput<'_>, checked: CheckedDefinitions) -> 
         steps.push(import.unverified_step(&release.target, pod).done(format!("imported {}", import.summary)));
         let compare = Step::reads("compare", "the brokers with the file").done("brokers compared with the file");
         steps.push(compare.action(Action::CompareDefinitions { definitions, pod: pod.to_owned() }));
-        if !observed.stateful_set.as_ref().is_some_and(StatefulSet::all_ready) {
+        if !state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready) {
             warnings.push("not all brokers are ready: new quorum queues may get fewer members".to_owned());
         }
     }
@@ -84,6 +84,6 @@ pub(crate) fn restore(input: &RestoreInput<'_>, checked: CheckedDefinitions) -> 
         warnings,
         no_change_message: format!("nothing to import: {comparison}"),
         next_steps: vec![comparison],
-        ..Plan::new("definitions import", release, observed, steps)
+        ..Plan::new("definitions import", release, state, steps)
     })
 }

@@ -13,7 +13,7 @@ pub struct ImportInput<'a> {
     pub files: Files<'a>,
     /// The plan that stores the secrets in the secrets file and in mqctl's Secret.
     pub adoption: Plan,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub warnings: Vec<String>,
 }
 
@@ -22,7 +22,7 @@ pub struct ImportInput<'a> {
 /// # Errors
 /// Another profile exists at the path and may not be replaced: exit 64, nothing changed.
 pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
-    let ImportInput { files, adoption, observed, warnings } = input;
+    let ImportInput { files, adoption, state, warnings } = input;
     let profile = &files.draft.profile;
     let next = init::profile_args(profile);
     let written = [init::write_profile(&files)?, init::write_rule(&files)];
@@ -30,7 +30,7 @@ pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
     let path = profile.path.display();
     let mut next_steps = vec![format!("{path} is written.   mqctl plan {next}     mqctl upgrade {next}")];
     let secret = &adoption.names.secret;
-    if observed.pod_spec().is_some_and(|pod| !pod.uses_secret(secret)) {
+    if state.pod_spec().is_some_and(|pod| !pod.uses_secret(secret)) {
         next_steps.push(format!(
             "no pod was changed; the first upgrade restarts the pods, so that they read cookie and password from Secret {secret}"
         ));

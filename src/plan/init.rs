@@ -36,7 +36,7 @@ pub struct InitInput<'a> {
     pub release: &'a Release,
     pub found: &'a ResolvedCredentials,
     pub options: &'a InstallOptions,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub files_only: bool,
     /// Another profile with this name in the search path.
     pub namesake: Option<Namesake>,
@@ -61,7 +61,7 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
         no_change_message: format!("nothing to write: {path} is up to date"),
         next_steps: vec![format!("{path} is written.   mqctl plan {args}     mqctl install {args}")],
         lease: None,
-        ..Plan::new("init", input.release, input.observed, steps.into_iter().flatten().collect())
+        ..Plan::new("init", input.release, input.state, steps.into_iter().flatten().collect())
     })
 }
 
@@ -114,7 +114,7 @@ pub fn ignore_file(profile: &Path) -> PathBuf {
 }
 
 fn create_namespace(input: &InitInput<'_>) -> Option<Step> {
-    if input.files_only || input.observed.namespace != Existence::Missing || !denied(input, true).is_empty() {
+    if input.files_only || input.state.namespace != Existence::Missing || !denied(input, true).is_empty() {
         return None;
     }
     let title = format!("namespace {}", input.release.target.namespace);
@@ -127,7 +127,7 @@ fn create_namespace(input: &InitInput<'_>) -> Option<Step> {
 
 /// Returns the permissions that the user lacks: those on namespaces, which only `init` needs, or all others.
 fn denied<'a>(input: &InitInput<'a>, on_namespaces: bool) -> Vec<&'a str> {
-    let denied = input.observed.denied.iter().map(String::as_str);
+    let denied = input.state.denied.iter().map(String::as_str);
     denied.filter(|right| right.ends_with(" namespaces") == on_namespaces).collect()
 }
 
@@ -144,12 +144,12 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
     }
     warnings.extend(input.options.missing_class(profile.storage.class.as_deref()));
     let name = &input.release.target.namespace;
-    if input.observed.namespace == Existence::Missing && !denied(input, true).is_empty() {
+    if input.state.namespace == Existence::Missing && !denied(input, true).is_empty() {
         warnings.push(format!(
             "namespace `{name}` does not exist and you may not create it; ask an administrator: kubectl create namespace {name}"
         ));
     }
-    if input.observed.namespace_ends.is_some() {
+    if input.state.namespace_deletion.is_some() {
         warnings.push(format!("namespace `{name}` is being deleted; wait until it is gone before you install"));
     }
     let denied = denied(input, false);

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
-    Action, Condition, ExpectedHealth, Outlook, Plan, Step, drift, expected_health, expose, notes, object_changes,
+    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, drift, expected_health, expose, notes, object_changes,
     pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials, upgrade,
 };
 use crate::chart::ChartRef;
@@ -28,10 +28,10 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     let exposing = change.exposing();
     let service = exposing.as_ref().map(expose::apply).transpose()?.flatten();
     let mut steps = change_release(change);
-    let notes = Outlook::of(change, !steps.is_empty());
-    steps.extend(withdraw_announcement(&change.release.target, change.observed));
+    let notes = PlanNotes::new(change, !steps.is_empty());
+    steps.extend(withdraw_announcement(&change.release.target, change.state));
     let must_boot = !steps.is_empty()
-        || !change.observed.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
+        || !change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
         || !expected_health::is_proven(change)
         || !change.boot_is_noted()
         || change.has_pending_password();
@@ -57,7 +57,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
     if is_unchanged(change, &values) {
         return Vec::new();
     }
-    let mut steps: Vec<Step> = pending_release::clear(&change.release.target, change.observed).into_iter().collect();
+    let mut steps: Vec<Step> = pending_release::clear(&change.release.target, change.state).into_iter().collect();
     steps.extend(store_credentials::store(change));
     steps.extend(upgrade::before_helm(change));
     steps.extend(replaced_secrets::keep_until_rollout(change));
@@ -70,16 +70,16 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let Release { profile, target, .. } = change.release;
     let release = &target.release;
-    let revision = change.observed.release.as_ref().map_or("0", |r| r.revision.as_str());
+    let revision = change.state.release.as_ref().map_or("0", |r| r.revision.as_str());
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
     // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other commands wait for it.
-    if let Some(lease) = change.observed.lease.as_ref().filter(|lease| !lease.is_expired) {
+    if let Some(lease) = change.state.lease.as_ref().filter(|lease| !lease.is_expired) {
         warnings.push(format!("another mqctl process is changing this release: {lease}"));
     }
     // Another program may keep the cluster stopped on purpose.
-    if change.observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
+    if change.state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
         warnings.push(format!("`{release}` has zero replicas: this plan starts its brokers"));
     }
     Plan {
@@ -92,7 +92,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         ),
         next_steps: ways_to_connect(change.release),
         timeout: change.timeout,
-        ..Plan::new(change.verb.word(), change.release, change.observed, steps)
+        ..Plan::new(change.verb.word(), change.release, change.state, steps)
     }
 }
 
@@ -123,7 +123,7 @@ pub(super) fn about(profile: &Profile) -> String {
 
 /// Returns whether the plan might change an existing release. Only then does Helm render the next revision.
 pub(crate) fn might_change(change: &ReleaseChange<'_>) -> bool {
-    let Some(release) = &change.observed.release else { return false };
+    let Some(release) = &change.state.release else { return false };
     (!release.pending() || release.is_interrupted_upgrade())
         && change.release.profile.uses_chart(&release.chart)
         && (change.verb.enables_flags() || !is_unchanged(change, &change.values()))
@@ -132,19 +132,19 @@ pub(crate) fn might_change(change: &ReleaseChange<'_>) -> bool {
 /// Returns whether Helm can compare the last revision with the next one. It cannot if the last operation was
 /// interrupted.
 pub(crate) fn comparable(change: &ReleaseChange<'_>) -> bool {
-    change.observed.release.as_ref().is_some_and(|r| !r.pending())
+    change.state.release.as_ref().is_some_and(|r| !r.pending())
 }
 
 /// Returns whether nothing has to change: Helm has deployed this chart with these values, an upgrade would remove no
 /// drift, and the secrets file and mqctl's Secret have the credentials.
 fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    change.observed.release.as_ref().is_some_and(helm::HelmRelease::deployed)
-        && change.observed.stateful_set.is_some()
+    change.state.release.as_ref().is_some_and(helm::HelmRelease::deployed)
+        && change.state.stateful_set.is_some()
         && !change.scaled()
         && change.credentials.to_generate().is_empty()
         && change.credentials.missing_in_file().is_empty()
         && change.has_complete_secret()
-        && !drift::upgrade_fixes_drift(change.release, change.observed)
+        && !drift::upgrade_fixes_drift(change.release, change.state)
         && renders_the_same(change, values)
 }
 
@@ -153,7 +153,7 @@ fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
 fn renders_the_same(change: &ReleaseChange<'_>, values: &Value) -> bool {
     match change.release.profile.chart {
         ChartRef::Builtin => {
-            let noted = change.observed.stateful_set.as_ref().and_then(|s| s.values_digest.as_deref());
+            let noted = change.state.stateful_set.as_ref().and_then(|s| s.values_digest.as_deref());
             noted == expected_digest(values)
         }
         ChartRef::External(_) => change.preview().is_some_and(|p| p.changes.objects.is_empty() && p.foreign.is_empty()),
@@ -162,9 +162,9 @@ fn renders_the_same(change: &ReleaseChange<'_>, values: &Value) -> bool {
 
 /// Returns the step that withdraws the announcement of a full shutdown, which an interrupted stop has left on running
 /// pods.
-pub(super) fn withdraw_announcement(target: &Target, observed: &ClusterState) -> Option<Step> {
+pub(super) fn withdraw_announcement(target: &Target, state: &ClusterState) -> Option<Step> {
     let stays = |pod: &Pod| pod.full_stop_announced && pod.state != PodState::Terminating;
-    if !observed.pods.iter().any(stays) {
+    if !state.pods.iter().any(stays) {
         return None;
     }
     let step = Step::changes("withdraw the shutdown notice", "an interrupted stop left it on the pods");
@@ -175,7 +175,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     let stdin = change.release.profile.values_for_stdin(values);
     let call =
         helm::upgrade_install(&change.release.target, &change.chart, stdin, change.release.profile.timeouts.install);
-    let exists = change.observed.release.as_ref().is_some_and(|r| !r.status.starts_with("pending-install"));
+    let exists = change.state.release.as_ref().is_some_and(|r| !r.status.starts_with("pending-install"));
     let (title, done) = if exists { ("helm upgrade", "upgraded") } else { ("helm install", "installed") };
     let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {
         (Some(preview), _) => (object_changes::count(&preview.changes), object_changes::notes(&preview.changes)),
@@ -205,12 +205,12 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
 /// Returns notes on existing volumes without a StatefulSet: they are used again, with the data of an earlier
 /// installation.
 fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
-    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
-    if change.observed.stateful_set.is_some() || claims.is_empty() {
+    let claims: Vec<&str> = change.state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    if change.state.stateful_set.is_some() || claims.is_empty() {
         return Vec::new();
     }
     let mut notes = vec![format!("reuses existing volumes with their data: {}", claims.join(", "))];
-    notes.extend(change.observed.without_volume(&change.release.names));
+    notes.extend(change.state.without_volume(&change.release.names));
     notes
 }
 
@@ -219,7 +219,7 @@ fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
 /// The controller may replace one of them first. Then its successor is deleted, which has only just started.
 fn replace_stuck(change: &ReleaseChange<'_>) -> Option<Step> {
     let stuck = |pod: &&Pod| pod.state.needs_recreation();
-    let pods: Vec<String> = change.observed.pods.iter().filter(stuck).map(|pod| pod.name.clone()).collect();
+    let pods: Vec<String> = change.state.pods.iter().filter(stuck).map(|pod| pod.name.clone()).collect();
     if pods.is_empty() {
         return None;
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::import_definitions::IMPORT_LIMIT;
 use super::init::{self, Files};
 use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
-use super::{Action, AdditionalLease, LeaseRequest, Outlook, Plan, Step};
+use super::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
 use crate::profile::Profile;
 use crate::profile::definitions::DefinitionsFile;
 use crate::profile::helm::chart_change::LayoutComparison;
@@ -100,7 +100,7 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
     Plan {
         verb: "migrate",
         summary: format!("migrate from {old}: {}", input.install.summary),
-        notes: Outlook { summary: None, explanations, ..input.install.notes.clone() },
+        notes: PlanNotes { summary: None, explanations, ..input.install.notes.clone() },
         steps,
         warnings: warnings(&input),
         no_change_message: format!("nothing to move: {old} has no messages and no clients.   {retire}"),

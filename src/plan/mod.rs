@@ -15,7 +15,7 @@ use crate::tools::target::Target;
 pub use crate::plan::step::{Action, Condition, Impact, Step};
 pub use claim::{AdditionalLease, LeaseRequest};
 pub use expected_health::ExpectedHealth;
-pub use notes::Outlook;
+pub use notes::PlanNotes;
 
 pub mod adopt_credentials;
 pub(crate) mod adopt_objects;
@@ -69,7 +69,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     pub warnings: Vec<String>,
     /// Explanations, drift and lint warnings, which are printed below the steps.
-    pub notes: Outlook,
+    pub notes: PlanNotes,
     /// The objects of the release that the plan creates, changes or removes.
     pub changes: Vec<ObjectChange>,
     /// The text that is printed if there are no steps.
@@ -87,7 +87,7 @@ pub struct Plan {
 
 impl Plan {
     /// Returns a plan with these steps. Each planner adds the texts and warnings that it needs.
-    fn new(verb: &'static str, release: &Release, observed: &ClusterState, steps: Vec<Step>) -> Self {
+    fn new(verb: &'static str, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Self {
         let Release { profile, target, names } = release;
         Self {
             verb,
@@ -96,13 +96,13 @@ impl Plan {
             summary: String::new(),
             steps,
             warnings: Vec::new(),
-            notes: Outlook::default(),
+            notes: PlanNotes::default(),
             changes: Vec::new(),
             no_change_message: String::new(),
             next_steps: Vec::new(),
             timeout: profile.timeouts.boot,
             protected: profile.protected,
-            lease: Some(LeaseRequest::on(profile, observed)),
+            lease: Some(LeaseRequest::on(profile, state)),
         }
     }
 

@@ -11,7 +11,7 @@ use crate::tools::rabbitmq::alarm;
 
 /// The explanations, differences and lint warnings of a plan.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Outlook {
+pub struct PlanNotes {
     /// What changes in a running release and what that costs, in one sentence.
     pub summary: Option<String>,
     /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go back.
@@ -24,11 +24,11 @@ pub struct Outlook {
     pub forecast: Vec<LintWarning>,
 }
 
-impl Outlook {
+impl PlanNotes {
     /// Sorts the differences: those that a step reverts go to `fixed_by_steps`, and those that no step removes go to
     /// `drift`. `by_helm` says whether one of the steps runs Helm.
-    pub(super) fn of(change: &ReleaseChange<'_>, by_helm: bool) -> Self {
-        let ends = |one: &Difference| match one.kind {
+    pub(super) fn new(change: &ReleaseChange<'_>, by_helm: bool) -> Self {
+        let is_fixed = |one: &Difference| match one.kind {
             // The external Service has its own step.
             DriftKind::Exposure => true,
             DriftKind::FeatureFlags => change.verb.enables_flags(),
@@ -41,7 +41,7 @@ impl Outlook {
             .iter()
             .map(|one| Difference::reverted_by_upgrade(&one.field, &one.manager, &change.release.profile));
         let unseen = unseen(change).filter(|_| by_helm).cloned();
-        let drift = change.drift.iter().filter(|one| !ends(one)).cloned().collect();
+        let drift = change.drift.iter().filter(|one| !is_fixed(one)).cloned().collect();
         Self {
             summary: summarize(change).filter(|_| by_helm),
             explanations: Vec::new(),
@@ -53,7 +53,7 @@ impl Outlook {
 
     /// Returns the sections that are printed below the steps.
     pub(super) fn lines(&self) -> Vec<String> {
-        let explanations = self.explanations.iter().map(|(word, line)| format!("{word:<14}{line}"));
+        let explanations = self.explanations.iter().map(|(label, line)| format!("{label:<14}{line}"));
         explanations.chain(drift::lines(&self.drift)).chain(lint::lines(&self.forecast)).collect()
     }
 }

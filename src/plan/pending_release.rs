@@ -21,8 +21,8 @@ const LONGEST: Duration = Duration::from_secs(600);
 
 /// Returns the step that cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
 /// refuses to change such a release.
-pub(super) fn clear(target: &Target, observed: &ClusterState) -> Option<Step> {
-    let release = observed.release.as_ref().filter(|r| r.pending())?;
+pub(super) fn clear(target: &Target, state: &ClusterState) -> Option<Step> {
+    let release = state.release.as_ref().filter(|r| r.pending())?;
     let revision = &release.revision;
     let (call, title, detail, done) = match release.status.as_str() {
         "pending-install" | "uninstalling" => (
@@ -32,7 +32,7 @@ pub(super) fn clear(target: &Target, observed: &ClusterState) -> Option<Step> {
             "release uninstalled",
         ),
         // A rollback to the old StatefulSet would change the same immutable fields for which it is being recreated.
-        _ if was_recreating(observed) => (
+        _ if was_recreating(state) => (
             kubectl::delete(target, &[helm::record_name(target, revision)]),
             "delete the Helm release record",
             "keeps all other objects",
@@ -50,8 +50,8 @@ pub(super) fn clear(target: &Target, observed: &ClusterState) -> Option<Step> {
 }
 
 /// Returns whether an upgrade was interrupted while it recreated the StatefulSet.
-pub(super) fn was_recreating(observed: &ClusterState) -> bool {
-    observed.evidence.as_ref().is_some_and(|object| in_progress::saved_statefulset(object).is_some())
+pub(super) fn was_recreating(state: &ClusterState) -> bool {
+    state.evidence.as_ref().is_some_and(|object| in_progress::saved_statefulset(object).is_some())
 }
 
 /// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that held the Lease is dead, or
@@ -59,9 +59,9 @@ pub(super) fn was_recreating(observed: &ClusterState) -> bool {
 ///
 /// # Errors
 /// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
-pub(crate) fn require_no_running_helm(release: &Release, observed: &ClusterState, now: Timestamp) -> Result<()> {
-    let Some(pending) = observed.release.as_ref().filter(|r| r.pending()) else { return Ok(()) };
-    match &observed.lease {
+pub(crate) fn require_no_running_helm(release: &Release, state: &ClusterState, now: Timestamp) -> Result<()> {
+    let Some(pending) = state.release.as_ref().filter(|r| r.pending()) else { return Ok(()) };
+    match &state.lease {
         Some(lease) if lease.is_expired => Ok(()),
         Some(lease) => Err(lease.held_error(release.name(), &release.profile.name).into()),
         None if is_old(pending, &release.profile, now) => Ok(()),

@@ -24,10 +24,10 @@ use crate::tools::target::Target;
 /// The first check that fails: exit 78, or 65 for an unusable password. Nothing changed.
 pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let input = compared(change);
-    let set = change.observed.stateful_set.as_ref();
+    let set = change.state.stateful_set.as_ref();
     first([
-        unfinished_recovery(&change.release.profile, change.observed),
-        require_started(&change.release.profile, change.observed).err(),
+        unfinished_recovery(&change.release.profile, change.state),
+        require_started(&change.release.profile, change.state).err(),
         not_installed(change),
         storage_class(change),
         volumes(change),
@@ -42,20 +42,20 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
 }
 
 pub(super) fn compared<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
-    let ReleaseChange { release, observed, .. } = *change;
-    DriftInput { release, observed, answers: Vec::new(), definitions: None }
+    let ReleaseChange { release, state, .. } = *change;
+    DriftInput { release, state, answers: Vec::new(), definitions: None }
 }
 
 /// Refuses a difference that no upgrade can remove.
 fn needs_profile_change(code: ErrorCode, difference: Option<Difference>) -> Option<Failure> {
-    let difference = difference.filter(|one| matches!(one.end, Remedy::Profile(_)))?;
-    Some(refusal(code, &difference.message).hint(difference.end.to_string()))
+    let difference = difference.filter(|one| matches!(one.remedy, Remedy::Profile(_)))?;
+    Some(refusal(code, &difference.message).hint(difference.remedy.to_string()))
 }
 
 /// Refuses the policy `OrderedReady` for a StatefulSet that a recovery has made `Parallel`. If the chart has no value
 /// for the policy, the rendered objects have to be checked first.
 fn back_to_ordered(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let set = change.observed.stateful_set.as_ref()?;
+    let set = change.state.stateful_set.as_ref()?;
     needs_profile_change(ErrorCode::Immutable, drift::policy(&compared(change), set))
 }
 
@@ -84,8 +84,8 @@ pub(super) fn refusal(code: ErrorCode, text: &str) -> Failure {
 
 /// Refuses a change while an interrupted recovery is unfinished. The change would start brokers that are held back, and
 /// undo settings that the recovery has to restore step by step.
-pub(super) fn unfinished_recovery(profile: &Profile, observed: &ClusterState) -> Option<Failure> {
-    let word = observed.recovery()?;
+pub(super) fn unfinished_recovery(profile: &Profile, state: &ClusterState) -> Option<Failure> {
+    let word = state.recovery()?;
     let text = format!("a recovery ({word}) of `{}` was interrupted", profile.release);
     let name = &profile.name;
     let finish = format!("mqctl recover {name}   # finishes it");
@@ -110,8 +110,8 @@ pub(crate) fn deletes_volumes(target: &Target, set: &StatefulSet, events: &[&str
 ///
 /// # Errors
 /// The user who stopped them, and when: exit 78, nothing changed.
-pub(crate) fn require_started(profile: &Profile, observed: &ClusterState) -> Result<(), Failure> {
-    let Some(stopped) = observed.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else { return Ok(()) };
+pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    let Some(stopped) = state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else { return Ok(()) };
     let failure = refusal(ErrorCode::ScaledToZero, &format!("`{}` is {stopped}", profile.release));
     Err(failure.hint(start_first(profile)))
 }
@@ -121,27 +121,27 @@ pub(crate) fn require_started(profile: &Profile, observed: &ClusterState) -> Res
 ///
 /// # Errors
 /// The user who stopped the brokers, or the command to run first: exit 78, nothing changed.
-pub(crate) fn require_brokers(profile: &Profile, observed: &ClusterState) -> Result<(), Failure> {
-    require_started(profile, observed)?;
-    if observed.stateful_set.as_ref().is_none_or(|set| set.replicas > 0) {
+pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    require_started(profile, state)?;
+    if state.stateful_set.as_ref().is_none_or(|set| set.replicas > 0) {
         return Ok(());
     }
     let text = format!("`{}` has zero replicas, so no broker runs", profile.release);
     let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile));
-    Err(unfinished_recovery(profile, observed).unwrap_or_else(scaled))
+    Err(unfinished_recovery(profile, state).unwrap_or_else(scaled))
 }
 
 /// Returns the first pod that serves clients.
 ///
 /// # Errors
 /// The release is stopped or not installed, or no broker is ready.
-pub(crate) fn require_ready_pod<'a>(profile: &Profile, observed: &'a ClusterState) -> Result<&'a Pod, Failure> {
-    if let Some(pod) = observed.pods.iter().find(|pod| pod.state == PodState::Ready) {
+pub(crate) fn require_ready_pod<'a>(profile: &Profile, state: &'a ClusterState) -> Result<&'a Pod, Failure> {
+    if let Some(pod) = state.pods.iter().find(|pod| pod.state == PodState::Ready) {
         return Ok(pod);
     }
-    require_brokers(profile, observed)?;
+    require_brokers(profile, state)?;
     let Profile { name, release, .. } = profile;
-    if observed.stateful_set.is_none() && observed.release.is_none() {
+    if state.stateful_set.is_none() && state.release.is_none() {
         let text = format!("`{release}` is not installed");
         return Err(refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {name}")));
     }
@@ -154,12 +154,12 @@ fn start_first(profile: &Profile) -> String {
 }
 
 fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let observed = change.observed;
-    if observed.storage_class != Existence::Missing || !observed.claims.is_empty() {
+    let state = change.state;
+    if state.storage_class != Existence::Missing || !state.claims.is_empty() {
         return None;
     }
     let desired = change.release.profile.storage.class.as_deref().unwrap_or_default();
-    let hint = match observed.storage_classes.as_deref() {
+    let hint = match state.storage_classes.as_deref() {
         None => "kubectl get storageclasses   # mqctl could not list them".to_owned(),
         Some([]) => "available: none".to_owned(),
         Some(classes) => format!("available: {}", classes.join(", ")),
@@ -171,7 +171,7 @@ fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses another size or StorageClass for volumes that a deletion has kept. An installation uses them again and
 /// changes neither.
 fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if change.observed.stateful_set.is_some() {
+    if change.state.stateful_set.is_some() {
         return None;
     }
     let input = compared(change);
@@ -179,11 +179,11 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
         return Some(failure);
     }
     let difference = drift::storage(&input, None)?;
-    if matches!(difference.end, Remedy::Profile(_)) {
+    if matches!(difference.remedy, Remedy::Profile(_)) {
         return needs_profile_change(ErrorCode::Volumes, Some(difference));
     }
     // The volumes can grow if their StorageClass allows it.
-    let claims: Vec<&str> = change.observed.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let claims: Vec<&str> = change.state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let resize =
         kubectl::resize_claims(&change.release.target, &claims, change.release.profile.storage.size.as_str(), false);
     let size = difference.found.unwrap_or_default();
@@ -192,7 +192,7 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
 }
 
 fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let release = change.observed.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
+    let release = change.state.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
     let text = format!("the release `{}` already exists with chart `{}`", change.release.name(), release.chart);
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",
@@ -205,14 +205,14 @@ fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses a password that the chart would change on its way to the broker. This is only for new installations: an
 /// existing release with such a password stays usable.
 fn password(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let flaw = flaw(change).filter(|_| !change.observed.has_existing_data())?;
+    let flaw = flaw(change).filter(|_| !change.state.has_existing_data())?;
     let failure = Failure::before_changes(ExitCode::InvalidProfile, format!("`credentials.password`: {flaw}"));
     Some(failure.hint("remove it from the source and from the secrets file, and mqctl generates a password"))
 }
 
 /// Returns a warning about such a password for an existing release, where it is not refused.
 pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<String> {
-    flaw(change).filter(|_| change.observed.has_existing_data()).map(|flaw| format!("`credentials.password`: {flaw}"))
+    flaw(change).filter(|_| change.state.has_existing_data()).map(|flaw| format!("`credentials.password`: {flaw}"))
 }
 
 fn flaw(change: &ReleaseChange<'_>) -> Option<&'static str> {
@@ -232,7 +232,7 @@ fn forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
 }
 
 fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if change.verb == Operation::Install || change.observed.release.is_some() {
+    if change.verb == Operation::Install || change.state.release.is_some() {
         return None;
     }
     let text =
@@ -244,7 +244,7 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses an upgrade that restarts the brokers if one of them is missing or has an alarm. A rolling restart stops one
 /// broker at a time, and a second missing one is too many.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let size = change.observed.stateful_set.as_ref()?.replicas as usize;
+    let size = change.state.stateful_set.as_ref()?.replicas as usize;
     let mut expected = ExpectedHealth::of(change.release);
     expected.any_cookie = true;
     expected.pods.truncate(size);
@@ -257,8 +257,8 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     })?;
     // If pods cannot run as they are, the change is what repairs them.
     // A pod that a quota or a policy rejects does not exist. Kubernetes restarts no other pod before it is ready.
-    let refused = change.observed.pods.len() < size;
-    if !change.restarts() || refused || change.observed.pods.iter().any(|pod| pod.state.needs_recreation()) {
+    let refused = change.state.pods.len() < size;
+    if !change.restarts() || refused || change.state.pods.iter().any(|pod| pod.state.needs_recreation()) {
         return None;
     }
     let text = format!("{problem}; a rolling upgrade needs all other brokers");

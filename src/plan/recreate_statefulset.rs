@@ -128,7 +128,7 @@ fn needs_new_volumes(change: &ReleaseChange<'_>, text: &str, flags: &str) -> Fai
 
 fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
     fields(changes).find(|(_, kind)| *kind == ImmutableField::Size)?;
-    let difference = drift::storage(&compared(change), None).filter(|one| matches!(one.end, Remedy::Profile(_)))?;
+    let difference = drift::storage(&compared(change), None).filter(|one| matches!(one.remedy, Remedy::Profile(_)))?;
     let size = change.release.profile.storage.size.as_str();
     Some(needs_new_volumes(change, &difference.message, &format!("--size {size} ")))
 }
@@ -137,7 +137,7 @@ fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure
 fn small<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
     let size = change.release.profile.storage.size.bytes();
     let is_smaller = |claim: &&VolumeClaim| claim.size().parse::<Quantity>().is_ok_and(|live| live.bytes() < size);
-    change.observed.claims.iter().filter(is_smaller).collect()
+    change.state.claims.iter().filter(is_smaller).collect()
 }
 
 fn resize(change: &ReleaseChange<'_>, changes: &ManifestDiff, dry_run: bool) -> Option<CommandSpec> {
@@ -176,8 +176,8 @@ pub(super) fn recreates(change: &ReleaseChange<'_>) -> bool {
 
 /// Returns whether this plan recreates the StatefulSet, or an interrupted run has begun to.
 fn is_under_way(change: &ReleaseChange<'_>) -> bool {
-    let deployed = change.observed.release.as_ref().is_some_and(helm::HelmRelease::deployed);
-    was_recreating(change.observed) || (deployed && change.observed.stateful_set.is_none()) || recreates(change)
+    let deployed = change.state.release.as_ref().is_some_and(helm::HelmRelease::deployed);
+    was_recreating(change.state) || (deployed && change.state.stateful_set.is_none()) || recreates(change)
 }
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
@@ -202,7 +202,7 @@ fn enlarge(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
 /// Returns the step that deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new
 /// one.
 fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
-    let (target, set) = (&change.release.target, change.observed.stateful_set.as_ref()?);
+    let (target, set) = (&change.release.target, change.state.stateful_set.as_ref()?);
     let evidence = &change.release.names.evidence;
     let mut notes: Vec<String> = Vec::new();
     for (field, kind) in fields(changes) {
@@ -213,7 +213,7 @@ fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step
     let title = format!("StatefulSet {}", target.stateful_set);
     let step = Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
         .notes(notes)
-        .run(recovery::keep_set(target, &saved))
+        .run(recovery::apply_saved_statefulset(target, &saved))
         .run(recovery::delete_statefulset_keep_pods(target, &target.stateful_set));
     Some(step.done(format!("{title} deleted without its pods; saved in ConfigMap {evidence}")))
 }
@@ -224,7 +224,7 @@ pub(super) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
         return step;
     }
     let cleared = in_progress::clear_note(&change.release.names.evidence, change.release.name());
-    step.run(recovery::keep_set(&change.release.target, &cleared))
+    step.run(recovery::apply_saved_statefulset(&change.release.target, &cleared))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use crate::tools::secret::SecretKind;
 /// The input of the planners.
 pub struct ReleaseChange<'a> {
     pub release: &'a Release,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
@@ -78,7 +78,7 @@ pub struct NextRevision {
 impl ReleaseChange<'_> {
     /// Returns whether mqctl's Secret has all credentials under all keys, and notes the image tag of the profile.
     pub(crate) fn has_complete_secret(&self) -> bool {
-        let (noted, keys) = (&self.observed.secret_annotations, self.release.profile.secret_keys());
+        let (noted, keys) = (&self.state.secret_annotations, self.release.profile.secret_keys());
         let whole = noted.tag.as_deref() == Some(self.release.profile.image.tag.as_str()) && noted.has_keys(keys);
         self.credentials.in_cluster && whole
     }
@@ -104,14 +104,14 @@ impl ReleaseChange<'_> {
 
     /// Returns whether mqctl's Secret notes that this image has booted on the volumes.
     pub(crate) fn boot_is_noted(&self) -> bool {
-        self.observed.secret_annotations.booted.as_deref() == Some(self.release.profile.image.tag.as_str())
+        self.state.secret_annotations.booted.as_deref() == Some(self.release.profile.image.tag.as_str())
     }
 
     /// Returns the input for the external Service, if the profile wants one.
     pub(crate) fn exposing(&self) -> Option<exposure::ExposeInput<'_>> {
         let exposure = self.release.profile.expose.as_ref()?;
-        let Self { release, observed, .. } = self;
-        Some(exposure::ExposeInput { release, observed, exposure, timeout: self.address_timeout })
+        let Self { release, state, .. } = self;
+        Some(exposure::ExposeInput { release, state, exposure, timeout: self.address_timeout })
     }
 
     /// Returns the values for the chart. They depend on the existing StatefulSet.
@@ -121,13 +121,13 @@ impl ReleaseChange<'_> {
 
     /// Returns whether the existing StatefulSet creates its pods in parallel. `None` if there is none.
     pub(crate) fn parallel(&self) -> Option<bool> {
-        self.observed.stateful_set.as_ref().map(|set| set.parallel)
+        self.state.stateful_set.as_ref().map(|set| set.parallel)
     }
 
     /// Returns whether the StatefulSet has another number of replicas than the profile, for example after an
     /// interrupted deletion or a manual scaling.
     pub(crate) fn scaled(&self) -> bool {
-        self.observed.stateful_set.as_ref().is_some_and(|s| s.replicas != self.release.profile.replicas)
+        self.state.stateful_set.as_ref().is_some_and(|s| s.replicas != self.release.profile.replicas)
     }
 }
 

@@ -63,7 +63,7 @@ fn note(removed: &RemovedApi) -> String {
 
 /// Returns the plan that repairs the records. The change itself is planned after that, because Helm renders nothing
 /// with such a record.
-pub(crate) fn plan(release: &Release, observed: &ClusterState, records: &HelmRecords) -> Plan {
+pub(crate) fn plan(release: &Release, state: &ClusterState, records: &HelmRecords) -> Plan {
     let summary = "repair Helm's release record; then mqctl plans the upgrade".to_owned();
-    Plan { summary, ..Plan::new("upgrade", release, observed, steps(release, records)) }
+    Plan { summary, ..Plan::new("upgrade", release, state, steps(release, records)) }
 }

@@ -18,14 +18,14 @@ use crate::tools::kubectl::objects::{self, stateful_set::StatefulSet};
 use crate::tools::process::CommandSpec;
 
 /// Returns the Secrets that the next revision deletes although the present pods cannot start without them.
-pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], observed: &ClusterState) -> Vec<String> {
+pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterState) -> Vec<String> {
     let removed = changes.iter().filter(|change| change.what == ChangeKind::Removed);
     let secrets = removed.filter_map(|change| change.object.strip_prefix("Secret/").map(str::to_owned));
-    secrets.filter(|secret| observed.pod_spec().is_some_and(|pod| pod.uses_secret(secret))).collect()
+    secrets.filter(|secret| state.pod_spec().is_some_and(|pod| pod.uses_secret(secret))).collect()
 }
 
 fn replaced(change: &ReleaseChange<'_>) -> Vec<String> {
-    change.preview().map_or_else(Vec::new, |preview| deleted_while_in_use(&preview.changes.objects, change.observed))
+    change.preview().map_or_else(Vec::new, |preview| deleted_while_in_use(&preview.changes.objects, change.state))
 }
 
 /// Returns why the pods restart, if they switch to mqctl's Secret.
@@ -52,13 +52,13 @@ pub(super) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> 
         .run(note(secrets, release))
         .done(format!("{title} kept"));
     for secret in secrets {
-        step = step.run(kubectl::note(&release.target, secret, RESOURCE_POLICY, "keep"));
+        step = step.run(kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep"));
     }
     Some(step)
 }
 
 pub(super) fn note(secrets: &[String], release: &Release) -> CommandSpec {
-    kubectl::note(&release.target, &release.names.secret, REPLACED_SECRETS_ANNOTATION, &secrets.join(","))
+    kubectl::annotate_secret(&release.target, &release.names.secret, REPLACED_SECRETS_ANNOTATION, &secrets.join(","))
 }
 
 /// Returns the step that deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
@@ -67,7 +67,7 @@ pub(super) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let next = next_stateful_set(change);
     // If the StatefulSet is unreadable, its pods may need any Secret.
     let next = if next.is_null() { StatefulSet::default() } else { objects::parse(next).ok()? };
-    let mut secrets = [change.observed.secret_annotations.outgoing.clone(), replaced(change)].concat();
+    let mut secrets = [change.state.secret_annotations.outgoing.clone(), replaced(change)].concat();
     secrets.retain(|secret| !next.spec.template.spec.uses_secret(secret));
     delete_secrets(secrets, change.release)
 }
@@ -77,7 +77,7 @@ pub(super) fn next_stateful_set<'a>(change: &'a ReleaseChange<'_>) -> &'a Value 
     let name = &change.release.target.stateful_set;
     let is_this = |object: &&Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == **name;
     let next = change.preview().and_then(|preview| preview.rendered.iter().find(is_this));
-    next.or_else(|| change.observed.stateful_set.as_ref().map(|set| &set.manifest)).unwrap_or(&Value::Null)
+    next.or_else(|| change.state.stateful_set.as_ref().map(|set| &set.manifest)).unwrap_or(&Value::Null)
 }
 
 pub(super) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Option<Step> {

@@ -19,7 +19,7 @@ const STOP: u32 = 10;
 pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
     let names = &change.release.names;
     let restarting = restarting(change);
-    let mut booting = unready(change.observed, names);
+    let mut booting = unready(change.state, names);
     booting.retain(|pod| !restarting.contains(pod));
     if restarting.is_empty() {
         return describe_boot(&booting, names, change.timeout);
@@ -49,7 +49,7 @@ pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
     if restarting.is_empty() {
         return "no restart".to_owned();
     }
-    let booting = unready(change.observed, &change.release.names).into_iter().filter(|pod| !restarting.contains(pod));
+    let booting = unready(change.state, &change.release.names).into_iter().filter(|pod| !restarting.contains(pod));
     format!("{}, {}", super::count(restarting.len(), "restart"), about(change, restarting.len() + booting.count()))
 }
 
@@ -67,14 +67,14 @@ fn count<T>(pods: &[T]) -> String {
 }
 
 /// Returns the pods that are missing or not ready, the highest ordinal first.
-pub(super) fn unready<'a>(observed: &ClusterState, names: &'a ResourceNames) -> Vec<&'a str> {
-    let is_ready = |name: &str| observed.ready().any(|pod| pod == name);
+pub(super) fn unready<'a>(state: &ClusterState, names: &'a ResourceNames) -> Vec<&'a str> {
+    let is_ready = |name: &str| state.ready().any(|pod| pod == name);
     names.pods.iter().rev().map(String::as_str).filter(|name| !is_ready(name)).collect()
 }
 
 /// Returns the running pods that the change replaces, in the order in which the StatefulSet controller replaces them.
 fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
-    let mut pods: Vec<&Pod> = change.observed.pods.iter().filter(|pod| pod.is_running()).collect();
+    let mut pods: Vec<&Pod> = change.state.pods.iter().filter(|pod| pod.is_running()).collect();
     pods.retain(|pod| is_replaced(change, pod));
     pods.sort_by_key(|pod| std::cmp::Reverse(pod.ordinal()));
     pods.into_iter().map(|pod| pod.name.as_str()).collect()
@@ -83,7 +83,7 @@ fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
 /// Returns whether the change replaces this pod. If an earlier change has failed, for example by an image tag that does
 /// not exist, pods may still have the template from before it. They stay if that template comes back.
 fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
-    let newest = change.observed.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
+    let newest = change.state.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
     let is_outdated = newest.is_some() && pod.revision.is_some() && pod.revision.as_ref() != newest;
     if change.restarts() {
         !(is_outdated && pod.is_made_from(&next_stateful_set(change)["spec"]["template"]))
@@ -94,7 +94,7 @@ fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
 
 /// Estimates how long the restarts take, from the median boot time of this release's pods.
 fn about(change: &ReleaseChange<'_>, pods: usize) -> String {
-    let mut boots: Vec<u32> = change.observed.pods.iter().filter_map(|pod| pod.boot).collect();
+    let mut boots: Vec<u32> = change.state.pods.iter().filter_map(|pod| pod.boot).collect();
     boots.sort_unstable();
     let restart = boots.get(boots.len() / 2).map_or(RESTART, |boot| RESTART.max(boot + STOP));
     format!("about {}", format_duration(Duration::from_secs(u64::from(restart) * pods as u64)))

@@ -9,7 +9,7 @@ use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 
 /// Plans to save these readings. They replace the readings of an earlier outage only if the user agrees.
-pub(crate) fn keep(release: &Release, observed: &ClusterState, kept: &SavedReadings, keeping: SaveEffect) -> Plan {
+pub(crate) fn keep(release: &Release, state: &ClusterState, kept: &SavedReadings, keeping: SaveEffect) -> Plan {
     let name = &release.names.evidence;
     let (impact, detail) = match keeping {
         SaveEffect::Replaces => (Impact::Modifying, "replaces the evidence of an earlier outage"),
@@ -29,6 +29,6 @@ pub(crate) fn keep(release: &Release, observed: &ClusterState, kept: &SavedReadi
         // The API server checks the version of the ConfigMap, so two mqctl processes cannot overwrite each other's
         // readings.
         lease: None,
-        ..Plan::new("recover", release, observed, steps)
+        ..Plan::new("recover", release, state, steps)
     }
 }

@@ -18,11 +18,11 @@ use crate::tools::kubectl::stop_note::StopNote;
 use crate::tools::target::Target;
 use crate::tools::units::format_brokers;
 
-/// The input of both planners. `observed` contains all pods of the release, including those beyond the profile's
+/// The input of both planners. `state` contains all pods of the release, including those beyond the profile's
 /// replicas.
 pub(crate) struct StopInput<'a> {
     pub(crate) release: &'a Release,
-    pub(crate) observed: &'a ClusterState,
+    pub(crate) state: &'a ClusterState,
     /// The time limit for each wait.
     pub(crate) timeout: Duration,
 }
@@ -32,12 +32,12 @@ pub(crate) struct StopInput<'a> {
 /// # Errors
 /// There is no StatefulSet, a recovery is not finished, or the data would not survive.
 pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<Plan, Failure> {
-    let StopInput { release, observed, timeout } = *input;
+    let StopInput { release, state, timeout } = *input;
     let Release { profile, target, .. } = release;
     let set = installed(input)?;
     let forecast = lint::of_profile(release, slice::from_ref(&set.manifest));
-    let forecast = lint::beside(forecast, observed, release);
-    let brokers = delete::stop(target, observed);
+    let forecast = lint::beside(forecast, state, release);
+    let brokers = delete::stop(target, state);
     if let Some(loss) = loss(input, set, &forecast).filter(|_| !brokers.is_empty()) {
         return Err(loss);
     }
@@ -47,7 +47,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
     }
     steps.extend(brokers);
     if steps.is_empty() {
-        steps.extend(wait_for_pods(observed));
+        steps.extend(wait_for_pods(state));
     }
     // On Mnesia the broker that stopped last boots alone. Khepri needs a majority, also after an ordered stop.
     let deadlock = forecast.iter().filter(|one| one.code == ErrorCode::KhepriLeader && !steps.is_empty());
@@ -58,7 +58,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
         no_change_message: "nothing to change: no broker runs".to_owned(),
         next_steps: vec![format!("{} is stopped and keeps its data.   mqctl start {}", target.release, profile.name)],
         timeout,
-        ..Plan::new("stop", release, observed, steps)
+        ..Plan::new("stop", release, state, steps)
     })
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// # Errors
 /// There is no StatefulSet, or a recovery is not finished.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
-    let StopInput { observed, timeout, .. } = *input;
+    let StopInput { state, timeout, .. } = *input;
     let set = installed(input)?;
     let replicas = replicas(input, set);
     // The profile may have another number of replicas by now. An upgrade applies that.
@@ -77,16 +77,16 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     if set.replicas == 0 {
         require_data(input, set, names)?;
     }
-    let mut steps: Vec<Step> = withdraw_announcement(target, observed).into_iter().collect();
+    let mut steps: Vec<Step> = withdraw_announcement(target, state).into_iter().collect();
     if replicas != set.replicas {
         steps.push(scale(target, set, replicas));
     }
     if !steps.is_empty() || !set.all_ready() {
-        let (title, detail) = rollout::describe_boot(&rollout::unready(observed, names), names, timeout);
+        let (title, detail) = rollout::describe_boot(&rollout::unready(state, names), names, timeout);
         steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{brokers} ready")));
         steps.push(log_in(release));
     }
-    let without_data = observed.without_volume(names).filter(|_| set.replicas == 0);
+    let without_data = state.without_volume(names).filter(|_| set.replicas == 0);
     let name = &profile.name;
     Ok(Plan {
         warnings: without_data.into_iter().collect(),
@@ -94,18 +94,18 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
         no_change_message: format!("nothing to change ({brokers} ready)"),
         next_steps: vec![format!("{} is ready.   mqctl status {name}", target.release)],
         timeout,
-        ..Plan::new("start", release, observed, steps)
+        ..Plan::new("start", release, state, steps)
     })
 }
 
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.
 fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames) -> Result<(), Failure> {
-    let (profile, observed) = (&input.release.profile, input.observed);
+    let (profile, state) = (&input.release.profile, input.state);
     let has_volumes = !set.spec.volume_claim_templates.is_empty();
     let needs_secret = set.pod_spec().uses_secret(&names.secret);
-    let text = if has_volumes && observed.claims.is_empty() {
+    let text = if has_volumes && state.claims.is_empty() {
         format!("all volumes of `{}` are missing: the brokers would start empty", profile.release)
-    } else if needs_secret && !observed.secret_annotations.there {
+    } else if needs_secret && !state.secret_annotations.exists {
         format!("Secret `{}` does not exist, and the brokers need it", names.secret)
     } else {
         return Ok(());
@@ -116,12 +116,12 @@ fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames)
 }
 
 fn installed<'a>(input: &StopInput<'a>) -> Result<&'a StatefulSet, Failure> {
-    let StopInput { release, observed, .. } = input;
+    let StopInput { release, state, .. } = input;
     let Release { profile, target, .. } = release;
-    if let Some(refusal) = unfinished_recovery(profile, observed) {
+    if let Some(refusal) = unfinished_recovery(profile, state) {
         return Err(refusal);
     }
-    observed.stateful_set.as_ref().ok_or_else(|| {
+    state.stateful_set.as_ref().ok_or_else(|| {
         let text = format!("`{}` is not installed in namespace `{}`", target.release, target.namespace);
         refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {}", profile.name))
     })
@@ -130,7 +130,7 @@ fn installed<'a>(input: &StopInput<'a>) -> Result<&'a StatefulSet, Failure> {
 /// Returns the number of brokers that the release has when it is not stopped. If pods have the announcement of a full
 /// shutdown, a deletion was interrupted, and the StatefulSet may have fewer replicas than before.
 fn replicas(input: &StopInput<'_>, set: &StatefulSet) -> u32 {
-    let is_interrupted = input.observed.pods.iter().any(|pod| pod.full_stop_announced);
+    let is_interrupted = input.state.pods.iter().any(|pod| pod.full_stop_announced);
     match &set.stopped {
         Some(stopped) => stopped.replicas,
         None if set.replicas == 0 || is_interrupted => set.replicas.max(input.release.profile.replicas),
@@ -156,8 +156,8 @@ fn note(target: &Target, note: &StopNote) -> Step {
 }
 
 /// Returns the step that waits for pods that are still stopping after an interrupted stop.
-fn wait_for_pods(observed: &ClusterState) -> Option<Step> {
-    let pods: Vec<String> = observed.pods.iter().map(|pod| pod.name.clone()).collect();
+fn wait_for_pods(state: &ClusterState) -> Option<Step> {
+    let pods: Vec<String> = state.pods.iter().map(|pod| pod.name.clone()).collect();
     if pods.is_empty() {
         return None;
     }

@@ -33,7 +33,7 @@ fn list(names: &[SecretKind]) -> String {
 /// Returns the steps that store the secrets in mqctl's Secret and in the secrets file. If the Secret does not exist
 /// yet, it comes first, because the API server lets only one mqctl process create it.
 pub(super) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
-    if !change.observed.secret_annotations.there {
+    if !change.state.secret_annotations.exists {
         let file = write_secrets_file(change.credentials, Vec::new());
         return std::iter::once(create_secret(change)).chain(file).collect();
     }
@@ -48,7 +48,7 @@ pub(super) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
 
 /// Returns the step that creates mqctl's Secret, and the namespace if it is missing.
 fn create_secret(change: &ReleaseChange<'_>) -> Step {
-    let with_namespace = change.observed.namespace == Existence::Missing;
+    let with_namespace = change.state.namespace == Existence::Missing;
     let generate = change.credentials.to_generate();
     let mut detail = match generate.as_slice() {
         [] => change.credentials.describe_sources(&SecretKind::BOTH),
@@ -65,7 +65,7 @@ fn create_secret(change: &ReleaseChange<'_>) -> Step {
 /// Returns what changes in an existing Secret. If the credentials stay the same, the text says so: their source alone
 /// would read as if they were new.
 fn difference(change: &ReleaseChange<'_>) -> String {
-    let (noted, tag) = (&change.observed.secret_annotations, &change.release.profile.image.tag);
+    let (noted, tag) = (&change.state.secret_annotations, &change.release.profile.image.tag);
     let is_missing = |name: &SecretKind| !noted.keys.iter().any(|key| key == name.secret_key());
     let missing: Vec<SecretKind> = SecretKind::BOTH.into_iter().filter(is_missing).collect();
     if !missing.is_empty() {
@@ -92,7 +92,7 @@ pub(super) fn apply_password(change: &ReleaseChange<'_>) -> Vec<Step> {
         return Vec::new();
     }
     let user = &change.release.profile.credentials.username;
-    let (call, step) = rotate::change_password_call(&change.release.target, change.observed, user);
+    let (call, step) = rotate::change_password_call(&change.release.target, change.state, user);
     let note = object(change, None).write("records that the brokers have the new password");
     vec![step.wait(Condition::AcceptedByBootingNode(call)), note]
 }

@@ -8,9 +8,9 @@ use crate::profile::Release;
 ///
 /// mqctl takes over the Lease, even from a running process, and releases it at the end. No other process can acquire it
 /// in between.
-pub(crate) fn unlock(release: &Release, observed: &ClusterState) -> Plan {
+pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     let name = &release.profile.name;
-    let lease = observed.lease.as_ref();
+    let lease = state.lease.as_ref();
     let is_expired = lease.is_some_and(|lease| lease.is_expired);
     let mut steps = Vec::new();
     let mut warnings = Vec::new();
@@ -24,16 +24,16 @@ pub(crate) fn unlock(release: &Release, observed: &ClusterState) -> Plan {
         }
     }
     // mqctl cannot see the processes of other computers.
-    if let Some(release) = observed.release.as_ref().filter(|release| release.pending() && !is_expired) {
+    if let Some(release) = state.release.as_ref().filter(|release| release.pending() && !is_expired) {
         warnings.push(format!("make sure that no Helm process is running: the release is `{}`", release.status));
     }
-    steps.extend(pending_release::clear(&release.target, observed));
+    steps.extend(pending_release::clear(&release.target, state));
     Plan {
         summary: "unlock".to_owned(),
         warnings,
         no_change_message: "nothing to unlock: no process holds a lock".to_owned(),
         next_steps: vec![format!("unlocked.   mqctl status {name}     mqctl install {name}")],
-        lease: Some(LeaseRequest { profile: name.clone(), from: observed.lease.clone(), additional: None }),
-        ..Plan::new("unlock", release, observed, steps)
+        lease: Some(LeaseRequest { profile: name.clone(), from: state.lease.clone(), additional: None }),
+        ..Plan::new("unlock", release, state, steps)
     }
 }

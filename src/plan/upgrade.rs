@@ -19,7 +19,7 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
     if change.verb == Operation::Install || !change.restarts() {
         return None;
     }
-    Some(backup_step(&change.release.target, change.observed.ready().next()?, change.next?.backup.clone()))
+    Some(backup_step(&change.release.target, change.state.ready().next()?, change.next?.backup.clone()))
 }
 
 pub(super) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {

@@ -22,7 +22,7 @@ pub(super) fn version(change: &ReleaseChange<'_>) -> Option<Failure> {
     if newest.zip(Series::parse(desired)).is_some_and(|(newest, to)| newest.series > to) {
         return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
     }
-    let existing = change.observed.volume_image().filter(|existing| existing != desired)?;
+    let existing = change.state.volume_image().filter(|existing| existing != desired)?;
     if Series::parse(existing).is_some() && Series::parse(existing) == Series::parse(desired) {
         return None;
     }
@@ -60,7 +60,7 @@ fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
         format!("`image.tag`: the volumes of `{}` were written by {existing}, not {desired}", change.release.name());
     let refusal = refusal(ErrorCode::VersionStep, &text)
         .hint(format!("image: {{tag: {existing}}}   # in the profile; or run mqctl upgrade {name}"));
-    let unsure = change.observed.secret_annotations.booted.is_none();
+    let unsure = change.state.secret_annotations.booted.is_none();
     if unsure { refusal.hint(format!("if {existing} never ran: mqctl delete {name} --purge")) } else { refusal }
 }
 
@@ -70,7 +70,7 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
         let reason = "mqctl cannot tell the RabbitMQ version from this tag";
         return Some(refuse(change, brokers, reason).hint("begin the tag with the version, such as 4.2.1-ours"));
     };
-    if brokers.is_empty() || brokers.len() != change.observed.pods.len() {
+    if brokers.is_empty() || brokers.len() != change.state.pods.len() {
         let reason = "not every broker answers, and the upgrade path depends on their metadata store";
         let hint = format!("mqctl status {}", change.release.profile.name);
         return Some(refuse(change, brokers, reason).hint(hint).code(ErrorCode::NotWhole));
@@ -94,7 +94,7 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 
 /// Returns the additional query for the brokers, which is needed before this upgrade.
 pub(crate) fn question(change: &ReleaseChange<'_>) -> &'static str {
-    let from = change.observed.volume_image().and_then(Series::parse);
+    let from = change.state.volume_image().and_then(Series::parse);
     let to = Series::parse(&change.release.profile.image.tag);
     let crosses = from.zip(to).is_some_and(|(from, to)| from < DENIES_TRANSIENT && to >= DENIES_TRANSIENT);
     if crosses { queues::TRANSIENT } else { "" }
@@ -139,7 +139,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
 /// names the version of each broker instead.
 fn from_to(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
     let desired = &change.release.profile.image.tag;
-    let existing = change.observed.volume_image().unwrap_or_default();
+    let existing = change.state.volume_image().unwrap_or_default();
     if brokers.iter().all(|broker| Some(broker.series) == Series::parse(existing)) {
         return format!("from {existing} to {desired}");
     }
@@ -149,10 +149,10 @@ fn from_to(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
 
 /// Returns the tag that the newest broker was most likely started with, or its plain version.
 fn tag_of_newest<'a>(change: &'a ReleaseChange<'_>, brokers: &'a [Broker<'_>]) -> &'a str {
-    let observed = change.observed;
+    let state = change.state;
     let Some(newest) = brokers.iter().max_by_key(|broker| broker.series) else {
-        return observed.volume_image().unwrap_or_default();
+        return state.volume_image().unwrap_or_default();
     };
-    let tags = [observed.secret_annotations.tag.as_deref(), observed.volume_image()];
+    let tags = [state.secret_annotations.tag.as_deref(), state.volume_image()];
     tags.into_iter().flatten().find(|tag| Series::parse(tag) == Some(newest.series)).unwrap_or(newest.version)
 }

@@ -30,7 +30,7 @@ pub enum ReadingSource {
 pub struct NodeEvidence {
     pub pod: String,
     /// The state for the user: the boot phase while the broker boots, otherwise the state of the pod.
-    pub standing: String,
+    pub state: String,
     /// The broker serves clients.
     pub runs: bool,
     /// The broker has started on a new volume, outside the cluster that still lists it as a member. The volume contains
@@ -105,7 +105,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    fn of(nodes: &[NodeEvidence]) -> Self {
+    fn from_nodes(nodes: &[NodeEvidence]) -> Self {
         let readings = || nodes.iter().filter_map(|node| node.reading.as_ref());
         let members = |reading: &NodeReading| reading.vm.as_ref()?.members.clone();
         let known: BTreeSet<String> = readings().filter_map(members).flatten().collect();
@@ -145,7 +145,7 @@ pub struct Evidence {
 
 impl Evidence {
     pub fn assess(taken: Timestamp, mut nodes: Vec<NodeEvidence>) -> Self {
-        mark_strangers(taken, &mut nodes);
+        mark_separate_brokers(taken, &mut nodes);
         let verdict = verdict(&nodes);
         Self { taken, nodes, verdict }
     }
@@ -197,7 +197,7 @@ impl Evidence {
     }
 }
 
-fn mark_strangers(taken: Timestamp, nodes: &mut [NodeEvidence]) {
+fn mark_separate_brokers(taken: Timestamp, nodes: &mut [NodeEvidence]) {
     let lists: Vec<(String, Vec<String>)> = nodes.iter().map(|node| (node.pod.clone(), peers(node))).collect();
     // A broker that has booted on this volume may only have an old member list, as after a power failure.
     let never_joined = |node: &NodeEvidence| node.reading.as_ref().is_some_and(|reading| reading.last_boot().is_none());
@@ -207,7 +207,7 @@ fn mark_strangers(taken: Timestamp, nodes: &mut [NodeEvidence]) {
             node.is_separate_broker = true;
             if node.runs {
                 node.runs = false;
-                "runs as a separate broker".clone_into(&mut node.standing);
+                "runs as a separate broker".clone_into(&mut node.state);
             }
             node.reading = Some(NodeReading::blank(&node.pod, taken));
         }
@@ -229,8 +229,8 @@ fn verdict(nodes: &[NodeEvidence]) -> Verdict {
     let stores: Vec<MetadataStore> = nodes.iter().filter_map(NodeEvidence::store).collect();
     let has = |store| stores.contains(&store);
     match (has(MetadataStore::Mnesia), has(MetadataStore::Khepri), has(MetadataStore::Both)) {
-        (true, false, false) => Verdict::Mnesia(ShutdownOrder::of(nodes)),
-        (false, true, false) => Verdict::Khepri(Quorum::of(nodes)),
+        (true, false, false) => Verdict::Mnesia(ShutdownOrder::from_nodes(nodes)),
+        (false, true, false) => Verdict::Khepri(Quorum::from_nodes(nodes)),
         (false, false, false) if stores.is_empty() => Verdict::Unread,
         (false, false, false) => Verdict::Blank,
         _ => Verdict::Mixed,

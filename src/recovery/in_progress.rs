@@ -28,8 +28,8 @@ pub struct RecoveryInProgress {
 impl RecoveryInProgress {
     /// Reads the note from the ConfigMap. Names are used in scripts, so an invalid one gives `None`.
     pub fn read(config_map: &ConfigMap) -> Option<Self> {
-        let noted: Self = serde_json::from_str(config_map.data.get(KEY)?).ok()?;
-        noted.way.has_sound_names().then_some(noted)
+        let note: Self = serde_json::from_str(config_map.data.get(KEY)?).ok()?;
+        note.way.has_valid_names().then_some(note)
     }
 
     /// Returns the part of the ConfigMap that belongs to the note. The evidence in it has another field manager.

@@ -18,7 +18,8 @@ pub struct LastRun {
     pub ended: Timestamp,
     /// The broker received SIGTERM, so it was asked to stop and not just killed.
     pub asked_to_stop: bool,
-    pub sights: Vec<PeerEvent>,
+    #[serde(rename = "sights")]
+    pub peer_events: Vec<PeerEvent>,
 }
 
 static COLOUR: LazyLock<Regex> = LazyLock::new(|| pattern(r"\x1b\[[0-9;]*m"));
@@ -31,8 +32,8 @@ pub(crate) static START: LazyLock<Regex> =
 
 impl LastRun {
     /// Reads the last run from the log of a container. Returns `None` if it never served clients.
-    pub fn of(log: &str) -> Option<Self> {
-        let log = plain(log);
+    pub fn from_log(log: &str) -> Option<Self> {
+        let log = strip_colours(log);
         let start = log.lines().collect::<Vec<_>>().iter().rposition(|line| START.is_match(line));
         let run: Vec<&str> = log.lines().skip(start.unwrap_or(0)).collect();
         let served = run.iter().any(|line| line.contains("Server startup complete"));
@@ -43,13 +44,13 @@ impl LastRun {
         Some(Self {
             ended: run.iter().rev().find_map(|line| time(line))?,
             asked_to_stop: run.iter().any(|line| line.contains("SIGTERM received - shutting down")),
-            sights: run.iter().filter_map(|line| sight(line)).collect(),
+            peer_events: run.iter().filter_map(|line| event(line)).collect(),
         })
     }
 }
 
 /// Returns the log without the colour codes of the console.
-pub(crate) fn plain(log: &str) -> Cow<'_, str> {
+pub(crate) fn strip_colours(log: &str) -> Cow<'_, str> {
     COLOUR.replace_all(log, "")
 }
 
@@ -57,7 +58,7 @@ pub(crate) fn time(line: &str) -> Option<Timestamp> {
     TIME.find(line).and_then(|time| Timestamp::read(time.as_str()))
 }
 
-fn sight(line: &str) -> Option<PeerEvent> {
+fn event(line: &str) -> Option<PeerEvent> {
     let found = PEER.captures(line)?;
     Some(PeerEvent { peer: pod_of(&found["node"]), down: &found["what"] == "down", at: time(line)? })
 }
@@ -75,21 +76,22 @@ mod tests {
 
     #[test]
     fn reads_which_peers_stopped_from_the_log() {
-        let run = LastRun::of(STOPPED).unwrap();
+        let run = LastRun::from_log(STOPPED).unwrap();
         assert_eq!((run.ended, run.asked_to_stop), (Timestamp(1_795_337_728), true));
-        let sights: Vec<(&str, bool, i64)> = run.sights.iter().map(|s| (s.peer.as_str(), s.down, s.at.0)).collect();
-        assert_eq!(sights, [("rmq-1", false, 1_795_337_692), ("rmq-1", true, 1_795_337_723)]);
+        let peer_events: Vec<(&str, bool, i64)> =
+            run.peer_events.iter().map(|s| (s.peer.as_str(), s.down, s.at.0)).collect();
+        assert_eq!(peer_events, [("rmq-1", false, 1_795_337_692), ("rmq-1", true, 1_795_337_723)]);
         let tail: Vec<&str> = STOPPED.lines().skip(3).collect();
-        assert_eq!(LastRun::of(&tail.join("\n")).unwrap().sights.len(), 1, "its start is further back");
+        assert_eq!(LastRun::from_log(&tail.join("\n")).unwrap().peer_events.len(), 1, "its start is further back");
     }
 
     #[test]
     fn ignores_the_log_of_a_broker_that_only_waited() {
         let waiting = "2026-11-22 09:11:46.942903+00:00 [info] <0.1.0> Starting RabbitMQ 4.0.5 on Erlang 27.3.4\n\
             2026-11-22 09:11:47.000000+00:00 [info] <0.223.0> Waiting for Mnesia tables for 30000 ms, 9 retries left\n";
-        assert_eq!(LastRun::of(waiting), None);
-        assert_eq!(LastRun::of(&format!("{STOPPED}{waiting}")), None, "what counts is the last start");
-        assert_eq!(LastRun::of("2026-11-22 09:16:46.942903+00:00 [error] <0.1.0> BOOT FAILED\n"), None);
-        assert_eq!(LastRun::of(""), None);
+        assert_eq!(LastRun::from_log(waiting), None);
+        assert_eq!(LastRun::from_log(&format!("{STOPPED}{waiting}")), None, "what counts is the last start");
+        assert_eq!(LastRun::from_log("2026-11-22 09:16:46.942903+00:00 [error] <0.1.0> BOOT FAILED\n"), None);
+        assert_eq!(LastRun::from_log(""), None);
     }
 }

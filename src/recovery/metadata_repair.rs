@@ -28,7 +28,7 @@ impl MetadataRepair {
     ///
     /// # Errors
     /// Why the evidence does not match a refused upgrade to 4.3.
-    pub fn of(evidence: &Evidence) -> Result<Self, String> {
+    pub fn from_evidence(evidence: &Evidence) -> Result<Self, String> {
         let (damaged, others): (Vec<&NodeEvidence>, Vec<&NodeEvidence>) =
             evidence.nodes.iter().partition(|node| node.runs_without_metadata() || node.stopped_without_metadata());
         if damaged.is_empty() {
@@ -47,7 +47,7 @@ impl MetadataRepair {
         self.damaged.iter().chain(&self.refused)
     }
 
-    pub(super) fn has_sound_names(&self) -> bool {
+    pub(super) fn has_valid_names(&self) -> bool {
         self.nodes().all(|node| is_node_name(node)) && self.flags.iter().all(|flag| is_flag(flag))
     }
 
@@ -57,9 +57,9 @@ impl MetadataRepair {
     }
 
     /// Returns whether the broker needs no repair: it runs with its metadata, or its files have the right flags.
-    pub fn is_laid(&self, node: &NodeEvidence) -> bool {
-        let laid = |reading: &NodeReading| reading.flags == self.flags;
-        !node.runs_without_metadata() && (node.runs || node.reading.as_ref().is_some_and(laid))
+    pub fn is_repaired(&self, node: &NodeEvidence) -> bool {
+        let has_flags = |reading: &NodeReading| reading.flags == self.flags;
+        !node.runs_without_metadata() && (node.runs || node.reading.as_ref().is_some_and(has_flags))
     }
 }
 

@@ -94,7 +94,8 @@ pub struct NodeReading {
     #[serde(skip)]
     pub misplaced: Option<String>,
     /// The events from Mnesia's own log, oldest first. Empty if the log cannot be read.
-    pub sights: Vec<PeerEvent>,
+    #[serde(rename = "sights")]
+    pub peer_events: Vec<PeerEvent>,
     /// The last modification time of each file, by file name.
     pub written: BTreeMap<String, Timestamp>,
     /// The number of Mnesia tables on the volume, without Mnesia's own. A refused upgrade to 4.3 leaves none.
@@ -132,7 +133,7 @@ impl NodeReading {
         let (Some(id), Some(times)) = (sections.get("id"), sections.get("times")) else {
             return Err(first_line(text).unwrap_or("no output").to_owned());
         };
-        let node = word_of(id, "node");
+        let node = value_of(id, "node");
         if !node.is_empty() && !is_node_name(node) {
             return Err(format!("`{node}` is not a broker name such as rabbit@host"));
         }
@@ -140,21 +141,21 @@ impl NodeReading {
         let written = written(times);
         let vm = get("vm").lines().find_map(|line| line.strip_prefix("mqctl "));
         Ok(Self {
-            pod: word_of(id, "pod").to_owned(),
+            pod: value_of(id, "pod").to_owned(),
             node: node.to_owned(),
-            taken: Timestamp(word_of(id, "now").parse().unwrap_or_default()),
+            taken: Timestamp(value_of(id, "now").parse().unwrap_or_default()),
             store: store(get("flags"), &written),
             flags: flags(get("flags")).unwrap_or_default(),
             members: get("cluster_nodes.config").split(']').next().map(pods_in).unwrap_or_default(),
             running_at_shutdown: sections.get("nodes_running_at_shutdown").and_then(|text| list(text)),
             misplaced: first_line(get("elsewhere")).map(str::to_owned),
-            sights: sights(get("peers")),
+            peer_events: peer_events(get("peers")),
             tables: get("tables").trim().parse().ok(),
             clean_stop: !get("clean").trim().is_empty(),
             force_load: written.contains_key("force_load"),
             upgrade_lock: written.contains_key("schema_upgrade_lock"),
             bytes: get("sizes").lines().filter_map(size).collect(),
-            cookie: first_line(get("cookie")).and_then(Fingerprint::from_hex).map(|print| print.long()),
+            cookie: first_line(get("cookie")).and_then(Fingerprint::from_hex).map(|fingerprint| fingerprint.long()),
             vm: vm.and_then(|json| serde_json::from_str(json).ok()).map(VmReport::by_pods),
             vm_error: get("vm").lines().find_map(|line| line.strip_prefix("silent ")).map(str::to_owned),
             last_run: None,
@@ -164,9 +165,9 @@ impl NodeReading {
 
     /// Returns whether all names of pods and brokers are valid. They are used in scripts and commands, and every user
     /// who may edit `ConfigMaps` can change the saved ones.
-    pub(super) fn has_sound_names(&self) -> bool {
+    pub(super) fn has_valid_names(&self) -> bool {
         let vm = self.vm.iter().flat_map(|vm| [&vm.downs, &vm.up, &vm.members]).flatten().flatten();
-        let seen = self.sights.iter().map(|sight| &sight.peer);
+        let seen = self.peer_events.iter().map(|event| &event.peer);
         let listed = self.members.iter().chain(self.running_at_shutdown.iter().flatten());
         let mut pods = std::iter::once(&self.pod).chain(listed).chain(seen).chain(vm);
         pods.all(|pod| units::is_dns_name(pod)) && (self.node.is_empty() || is_node_name(&self.node))
@@ -256,7 +257,7 @@ fn first_line(text: &str) -> Option<&str> {
 }
 
 /// Returns the value of a key in a line such as `pod=q-0 node=rabbit@q-0 now=1795358459`.
-fn word_of<'a>(line: &'a str, key: &str) -> &'a str {
+fn value_of<'a>(line: &'a str, key: &str) -> &'a str {
     let mut words = line.split_whitespace().filter_map(|word| word.split_once('='));
     words.find(|(name, _)| *name == key).map_or("", |(_, value)| value)
 }
@@ -285,11 +286,11 @@ pub(super) fn is_flag(text: &str) -> bool {
 
 /// Parses lines such as `1795358244 schema.DAT`.
 fn written(times: &str) -> BTreeMap<String, Timestamp> {
-    let one = |line: &str| {
+    let parse_line = |line: &str| {
         let (seconds, file) = line.split_once(' ')?;
         Some((file.to_owned(), Timestamp(seconds.parse().ok()?)))
     };
-    times.lines().filter_map(one).collect()
+    times.lines().filter_map(parse_line).collect()
 }
 
 /// Parses a line such as `60 msg_stores`, in units of 1024 bytes.
@@ -299,15 +300,15 @@ fn size(line: &str) -> Option<(String, u64)> {
 }
 
 /// Parses lines such as `down rabbit@q-0 1795337764`.
-fn sights(peers: &str) -> Vec<PeerEvent> {
-    let one = |line: &str| {
+fn peer_events(peers: &str) -> Vec<PeerEvent> {
+    let parse_line = |line: &str| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [what @ ("down" | "up"), node, seconds] = words[..] else { return None };
         Some(PeerEvent { peer: pod_of(node), down: what == "down", at: Timestamp(seconds.parse().ok()?) })
     };
-    let mut sights: Vec<PeerEvent> = peers.lines().filter_map(one).collect();
-    sights.sort_by_key(|sight| sight.at);
-    sights
+    let mut peer_events: Vec<PeerEvent> = peers.lines().filter_map(parse_line).collect();
+    peer_events.sort_by_key(|event| event.at);
+    peer_events
 }
 
 /// Parses `['rabbit@q-0',rabbit@q-1].`, which may span several lines. Returns `None` if the list is incomplete.

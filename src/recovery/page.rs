@@ -19,7 +19,7 @@ pub(crate) struct Page<'a> {
     pub(crate) about: String,
     pub(crate) evidence: &'a Evidence,
     /// The ConfigMap in which the first readings are saved.
-    pub(crate) kept_in: &'a str,
+    pub(crate) saved_in: &'a str,
     /// Reads without a usable answer.
     pub(crate) failed: &'a [FailedRead],
     /// Helper pods that were created to read volumes, and deleted again.
@@ -42,7 +42,7 @@ impl Page<'_> {
         let mut lines = vec![format!("{head}     {}", self.about()), String::new(), self.source(), String::new()];
         let indented = |line: String| format!("  {line}").trim_end().to_owned();
         if let Verdict::Mnesia(order) = &self.evidence.verdict {
-            lines.extend(drawing(order).into_iter().map(indented));
+            lines.extend(draw_order(order).into_iter().map(indented));
             lines.push(String::new());
         }
         lines.extend(self.nodes().into_iter().map(indented));
@@ -74,7 +74,7 @@ impl Page<'_> {
         let first = first.filter_map(|node| node.reading.as_ref()).map(|reading| reading.taken).min();
         first.map_or_else(
             || "evidence".to_owned(),
-            |at| format!("evidence (first read at {at}, saved in ConfigMap {})", self.kept_in),
+            |at| format!("evidence (first read at {at}, saved in ConfigMap {})", self.saved_in),
         )
     }
 
@@ -87,7 +87,7 @@ impl Page<'_> {
     }
 
     fn facts(&self) -> Vec<Vec<String>> {
-        let row = |(what, words): (&str, String)| vec![what.to_owned(), words];
+        let row = |(what, text): (&str, String)| vec![what.to_owned(), text];
         let damaged: Vec<&str> = self.evidence.without_metadata().map(|node| node.pod.as_str()).collect();
         let (_, why) = reason(self.evidence);
         let verdict = match &self.evidence.verdict {
@@ -96,8 +96,8 @@ impl Page<'_> {
                 ("moved to", "the Khepri stores on the volumes".to_owned()),
             ],
             Verdict::Running(running) => vec![("newest", format!("{}: {why}", running.join(", ")))],
-            Verdict::Mnesia(order) => of_order(order, why, &self.evidence.nodes),
-            Verdict::Khepri(quorum) => of_quorum(quorum, why),
+            Verdict::Mnesia(order) => order_facts(order, why, &self.evidence.nodes),
+            Verdict::Khepri(quorum) => quorum_facts(quorum, why),
             Verdict::Blank => vec![("newest", format!("none: {why}"))],
             Verdict::Mixed | Verdict::Unread => vec![("newest", format!("unknown: {why}"))],
         };
@@ -109,7 +109,7 @@ impl Page<'_> {
         let mut warnings = Vec::new();
         if evidence.readings().any(|reading| reading.store != MetadataStore::Blank) {
             for pod in evidence.pods_where(NodeEvidence::is_blank) {
-                warnings.push(("blank", blank_words(&pod, evidence.known_as_member_by(&pod).as_deref())));
+                warnings.push(("blank", describe_blank_volume(&pod, evidence.known_as_member_by(&pod).as_deref())));
             }
         }
         let forced = evidence.pods_where(|node| node.reading.as_ref().is_some_and(|r| r.force_load)).join(", ");
@@ -151,7 +151,7 @@ impl Page<'_> {
             "apiVersion": "mqctl/v1", "kind": "Evidence", "target": self.target, "taken": self.evidence.taken,
             "verdict": self.verdict().word(), "healthy": self.verdict() == Health::Healthy,
             "failedReads": self.failed, "nodes": nodes,
-            "keptIn": self.kept_in, "helperPods": self.readers, "warnings": warnings,
+            "keptIn": self.saved_in, "helperPods": self.readers, "warnings": warnings,
             "message": self.facts().first().map(|row| row.join(": ")),
         });
         page["evidence"] = match &self.evidence.verdict {
@@ -169,7 +169,7 @@ impl Page<'_> {
 }
 
 /// Describes a blank volume. On Mnesia, a broker that others still list as a member must not start on such a volume.
-fn blank_words(pod: &str, counted_by: Option<&[&str]>) -> String {
+fn describe_blank_volume(pod: &str, counted_by: Option<&[&str]>) -> String {
     let count = match counted_by {
         None => String::new(),
         Some([]) => "; no broker that was read lists it as a member".to_owned(),
@@ -181,7 +181,7 @@ fn blank_words(pod: &str, counted_by: Option<&[&str]>) -> String {
 
 /// Draws the order in which the brokers stopped: in one line if they stopped group by group, or else one line per known
 /// pair.
-fn drawing(order: &ShutdownOrder) -> Vec<String> {
+fn draw_order(order: &ShutdownOrder) -> Vec<String> {
     let outlived = |pod: &String| order.before.iter().filter(|(first, _)| first == pod).count();
     let mut oldest_first: Vec<&String> = order.rank.iter().collect();
     oldest_first.sort_by_key(|pod| (std::cmp::Reverse(outlived(pod)), pod.as_str()));
@@ -200,7 +200,7 @@ fn drawing(order: &ShutdownOrder) -> Vec<String> {
 
 fn row(node: &NodeEvidence) -> Vec<String> {
     let Some(reading) = &node.reading else {
-        return [&node.pod, &node.standing, "-", "-", "-", "no"].map(str::to_owned).to_vec();
+        return [&node.pod, &node.state, "-", "-", "-", "no"].map(str::to_owned).to_vec();
     };
     let changed = reading.changed().or(reading.last_boot()).map_or("-".to_owned(), |at| at.to_string());
     // What decides the order: on Khepri the end of the log, on Mnesia the list of running members.
@@ -213,14 +213,14 @@ fn row(node: &NodeEvidence) -> Vec<String> {
         ReadingSource::Kept => format!("first at {}", reading.taken),
         ReadingSource::Rewritten => format!("first at {}; rewritten since", reading.taken),
     };
-    vec![node.pod.clone(), node.standing.clone(), reading.store.word().to_owned(), changed, position, origin]
+    vec![node.pod.clone(), node.state.clone(), reading.store.word().to_owned(), changed, position, origin]
 }
 
-fn of_order(order: &ShutdownOrder, why: String, nodes: &[NodeEvidence]) -> Vec<(&'static str, String)> {
+fn order_facts(order: &ShutdownOrder, why: String, nodes: &[NodeEvidence]) -> Vec<(&'static str, String)> {
     let mut facts = match order.confidence {
         _ if order.newest.is_empty() => vec![("newest", "unknown".to_owned())],
         Confidence::Tie => vec![("newest", format!("{}: a tie", order.newest.join(" or ")))],
-        sure => vec![("newest", format!("{}: {}", order.newest.join(", "), sure.word()))],
+        confidence => vec![("newest", format!("{}: {}", order.newest.join(", "), confidence.word()))],
     };
     facts.push(("why", why));
     if !order.contradictions.is_empty() {
@@ -246,7 +246,7 @@ fn together(order: &ShutdownOrder, nodes: &[NodeEvidence]) -> String {
     )
 }
 
-fn of_quorum(quorum: &Quorum, why: String) -> Vec<(&'static str, String)> {
+fn quorum_facts(quorum: &Quorum, why: String) -> Vec<(&'static str, String)> {
     if quorum.majority() {
         return vec![("newest", why)];
     }
@@ -279,7 +279,7 @@ fn quorum_json(quorum: &Quorum) -> Value {
 
 fn node_json(node: &NodeEvidence, evidence: &Evidence) -> Value {
     json!({
-        "pod": node.pod, "state": node.standing, "running": node.runs, "startedAt": node.started,
+        "pod": node.pod, "state": node.state, "running": node.runs, "startedAt": node.started,
         "origin": node.origin, "reading": node.reading, "unread": node.unread, "countedBy": evidence.known_as_member_by(&node.pod),
     })
 }

@@ -40,30 +40,33 @@ impl SavedReadings {
     /// Reads the saved readings from the ConfigMap. Returns no readings if they are damaged or contain an invalid name.
     pub fn read(config_map: &ConfigMap) -> Self {
         let text = config_map.data.get(KEY).map_or("", String::as_str);
-        let kept: Self = serde_json::from_str(text).unwrap_or_default();
-        let sound = kept.readings.iter().all(|(pod, reading)| *pod == reading.pod && reading.has_sound_names());
-        let kept = if sound { kept } else { Self::default() };
+        let saved: Self = serde_json::from_str(text).unwrap_or_default();
+        let is_valid = saved.readings.iter().all(|(pod, reading)| *pod == reading.pod && reading.has_valid_names());
+        let saved = if is_valid { saved } else { Self::default() };
         let version = Some(config_map.metadata.resource_version.clone()).filter(|version| !version.is_empty());
-        Self { version, ..kept }
+        Self { version, ..saved }
     }
 
     /// Returns whether the saved readings belong to the current outage: at least one broker has not booted since.
     /// Otherwise a broker that cannot be read now may have served clients in between, and its saved reading would be
     /// old.
     pub fn is_same_outage<'a>(&self, mut fresh: impl Iterator<Item = &'a NodeReading>) -> bool {
-        fresh.any(|reading| self.readings.get(&reading.pod).is_some_and(|kept| of_one_stop(kept, reading)))
+        fresh.any(|reading| self.readings.get(&reading.pod).is_some_and(|saved| is_same_boot(saved, reading)))
     }
 
     /// Returns whether a broker that started at this time has waited for its peers since its saved reading was taken.
     pub fn has_waited_since(&self, started: Timestamp, reading: &NodeReading) -> bool {
         !reading.runs()
-            && self.readings.get(&reading.pod).is_some_and(|kept| of_one_stop(kept, reading) && started <= kept.taken)
+            && self
+                .readings
+                .get(&reading.pod)
+                .is_some_and(|saved| is_same_boot(saved, reading) && started <= saved.taken)
     }
 
     /// Returns the saved reading of a volume that exists since `created`, if it is complete: the feature flags, which a
     /// repair needs, are not saved.
-    pub fn of_volume(&self, pod: &str, created: Option<Timestamp>) -> Option<&NodeReading> {
-        self.readings.get(pod).filter(|kept| kept.tables != Some(0) && created.is_none_or(|at| at <= kept.taken))
+    pub fn for_volume(&self, pod: &str, created: Option<Timestamp>) -> Option<&NodeReading> {
+        self.readings.get(pod).filter(|saved| saved.tables != Some(0) && created.is_none_or(|at| at <= saved.taken))
     }
 
     /// Returns the reading that counts for this pod, and where it comes from. The first reading since the last boot
@@ -71,14 +74,14 @@ impl SavedReadings {
     pub fn select(&self, pod: &str, fresh: Option<NodeReading>) -> (Option<NodeReading>, ReadingSource) {
         match (self.readings.get(pod), fresh) {
             (None, fresh) => (fresh, ReadingSource::Now),
-            (Some(kept), None) => (Some(kept.clone()), ReadingSource::Kept),
-            (Some(kept), Some(fresh)) if !of_one_stop(kept, &fresh) => (Some(fresh), ReadingSource::Now),
-            (Some(kept), Some(fresh)) => {
-                let origin = if says_the_same(kept, &fresh) { ReadingSource::Kept } else { ReadingSource::Rewritten };
+            (Some(saved), None) => (Some(saved.clone()), ReadingSource::Kept),
+            (Some(saved), Some(fresh)) if !is_same_boot(saved, &fresh) => (Some(fresh), ReadingSource::Now),
+            (Some(saved), Some(fresh)) => {
+                let origin = if is_unchanged(saved, &fresh) { ReadingSource::Kept } else { ReadingSource::Rewritten };
                 // The answer of the VM and the files that control the next start are taken from the new reading.
-                let vm = fresh.vm.or_else(|| kept.vm.clone());
+                let vm = fresh.vm.or_else(|| saved.vm.clone());
                 let NodeReading { flags, tables, force_load, upgrade_lock, .. } = fresh;
-                (Some(NodeReading { flags, tables, force_load, upgrade_lock, vm, ..kept.clone() }), origin)
+                (Some(NodeReading { flags, tables, force_load, upgrade_lock, vm, ..saved.clone() }), origin)
             }
         }
     }
@@ -86,26 +89,26 @@ impl SavedReadings {
     /// Adds the new readings. The first reading of the same outage stays unchanged.
     #[must_use]
     pub fn merge(&self, fresh: &[NodeReading]) -> (Self, SaveEffect) {
-        let (mut next, mut keeping) = (self.clone(), SaveEffect::Nothing);
-        let worth = |reading: &&NodeReading| reading.store != MetadataStore::Blank && !reading.runs();
-        for reading in fresh.iter().filter(worth) {
+        let (mut next, mut effect) = (self.clone(), SaveEffect::Nothing);
+        let is_worth_saving = |reading: &&NodeReading| reading.store != MetadataStore::Blank && !reading.runs();
+        for reading in fresh.iter().filter(is_worth_saving) {
             match self.readings.get(&reading.pod) {
-                Some(kept) if of_one_stop(kept, reading) => continue,
-                Some(_) => keeping = SaveEffect::Replaces,
-                None if keeping == SaveEffect::Nothing => keeping = SaveEffect::Adds,
+                Some(saved) if is_same_boot(saved, reading) => continue,
+                Some(_) => effect = SaveEffect::Replaces,
+                None if effect == SaveEffect::Nothing => effect = SaveEffect::Adds,
                 None => {}
             }
             next.readings.insert(reading.pod.clone(), reading.clone());
         }
-        (next, keeping)
+        (next, effect)
     }
 
     /// Returns the ConfigMap, without any secret.
     pub fn object(&self, name: &str, release: &str) -> Value {
         // More users may read ConfigMaps than Secrets, and a fingerprint confirms a guessed cookie.
-        let mut kept = self.clone();
-        kept.readings.values_mut().for_each(|reading| reading.cookie = None);
-        let mut object = with_note(name, release, KEY, &kept);
+        let mut saved = self.clone();
+        saved.readings.values_mut().for_each(|reading| reading.cookie = None);
+        let mut object = with_note(name, release, KEY, &saved);
         if let Some(version) = &self.version {
             object["metadata"]["resourceVersion"] = json!(version);
         }
@@ -115,15 +118,15 @@ impl SavedReadings {
 
 /// Returns whether both readings belong to the same outage: the broker has not booted in between. A blank volume in
 /// place of one with data is a new volume.
-fn of_one_stop(kept: &NodeReading, fresh: &NodeReading) -> bool {
-    kept.store == fresh.store && kept.last_boot() == fresh.last_boot()
+fn is_same_boot(saved: &NodeReading, fresh: &NodeReading) -> bool {
+    saved.store == fresh.store && saved.last_boot() == fresh.last_boot()
 }
 
 /// Returns whether no start has rewritten the list of running members or Mnesia's log since the saved reading.
-fn says_the_same(kept: &NodeReading, fresh: &NodeReading) -> bool {
-    kept.running_at_shutdown == fresh.running_at_shutdown
-        && kept.member_list_time() == fresh.member_list_time()
-        && kept.changed() == fresh.changed()
+fn is_unchanged(saved: &NodeReading, fresh: &NodeReading) -> bool {
+    saved.running_at_shutdown == fresh.running_at_shutdown
+        && saved.member_list_time() == fresh.member_list_time()
+        && saved.changed() == fresh.changed()
 }
 
 #[cfg(test)]
@@ -131,7 +134,7 @@ mod tests {
     use super::*;
     use crate::tools::kubectl::objects;
 
-    fn kept(reading: NodeReading) -> SavedReadings {
+    fn saved(reading: NodeReading) -> SavedReadings {
         SavedReadings { readings: BTreeMap::from([(reading.pod.clone(), reading)]), version: None }
     }
 
@@ -139,8 +142,8 @@ mod tests {
     fn rejects_names_that_contain_commands() {
         let good = NodeReading { pod: "q-0".into(), node: "rabbit@q-0.q-headless".into(), ..NodeReading::default() };
         assert_eq!(
-            SavedReadings::read(&objects::read(&kept(good.clone()).object("e", "q")).unwrap()),
-            kept(good.clone())
+            SavedReadings::read(&objects::read(&saved(good.clone()).object("e", "q")).unwrap()),
+            saved(good.clone())
         );
         let evil = "rabbit@q-0\nEND\nid >PWNED\n: <<'END'";
         for bad in [
@@ -150,7 +153,7 @@ mod tests {
             NodeReading { pod: "$(id)".into(), ..good.clone() },
         ] {
             assert_eq!(
-                SavedReadings::read(&objects::read(&kept(bad.clone()).object("e", "q")).unwrap()),
+                SavedReadings::read(&objects::read(&saved(bad.clone()).object("e", "q")).unwrap()),
                 SavedReadings::default(),
                 "{bad:?}"
             );
@@ -163,6 +166,6 @@ mod tests {
     fn does_not_save_the_cookie_fingerprint() {
         let reading =
             NodeReading { pod: "q-0".into(), cookie: Some("sha256:ca00fccfb408".into()), ..NodeReading::default() };
-        assert!(!kept(reading).object("e", "q").to_string().contains("ca00fccfb408"));
+        assert!(!saved(reading).object("e", "q").to_string().contains("ca00fccfb408"));
     }
 }

@@ -48,14 +48,14 @@ pub struct ShutdownOrder {
 }
 
 /// Seconds by which the clocks of Kubernetes nodes may differ. A start takes as long.
-const CLOCKS: i64 = 30;
+const CLOCK_SKEW: i64 = 30;
 
 impl ShutdownOrder {
     /// Derives the order for brokers that are all stopped. A member that is missing from `nodes` counts as unread.
-    pub fn of(nodes: &[NodeEvidence]) -> Self {
-        let read: Vec<&NodeReading> = nodes.iter().filter_map(mnesia).collect();
+    pub fn from_nodes(nodes: &[NodeEvidence]) -> Self {
+        let read: Vec<&NodeReading> = nodes.iter().filter_map(mnesia_reading).collect();
         let members = members(nodes, &read);
-        let before = closed(saw(nodes, &read, &members));
+        let before = transitive_closure(observed_stops(nodes, &read, &members));
         let both = |(a, b): &&(String, String)| before.contains(&(b.clone(), a.clone()));
         let contradictions: BTreeSet<_> = before.iter().filter(both).cloned().collect();
         let before: BTreeSet<_> = before.difference(&contradictions).cloned().collect();
@@ -95,7 +95,7 @@ impl ShutdownOrder {
     }
 }
 
-fn mnesia(node: &NodeEvidence) -> Option<&NodeReading> {
+fn mnesia_reading(node: &NodeEvidence) -> Option<&NodeReading> {
     node.reading.as_ref().filter(|reading| reading.store == MetadataStore::Mnesia)
 }
 
@@ -109,13 +109,20 @@ fn members(nodes: &[NodeEvidence], read: &[&NodeReading]) -> BTreeSet<String> {
 /// Returns the time since which waiting brokers may have rewritten their files.
 fn earliest_start(nodes: &[NodeEvidence]) -> Option<Timestamp> {
     let forgot = |reading: &&NodeReading| reading.is_missing_from_own_list();
-    let rewritten =
-        nodes.iter().filter_map(mnesia).filter(forgot).filter_map(|r| Some(r.member_list_time()?.plus(-CLOCKS)));
+    let rewritten = nodes
+        .iter()
+        .filter_map(mnesia_reading)
+        .filter(forgot)
+        .filter_map(|r| Some(r.member_list_time()?.plus(-CLOCK_SKEW)));
     nodes.iter().filter_map(|node| node.started).chain(rewritten).min()
 }
 
 /// Returns every pair `(first, then)` in which the broker `then` itself saw `first` stop.
-fn saw(nodes: &[NodeEvidence], read: &[&NodeReading], members: &BTreeSet<String>) -> BTreeSet<(String, String)> {
+fn observed_stops(
+    nodes: &[NodeEvidence],
+    read: &[&NodeReading],
+    members: &BTreeSet<String>,
+) -> BTreeSet<(String, String)> {
     let start = earliest_start(nodes);
     let started = nodes.iter().filter(|node| node.started.is_some()).count();
     let booted = |pod: &String| read.iter().find(|reading| reading.pod == *pod).and_then(|reading| reading.last_boot());
@@ -123,17 +130,18 @@ fn saw(nodes: &[NodeEvidence], read: &[&NodeReading], members: &BTreeSet<String>
     for reading in read {
         // A broker that waits alone rewrites its list without changing it.
         let alone = started == 1 && nodes.iter().any(|node| node.pod == reading.pod && node.started.is_some());
-        let seen = outlived_by(reading, start, alone, members);
+        let seen = stopped_peers(reading, start, alone, members);
         // A broker that booted after a peer saw it stop has run since.
-        let holds =
-            |(pod, at): &(String, Option<Timestamp>)| booted(pod).zip(*at).is_none_or(|(b, at)| b <= at.plus(CLOCKS));
+        let holds = |(pod, at): &(String, Option<Timestamp>)| {
+            booted(pod).zip(*at).is_none_or(|(b, at)| b <= at.plus(CLOCK_SKEW))
+        };
         before.extend(seen.into_iter().filter(holds).map(|(pod, _)| (pod, reading.pod.clone())));
     }
     before
 }
 
 /// Returns the members that this broker saw stop and not come back, and when.
-fn outlived_by(
+fn stopped_peers(
     reading: &NodeReading,
     start: Option<Timestamp>,
     alone: bool,
@@ -148,13 +156,14 @@ fn outlived_by(
         let at = reading.member_list_time();
         gone.extend(members.iter().filter(|pod| !list.contains(pod)).map(|pod| (pod.clone(), at)));
     }
-    let logged = reading.last_run.iter().flat_map(|run| &run.sights);
-    let mut sights: Vec<&PeerEvent> = reading.sights.iter().chain(logged).filter(|s| untouched(Some(s.at))).collect();
-    sights.sort_by_key(|sight| sight.at);
-    let last: BTreeMap<&String, &PeerEvent> = sights.into_iter().map(|sight| (&sight.peer, sight)).collect();
-    gone.extend(last.into_iter().filter(|(_, sight)| sight.down).map(|(pod, sight)| (pod.clone(), Some(sight.at))));
+    let logged = reading.last_run.iter().flat_map(|run| &run.peer_events);
+    let mut peer_events: Vec<&PeerEvent> =
+        reading.peer_events.iter().chain(logged).filter(|s| untouched(Some(s.at))).collect();
+    peer_events.sort_by_key(|event| event.at);
+    let last: BTreeMap<&String, &PeerEvent> = peer_events.into_iter().map(|event| (&event.peer, event)).collect();
+    gone.extend(last.into_iter().filter(|(_, event)| event.down).map(|(pod, event)| (pod.clone(), Some(event.at))));
     // Without a log, Mnesia's list of stopped peers counts. It has no times, and is emptied if brokers wait together.
-    if reading.sights.is_empty() && alone {
+    if reading.peer_events.is_empty() && alone {
         let downs = reading.vm.as_ref().and_then(|vm| vm.downs.clone()).unwrap_or_default();
         gone.extend(downs.into_iter().map(|pod| (pod, None)));
     }
@@ -163,7 +172,7 @@ fn outlived_by(
 }
 
 /// Adds the indirect pairs: if A stopped before B, and B before C, then A stopped before C.
-fn closed(mut before: BTreeSet<(String, String)>) -> BTreeSet<(String, String)> {
+fn transitive_closure(mut before: BTreeSet<(String, String)>) -> BTreeSet<(String, String)> {
     loop {
         let further: BTreeSet<(String, String)> = before
             .iter()

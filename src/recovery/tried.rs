@@ -16,12 +16,12 @@ const KEY: &str = "tried.json";
 
 /// A strategy that ran into its time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tried {
+pub struct TimedOutStrategy {
     pub strategy: Strategy,
     pub at: Timestamp,
 }
 
-impl Tried {
+impl TimedOutStrategy {
     /// Reads the note from the ConfigMap.
     pub fn read(config_map: &ConfigMap) -> Option<Self> {
         serde_json::from_str(config_map.data.get(KEY)?).ok()
@@ -42,9 +42,9 @@ impl Tried {
         let fails = |node: &&NodeEvidence| !node.runs && !node.waits_for_tables() && crashes(node);
         let is_past = evidence.readings().filter_map(NodeReading::last_boot).any(|booted| booted > self.at);
         // This recovery removes the lock file that makes the broker fail.
-        let is_curable = |node: &&NodeEvidence| node.reading.as_ref().is_some_and(|reading| reading.upgrade_lock);
+        let has_lock_file = |node: &&NodeEvidence| node.reading.as_ref().is_some_and(|reading| reading.upgrade_lock);
         let failing: Vec<&NodeEvidence> = evidence.nodes.iter().filter(fails).collect();
-        if failing.is_empty() || is_past || failing.iter().any(is_curable) {
+        if failing.is_empty() || is_past || failing.iter().any(has_lock_file) {
             return None;
         }
         let pods: Vec<&str> = failing.iter().map(|node| node.pod.as_str()).collect();
@@ -52,7 +52,7 @@ impl Tried {
     }
 
     /// Marks the strategy as refused in the list of all strategies.
-    pub fn judge(self, evidence: &Evidence, restarting: &[&str], options: &mut [StrategyOption]) {
+    pub fn mark_refused(self, evidence: &Evidence, restarting: &[&str], options: &mut [StrategyOption]) {
         let Some(why) = self.refusal(evidence, restarting) else { return };
         for option in options.iter_mut().filter(|option| option.strategy == self.strategy && option.details.is_ok()) {
             option.details = Err(why.clone());

@@ -35,12 +35,12 @@ pub(crate) fn run(args: &Connect, context: &Context) -> Result<ExitCode> {
         require_terminal()?;
     }
     context.require_tools()?;
-    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
-    require_permissions_in(&CONNECT_PERMISSIONS, &observed, &release.target)?;
-    let pod = require_ready_pod(&release.profile, &observed)?;
-    let endpoints = endpoint::open_all(&release, &observed.client_ports, pod)?;
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
+    require_permissions_in(&CONNECT_PERMISSIONS, &state, &release.target)?;
+    let pod = require_ready_pod(&release.profile, &state)?;
+    let endpoints = endpoint::open_all(&release, &state.client_ports, pod)?;
     let needs_password = args.reveal || args.ui || args.exec;
-    let password = needs_password.then(|| find_password(context, &release.profile, observed)).transpose()?;
+    let password = needs_password.then(|| find_password(context, &release.profile, state)).transpose()?;
     let login = Login { username: &release.profile.credentials.username, password: password.as_ref() };
     let page = args.ui.then(|| browser::management_endpoint(&endpoints)).transpose()?;
 
@@ -86,8 +86,8 @@ fn while_forwarding<T>(context: &Context, release: &Release, endpoints: &[Endpoi
 }
 
 /// Prefers the Secret in the cluster, because the profile may have a new password that the brokers do not know yet.
-fn find_password(context: &Context, profile: &Profile, observed: ClusterState) -> Result<Secret> {
-    if let Some(password) = observed.secret.unwrap_or_default().remove(SecretKind::Password) {
+fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> Result<Secret> {
+    if let Some(password) = state.secret.unwrap_or_default().remove(SecretKind::Password) {
         return Ok(password);
     }
     credentials::local(context, profile)?.vault.remove(SecretKind::Password).ok_or_else(|| {

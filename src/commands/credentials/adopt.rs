@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::chart::ChartRef;
 use crate::cli::credentials::Adopt;
 use crate::cluster::observe::{StateQuery, fetch_state, require_can_rotate, require_permissions_for};
-use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_RIGHTS};
+use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::cluster::{ClusterState, PodState};
 use crate::commands::init::release;
 use crate::context::Context;
@@ -26,28 +26,28 @@ pub(crate) fn run(args: &Adopt, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     let found = credentials::local(context, &release.profile)?;
-    let restart = if args.new_password { &RESTART_RIGHTS[..] } else { &[] };
-    let mut observed = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
-    let others = secret_of_chart(context, &release, &observed)?;
+    let restart = if args.new_password { &RESTART_PERMISSIONS[..] } else { &[] };
+    let mut state = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
+    let others = secret_of_chart(context, &release, &state)?;
     let request = AdoptionRequest { release: &release, new_password: args.new_password, written: true };
-    let (plan, mut vault) = request.plan(context, found, &mut observed, others)?;
-    require_permissions_for(plan.calls(), &observed, &release.target)?;
+    let (plan, mut vault) = request.plan(context, found, &mut state, others)?;
+    require_permissions_for(plan.calls(), &state, &release.target)?;
     context.run_plan(&plan, &mut vault)
 }
 
 /// Reads the release before its credentials change, and checks that this is possible.
 pub(crate) fn read_to_rotate(context: &Context, release: &Release, permissions: &[Permission]) -> Result<ClusterState> {
-    let observed = lease::fetch_when_free(context, &StateQuery::new(release, permissions), fetch_state)?;
-    require_can_rotate(&observed, &release.target)?;
-    Ok(observed)
+    let state = lease::fetch_when_free(context, &StateQuery::new(release, permissions), fetch_state)?;
+    require_can_rotate(&state, &release.target)?;
+    Ok(state)
 }
 
 /// Returns the credentials from the chart's own Secret. Only an external chart can have one.
-fn secret_of_chart(context: &Context, release: &Release, observed: &ClusterState) -> Result<Vec<Candidate>> {
+fn secret_of_chart(context: &Context, release: &Release, state: &ClusterState) -> Result<Vec<Candidate>> {
     if release.profile.chart == ChartRef::Builtin {
         return Ok(Vec::new());
     }
-    let pod_spec = &observed.pod_spec().cloned().unwrap_or_default();
+    let pod_spec = &state.pod_spec().cloned().unwrap_or_default();
     let candidate = release::secret_of_chart(&context.tools, &release.target, &release.names.secret, pod_spec)?;
     Ok(candidate.into_iter().collect())
 }
@@ -67,37 +67,37 @@ impl AdoptionRequest<'_> {
         &self,
         context: &Context,
         mut found: ResolvedCredentials,
-        observed: &mut ClusterState,
+        state: &mut ClusterState,
         others: Vec<Candidate>,
     ) -> Result<(Plan, SecretStore)> {
         let Self { release, new_password, written } = *self;
         let Release { profile, target, .. } = release;
-        self.require_something_to_adopt(observed, &found, !others.is_empty())?;
-        let cluster = observed.secret.take().map(|vault| Candidate { holder: Holder::Cluster, vault });
+        self.require_something_to_adopt(state, &found, !others.is_empty())?;
+        let cluster = state.secret.take().map(|vault| Candidate { holder: Holder::Cluster, vault });
         let local = Candidate { holder: Holder::Local, vault: std::mem::take(&mut found.vault) };
         // If no broker can check, the first one counts: the pods start with the chart's Secret, not with a local file.
         let candidates = cluster.into_iter().chain(others).chain([local]).collect();
-        let checked = check_candidates(context, target, &profile.credentials.username, observed, candidates)?;
-        let unheard = stopped_pod_with_cookie(observed);
-        let input = adoption::AdoptionInput { profile, found: &found, new_password, unheard, written };
+        let checked = check_candidates(context, target, &profile.credentials.username, state, candidates)?;
+        let stopped_pod = stopped_pod_with_cookie(state);
+        let input = adoption::AdoptionInput { profile, found: &found, new_password, stopped_pod, written };
         let (adopted, vault) = decide(&input, checked)?;
         require_writable(&vault, &found)?;
         let backup = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
         let timeout = context.timeout_or(profile.timeouts.boot);
         let file = &found.file;
-        let plan = adopt(&AdoptionInput { release, observed, adopted: &adopted, file, backup, timeout });
+        let plan = adopt(&AdoptionInput { release, state, adopted: &adopted, file, backup, timeout });
         Ok((plan, vault))
     }
 
     /// Fails if neither a Secret nor a volume exists, or if a rotation was interrupted.
     fn require_something_to_adopt(
         &self,
-        observed: &ClusterState,
+        state: &ClusterState,
         found: &ResolvedCredentials,
         has_others: bool,
     ) -> Result<()> {
-        let Some(secret) = &observed.secret else {
-            if has_others || observed.has_existing_data() {
+        let Some(secret) = &state.secret else {
+            if has_others || state.has_existing_data() {
                 return Ok(());
             }
             let text = format!("`{}` has no volumes and no Secret, so there is nothing to adopt", self.release.name());
@@ -107,7 +107,7 @@ impl AdoptionRequest<'_> {
         // `--new-password` finishes the interrupted rotation with the same new password.
         let can_finish =
             self.new_password && !matches!(found.origin(SecretKind::Password), CredentialOrigin::Profile(_));
-        match credentials::interrupted_rotation(secret, &observed.secret_annotations) {
+        match credentials::interrupted_rotation(secret, &state.secret_annotations) {
             None => Ok(()),
             Some(SecretKind::Password) if can_finish => Ok(()),
             Some(name) => Err(credentials::unfinished(name, &self.release.profile)),
@@ -127,8 +127,8 @@ fn require_writable(vault: &SecretStore, found: &ResolvedCredentials) -> Result<
 }
 
 /// Returns a pod that has already received an Erlang cookie but does not run now, so mqctl cannot ask it.
-fn stopped_pod_with_cookie(observed: &ClusterState) -> Option<&str> {
+fn stopped_pod_with_cookie(state: &ClusterState) -> Option<&str> {
     let has_cookie =
         |state: &PodState| matches!(state, PodState::HeldBack | PodState::Crashed(_) | PodState::Terminating);
-    observed.pods.iter().find(|pod| has_cookie(&pod.state)).map(|pod| pod.name.as_str())
+    state.pods.iter().find(|pod| has_cookie(&pod.state)).map(|pod| pod.name.as_str())
 }

@@ -6,10 +6,10 @@ use super::adopt::read_to_rotate;
 use crate::cli::credentials::Rotate;
 use crate::cluster::ClusterState;
 use crate::cluster::observe::require_permissions_for;
-use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_RIGHTS};
+use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::cluster::probe_login::{self, PasswordDelivery};
 use crate::context::Context;
-use crate::credentials::rotation::{self, Next};
+use crate::credentials::rotation::{self, NewSecretSource};
 use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -29,26 +29,26 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     }
     context.require_tools()?;
     let mut found = credentials::local(context, profile)?;
-    let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_RIGHTS].concat();
-    let mut observed = read_to_rotate(context, &release, &permissions)?;
+    let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
+    let mut state = read_to_rotate(context, &release, &permissions)?;
     if what == SecretKind::Password {
-        require_password_from_secret(&release, &observed)?;
+        require_password_from_secret(&release, &state)?;
     }
     require_secret(profile)?;
-    let cluster = observed.secret.take().unwrap_or_default();
-    let next = rotation::prepare(&mut found, cluster, what, profile, runs(&release, &observed))?;
+    let cluster = state.secret.take().unwrap_or_default();
+    let next = rotation::prepare(&mut found, cluster, what, profile, runs(&release, &state))?;
     require_accepted_by_chart(profile, &found)?;
-    if next != Next::NotYetApplied {
-        require_running(&release, &observed, what)?;
+    if next != NewSecretSource::NotYetApplied {
+        require_running(&release, &state, what)?;
         if what == SecretKind::Password {
-            require_restartable(&release, &observed, next)?;
+            require_restartable(&release, &state, next)?;
         }
     }
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
-    let backup = file.as_deref().filter(|_| next == Next::NotYetApplied).and_then(secrets_file::backup_path);
+    let backup = file.as_deref().filter(|_| next == NewSecretSource::NotYetApplied).and_then(secrets_file::backup_path);
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let plan = rotate(&RotationInput { release: &release, observed: &observed, what, next, file, backup, timeout });
-    require_permissions_for(plan.calls(), &observed, target)?;
+    let plan = rotate(&RotationInput { release: &release, state: &state, what, next, file, backup, timeout });
+    require_permissions_for(plan.calls(), &state, target)?;
     context.run_plan(&plan, &mut found.vault)
 }
 
@@ -67,9 +67,9 @@ fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
 
 /// Refuses a new password if the pods set the old one again at each start. Such a chart takes the password from its own
 /// objects, unless the pods use mqctl's Secret.
-fn require_password_from_secret(release: &Release, observed: &ClusterState) -> Result<()> {
+fn require_password_from_secret(release: &Release, state: &ClusterState) -> Result<()> {
     let secret = &release.names.secret;
-    let Some(set) = &observed.stateful_set else { return Ok(()) };
+    let Some(set) = &state.stateful_set else { return Ok(()) };
     if !probe_login::sets_password(set.pod_spec()) || set.pod_spec().uses_secret(secret) {
         return Ok(());
     }
@@ -95,9 +95,9 @@ fn require_secret(profile: &Profile) -> Result<()> {
 
 /// Returns whether a broker runs. If the probes log in with the password, running pods may not be ready during a
 /// rotation, and a pod may be missing for a moment.
-fn runs(release: &Release, observed: &ClusterState) -> bool {
-    let has_replicas = observed.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
-    observed.ready().next().is_some() || (has_replicas && probe_login(release, observed).is_some())
+fn runs(release: &Release, state: &ClusterState) -> bool {
+    let has_replicas = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    state.ready().next().is_some() || (has_replicas && probe_login(release, state).is_some())
 }
 
 /// Refuses a new password that the chart would change at the next start of a pod.
@@ -109,26 +109,26 @@ fn require_accepted_by_chart(profile: &Profile, found: &ResolvedCredentials) -> 
 
 /// Checks that the brokers can take the new secret. A new password needs a running broker, a new cookie only a
 /// StatefulSet.
-fn require_running(release: &Release, observed: &ClusterState, what: SecretKind) -> Result<()> {
+fn require_running(release: &Release, state: &ClusterState, what: SecretKind) -> Result<()> {
     let profile = &release.profile;
     // A rotation of the cookie stops all brokers itself, and may have been interrupted in that state.
     match what {
-        SecretKind::ErlangCookie => preconditions::require_started(profile, observed)?,
-        _ => preconditions::require_brokers(profile, observed)?,
+        SecretKind::ErlangCookie => preconditions::require_started(profile, state)?,
+        _ => preconditions::require_brokers(profile, state)?,
     }
-    if observed.stateful_set.is_some() && (runs(release, observed) || what == SecretKind::ErlangCookie) {
+    if state.stateful_set.is_some() && (runs(release, state) || what == SecretKind::ErlangCookie) {
         return Ok(());
     }
     let text = format!("no broker of `{}` is ready to change the {what}", profile.release);
-    let command = if observed.stateful_set.is_some() { "doctor" } else { "install" };
+    let command = if state.stateful_set.is_some() { "doctor" } else { "install" };
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(format!("mqctl {command} {}", profile.name)).into())
 }
 
 /// Checks that the pods can restart one after the other, if their probes log in with the password. They must get the
 /// new password from mqctl's Secret.
-fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -> Result<()> {
+fn require_restartable(release: &Release, state: &ClusterState, next: NewSecretSource) -> Result<()> {
     let Release { profile, names, .. } = release;
-    let Some(login) = probe_login(release, observed) else { return Ok(()) };
+    let Some(login) = probe_login(release, state) else { return Ok(()) };
     if login.secret != names.secret {
         let text = format!(
             "the probes of `{}` log in with a password that is not from Secret `{}`",
@@ -138,10 +138,12 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
         let hint = format!("mqctl upgrade {name}   # lets the pods use this Secret; then run the same command again");
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    if login.delivery != PasswordDelivery::Variable || !matches!(next, Next::Generated | Next::Profile) {
+    if login.delivery != PasswordDelivery::Variable
+        || !matches!(next, NewSecretSource::Generated | NewSecretSource::Profile)
+    {
         return Ok(());
     }
-    if sets_password_at_start(observed, &names.container) {
+    if sets_password_at_start(state, &names.container) {
         let text = "the containers set the password of the broker when they start: after the first restart, the probes of \
                     all other pods would fail";
         let name = &profile.name;
@@ -149,9 +151,9 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
             format!("values: {{auth: {{updatePassword: false}}}}   # in the profile; then: mqctl upgrade {name}");
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    let is_ready = |pod: &String| observed.ready().any(|ready| ready == pod);
+    let is_ready = |pod: &String| state.ready().any(|ready| ready == pod);
     match names.pods.iter().find(|pod| !is_ready(pod)) {
-        Some(pod) if observed.ready().next().is_some() => {
+        Some(pod) if state.ready().next().is_some() => {
             let text = format!(
                 "`{pod}` is not ready: a new password restarts one broker after the other and needs all others"
             );
@@ -167,6 +169,6 @@ fn require_restartable(release: &Release, observed: &ClusterState, next: Next) -
 /// Returns whether the container sets the broker's password when it starts. The first pod that restarts would then
 /// change it before the probes of the other pods have the new one.
 /// Source: bitnami/rabbitmq 15.1.0, `auth.updatePassword`.
-fn sets_password_at_start(observed: &ClusterState, container: &str) -> bool {
-    observed.pod_spec().and_then(|pod| pod.container(container)?.variable("RABBITMQ_UPDATE_PASSWORD")) == Some("yes")
+fn sets_password_at_start(state: &ClusterState, container: &str) -> bool {
+    state.pod_spec().and_then(|pod| pod.container(container)?.variable("RABBITMQ_UPDATE_PASSWORD")) == Some("yes")
 }

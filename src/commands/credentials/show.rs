@@ -27,7 +27,7 @@ pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
     }
     context.require_tools()?;
     let found = credentials::local(context, profile)?;
-    let cluster = fetch_state(&context.tools, &StateQuery::new(&release, &[])).map(|observed| observed.secret);
+    let cluster = fetch_state(&context.tools, &StateQuery::new(&release, &[])).map(|state| state.secret);
     let print = if args.reveal { output::print_verbatim } else { output::try_print_result };
     print(&if context.json() {
         output::to_json_text(&to_json(&found, &cluster, target, args.reveal))

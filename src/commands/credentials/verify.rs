@@ -17,12 +17,12 @@ pub(crate) fn run(args: &Verify, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, .. } = &release;
     context.require_tools()?;
     let found = credentials::local(context, profile)?;
-    let observed = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let user = &profile.credentials.username;
-    let answers = broker_check::ask(context, target, user, observed.running(), &found.vault)?;
+    let answers = broker_check::ask(context, target, user, state.running(), &found.vault)?;
 
     let mut views = vec![compare::local(&found, profile)];
-    views.extend(observed.secret.as_ref().map(compare::cluster));
+    views.extend(state.secret.as_ref().map(compare::cluster));
     for (pod, answer) in &answers {
         match answer {
             Ok(answer) => views.extend(compare::pod(pod, answer)),

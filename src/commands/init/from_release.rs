@@ -79,13 +79,13 @@ fn import(
     let profile = &draft.profile;
     let release = &context.release(profile.clone())?;
     let found = credentials::local(context, profile)?;
-    let mut observed = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
-    require_same_user(draft, &release.target, &observed)?;
-    warnings.extend(resized_volume(draft, &observed));
+    let mut state = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    require_same_user(draft, &release.target, &state)?;
+    warnings.extend(resized_volume(draft, &state));
     let request = adopt::AdoptionRequest { release, new_password: false, written: false };
-    let (adoption, mut vault) = request.plan(context, found, &mut observed, candidates)?;
+    let (adoption, mut vault) = request.plan(context, found, &mut state, candidates)?;
     let files = read_files(draft, may_replace(args, context))?;
-    let plan = take_over(ImportInput { files, adoption, observed: &observed, warnings })?;
+    let plan = take_over(ImportInput { files, adoption, state: &state, warnings })?;
     context.run_plan(&plan, &mut vault)
 }
 
@@ -127,9 +127,9 @@ fn secret_of_chart(context: &Context, target: &Target, reading: &ReleaseSnapshot
 }
 
 /// Refuses an existing mqctl Secret that is for another user.
-fn require_same_user(draft: &ProfileDraft, target: &Target, observed: &ClusterState) -> Result<()> {
+fn require_same_user(draft: &ProfileDraft, target: &Target, state: &ClusterState) -> Result<()> {
     let user = &draft.profile.credentials.username;
-    let Some(noted) = observed.secret_annotations.username.as_ref().filter(|noted| *noted != user) else {
+    let Some(noted) = state.secret_annotations.username.as_ref().filter(|noted| *noted != user) else {
         return Ok(());
     };
     let text = format!("the user of `{}` is `{user}`, but mqctl's Secret is for `{noted}`", draft.profile.release);
@@ -139,9 +139,9 @@ fn require_same_user(draft: &ProfileDraft, target: &Target, observed: &ClusterSt
 }
 
 /// Returns a warning if a volume was resized. The StatefulSet keeps the size that it was created with.
-fn resized_volume(draft: &ProfileDraft, observed: &ClusterState) -> Option<String> {
+fn resized_volume(draft: &ProfileDraft, state: &ClusterState) -> Option<String> {
     let size = &draft.profile.storage.size;
-    let claim = observed.claims.iter().find(|claim| claim.size() != size.as_str())?;
+    let claim = state.claims.iter().find(|claim| claim.size() != size.as_str())?;
     Some(format!(
         "`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}",
         claim.metadata.name,

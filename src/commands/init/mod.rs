@@ -9,7 +9,7 @@ use crate::cli::Init;
 use crate::cluster::ClusterState;
 use crate::cluster::install_options::{self, InstallOptions};
 use crate::cluster::observe::{StateQuery, fetch_state};
-use crate::cluster::permissions::{INIT_RIGHTS, INSTALL_PERMISSIONS};
+use crate::cluster::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::context::Context;
 use crate::credentials::{self};
 use crate::error::Failure;
@@ -39,14 +39,14 @@ pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
     let target = Target { namespace: draft.profile.namespace.to_string(), ..target };
     let release = Release::new(draft.profile.clone(), target);
     let profile = &release.profile;
-    let mut observed = read_state(context, &release, &mut options)?;
-    let mut found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut observed)?;
+    let mut state = read_state(context, &release, &mut options)?;
+    let mut found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut state)?;
     let input = InitInput {
         files: read_files(&draft, may_replace(args, context))?,
         release: &release,
         found: &found,
         options: &options,
-        observed: &observed,
+        state: &state,
         files_only: args.files_only,
         namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
     };
@@ -129,11 +129,11 @@ fn read_state(context: &Context, release: &Release, options: &mut InstallOptions
     if !options.complete {
         return Ok(ClusterState::default());
     }
-    let permissions = [&INSTALL_PERMISSIONS[..], &INIT_RIGHTS].concat();
-    let observed = fetch_state(&context.tools, &StateQuery::new(release, &permissions)).unwrap_or_else(|error| {
+    let permissions = [&INSTALL_PERMISSIONS[..], &INIT_PERMISSIONS].concat();
+    let state = fetch_state(&context.tools, &StateQuery::new(release, &permissions)).unwrap_or_else(|error| {
         options.missing.push(format!("the release could not be read: {error:#}"));
         ClusterState::default()
     });
     context.stop_if_interrupted()?;
-    Ok(observed)
+    Ok(state)
 }

@@ -180,7 +180,7 @@ impl Page<'_> {
         let mut value = Value::Null;
         let source = if let Some(source) = source {
             source.to_string()
-        } else if let Some(secret) = self.kept.get(name) {
+        } else if let Some(secret) = self.stored_secrets.get(name) {
             value = secret.fingerprint().long().into();
             let file = secrets_file::secrets_file_path(&self.release.profile.path, &self.release.profile.name);
             file.file_name().unwrap_or_default().to_string_lossy().into_owned()

@@ -28,11 +28,11 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
     let profile = &release.profile;
     let places = profile::read_document(&profile.path)?;
-    let kept = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let stored_secrets = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
     let rendered = rendered(context, &release)?;
     let globals = &context.globals;
     let overrides = TargetOverrides { context: globals.context.is_some(), namespace: globals.namespace.is_some() };
-    let page = Page { release: &release, places, kept, overrides, rendered };
+    let page = Page { release: &release, places, stored_secrets, overrides, rendered };
     output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
     match page.rendered {
         ObjectSource::Refused(why) => Err(refused(&why, profile)),

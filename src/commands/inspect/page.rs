@@ -17,7 +17,7 @@ pub(super) struct Page<'a> {
     /// The position of each field in the profile's file.
     pub(super) places: Document,
     /// The content of the secrets file.
-    pub(super) kept: SecretStore,
+    pub(super) stored_secrets: SecretStore,
     pub(super) overrides: TargetOverrides,
     pub(super) rendered: ObjectSource,
 }

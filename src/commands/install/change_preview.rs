@@ -50,10 +50,10 @@ impl ChangePreview {
 /// Returns the objects of the first revision. An installation of the built-in chart without values does not wait for
 /// them: they are always valid. If its StatefulSet and Services do not exist, there is also no manual installation.
 fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -> Result<Vec<Value>> {
-    let (profile, observed) = (&change.release.profile, change.observed);
-    let anything = observed.stateful_set.is_some() || !observed.services.is_empty();
+    let (profile, state) = (&change.release.profile, change.state);
+    let anything = state.stateful_set.is_some() || !state.services.is_empty();
     let plain = profile.uses_embedded_chart() && !anything && profile.values.is_empty() && !is_plan;
-    if plain || observed.release.is_some() {
+    if plain || state.release.is_some() {
         return Ok(Vec::new());
     }
     extract_chart(change)?;
@@ -107,12 +107,12 @@ fn next_revision(
     change: &ReleaseChange<'_>,
     definitions: Option<&Definitions>,
 ) -> Result<Option<NextRevision>> {
-    if change.observed.release.is_none() {
+    if change.state.release.is_none() {
         return Ok(None);
     }
     let changes = install::might_change(change);
     let (vault, user) = (&change.credentials.vault, &change.release.profile.credentials.username);
-    let asked: Vec<&str> = change.observed.running().collect();
+    let asked: Vec<&str> = change.state.running().collect();
     let more = format!("{}{}", drift::questions(definitions), version_check::question(change));
     let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, vault, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
@@ -151,6 +151,6 @@ fn compare_revisions(
     // Unlike external charts, the built-in chart generates no passwords or certificates.
     let render = (render(change)?, !change.release.profile.uses_embedded_chart());
     let (preview, replies) =
-        preview(&context.tools, &change.release.target, change.observed.stateful_set.as_ref(), render, brokers, vault)?;
+        preview(&context.tools, &change.release.target, change.state.stateful_set.as_ref(), render, brokers, vault)?;
     Ok((Some(preview), replies))
 }

@@ -105,22 +105,22 @@ pub(super) fn prepare_for(
     opt_ins: OptIns,
 ) -> Result<PreparedPlan> {
     let Release { profile, target, names } = release;
-    let mut observed = read_to_change(context, release, verb.is_none(), opt_ins)?;
-    if let Some(plan) = prerequisites::repair(context, release, &observed, opt_ins)? {
+    let mut state = read_to_change(context, release, verb.is_none(), opt_ins)?;
+    if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }
-    pending_release::require_no_running_helm(release, &observed, context.now())?;
-    if observed.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
-        observed.evidence = observe::evidence(&context.tools, release)?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
+    if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
+        state.evidence = observe::evidence(&context.tools, release)?;
     }
-    let found = credentials::check_against_cluster(local, profile, &mut observed)?;
-    let default = match observed.release {
+    let found = credentials::check_against_cluster(local, profile, &mut state)?;
+    let default = match state.release {
         Some(_) => Operation::Upgrade { enable_feature_flags: false },
         None => Operation::Install,
     };
     let change = ReleaseChange {
         release,
-        observed: &observed,
+        state: &state,
         credentials: &found,
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),
@@ -142,29 +142,29 @@ pub(super) fn prepare_for(
     let preview = preview?;
     // The API server's dry run and the forecast report a malformed StatefulSet.
     let rendered = StatefulSet::find(&preview.objects, &names.stateful_set).ok().flatten().map(|set| set.spec);
-    chart_match::require_match(release, observed.stateful_set_spec(), rendered.as_ref())?;
+    chart_match::require_match(release, state.stateful_set_spec(), rendered.as_ref())?;
     // Without values, the built-in chart has no risks to report.
-    let by_default = profile.uses_embedded_chart() && profile.values.is_empty() && observed.release.is_none();
-    if observed.release.is_none() && observed.stateful_set.is_none() {
-        require_accepted(&context.tools, target, observed.namespace, &preview.objects)?;
+    let by_default = profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_none();
+    if state.release.is_none() && state.stateful_set.is_none() {
+        require_accepted(&context.tools, target, state.namespace, &preview.objects)?;
     }
     let change = ReleaseChange { next: preview.next.as_ref(), import: import.as_ref(), ..change };
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
-    let forecast = lint::beside(forecast, &observed, release);
+    let forecast = lint::beside(forecast, &state, release);
     let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
-    if observed.stateful_set.is_some() && opens_network(profile, &observed, &preview.objects) {
-        plan.warnings.extend(open_users::refuse(context, target, &observed, &[])?);
+    if state.stateful_set.is_some() && opens_network(profile, &state, &preview.objects) {
+        plan.warnings.extend(open_users::refuse(context, target, &state, &[])?);
     }
-    require_permissions_for(plan.calls(), &observed, target)?;
+    require_permissions_for(plan.calls(), &state, target)?;
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
 }
 
 /// Returns whether clients outside the cluster may reach the brokers after this change.
-fn opens_network(profile: &Profile, observed: &ClusterState, objects: &[Value]) -> bool {
+fn opens_network(profile: &Profile, state: &ClusterState, objects: &[Value]) -> bool {
     let is_open = |object: &Value| matches!(object["spec"]["type"].as_str(), Some("NodePort" | "LoadBalancer"));
     let by_chart = objects.iter().any(|object| object["kind"] == "Service" && is_open(object));
-    by_chart || (profile.expose.is_some() && observed.external.is_none())
+    by_chart || (profile.expose.is_some() && state.external.is_none())
 }
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it
@@ -178,35 +178,35 @@ fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: 
     if opt_ins.recreate {
         rights.extend(RECREATE_PERMISSIONS);
     }
-    let query = StateQuery { release, storage_class, rights: &rights };
-    let mut observed = if is_plan {
+    let query = StateQuery { release, storage_class, permissions: &rights };
+    let mut state = if is_plan {
         fetch_state(&context.tools, &query)?
     } else {
         lease::fetch_when_free(context, &query, fetch_state)?
     };
-    fetch_recovery_note(&context.tools, &query, &mut observed)?;
-    require_can_change(&observed, &release.target)?;
-    tls_secret::require_certificate(&context.tools, release, observed.namespace)?;
-    Ok(observed)
+    fetch_recovery_note(&context.tools, &query, &mut state)?;
+    require_can_change(&state, &release.target)?;
+    tls_secret::require_certificate(&context.tools, release, state.namespace)?;
+    Ok(state)
 }
 
 /// Returns the differences between the profile and the release, including those that the brokers report.
 fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
-    let ReleaseChange { release, observed, .. } = *change;
+    let ReleaseChange { release, state, .. } = *change;
     let answers = change.answers().filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?))).collect();
-    DriftInput { release, observed, answers, definitions }.differences()
+    DriftInput { release, state, answers, definitions }.differences()
 }
 
 /// Returns all definitions of the profile before the first boot, and afterwards only those that the brokers lack.
 fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Import>> {
-    let ReleaseChange { release, observed, .. } = *change;
+    let ReleaseChange { release, state, .. } = *change;
     let Release { profile, target, .. } = release;
     let Some(definitions) = DefinitionsFile::from_profile(profile) else { return Ok(None) };
-    if observed.secret_annotations.booted.is_none() {
+    if state.secret_annotations.booted.is_none() {
         return Ok(Some(definitions.examine(profile)?.import()?));
     }
     let examined = definitions.examine(profile)?;
-    let Some(pod) = observed.ready().next() else { return Ok(None) };
+    let Some(pod) = state.ready().next() else { return Ok(None) };
     let reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     match serde_json::from_str(rabbitmq::definitions_json(&reply.stdout)) {

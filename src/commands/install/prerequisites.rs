@@ -17,16 +17,16 @@ use crate::tools::helm::manifest_diff::{ChangeKind, object_name};
 pub(super) fn repair(
     context: &Context,
     release: &Release,
-    observed: &ClusterState,
+    state: &ClusterState,
     opt_ins: OptIns,
 ) -> Result<Option<Plan>> {
-    if observed.release.is_none() {
+    if state.release.is_none() {
         return Ok(None);
     }
     let records = helm_records::fetch(&context.tools, release)?;
     match repair_record::refusal(&release.target, &records, &format!("mqctl upgrade {}", release.profile.name)) {
         None => Ok(None),
-        Some(_) if opt_ins.repair_record => Ok(Some(repair_record::plan(release, observed, &records))),
+        Some(_) if opt_ins.repair_record => Ok(Some(repair_record::plan(release, state, &records))),
         Some(refusal) => Err(refusal.into()),
     }
 }
@@ -43,12 +43,12 @@ pub(super) fn adoption(
         Err(error) if helm::is_about_ownership(error) => change_preview::render_offline(context, change)?,
         Err(_) => return Ok(None),
     };
-    let existing = ownership::look(&context.tools, &change.release.target, &new)?;
+    let existing = ownership::fetch_conflicts(&context.tools, &change.release.target, &new)?;
     let verb = change.verb.word();
     match adopt_objects::refusal(&change.release.profile, verb, &existing) {
         None => Ok(None),
         Some(_) if change.opt_ins.adopt && adopt_objects::can_adopt(&existing) => {
-            Ok(Some(adopt_objects::plan(change.release, change.observed, verb, &existing)))
+            Ok(Some(adopt_objects::plan(change.release, change.state, verb, &existing)))
         }
         Some(refusal) => Err(refusal.into()),
     }
@@ -58,7 +58,7 @@ pub(super) fn adoption(
 /// exist, the list is empty, because no object can exist in it.
 fn new_objects(change: &ReleaseChange<'_>, preview: &ChangePreview) -> Vec<Value> {
     let new = |object: &&Value| match preview.next.as_ref().and_then(|next| next.preview.as_ref()) {
-        None => change.observed.release.is_none() && change.observed.namespace != Existence::Missing,
+        None => change.state.release.is_none() && change.state.namespace != Existence::Missing,
         Some(preview) => preview
             .changes
             .objects

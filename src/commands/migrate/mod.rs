@@ -40,7 +40,7 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
     let rows = chart_change::compare_layouts(&release.profile, &new.release.profile.chart);
-    let may_stay = args.new.is_none() && old.observed.migration().is_none() && new.draft.is_some();
+    let may_stay = args.new.is_none() && old.state.migration().is_none() && new.draft.is_some();
     if may_stay && rows.iter().all(LayoutComparison::fits) {
         let reference = args.to_chart.as_deref().unwrap_or_default();
         return Ok(in_place::show(context, &old, &new.release.profile, reference, &rows));
@@ -76,7 +76,7 @@ fn side_by_side(
 ) -> Result<ExitCode> {
     let (lease, external) = (old.lease(), old.external_service());
     // The new release gets all users, except for a `guest` that anyone can log in as.
-    let warning = open_users::refuse(context, &old.release.target, &old.observed, &["guest"])?;
+    let warning = open_users::refuse(context, &old.release.target, &old.state, &["guest"])?;
     let local = new.credentials(context, old.credentials)?;
     let mut installation =
         install::prepare_for(context, &new.release, local, Some(Operation::Install), OptIns::default())?;
@@ -88,7 +88,7 @@ fn side_by_side(
         missing = missing_definitions(context, &old.endpoint, &endpoint)?;
     }
     let mut plan = migrate::migrate(MigrationInput {
-        mark: old.observed.migration(),
+        mark: old.state.migration(),
         old: old.endpoint,
         new: endpoint,
         profile: &new.release.profile,
@@ -126,19 +126,19 @@ fn missing_definitions(context: &Context, old: &ClusterEndpoint, new: &ClusterEn
 fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCode> {
     let profile = &release.profile;
     let delete = Delete { name: args.name.clone(), purge: false, repair_record: false };
-    let (deletion, observed) = delete::plan(context, release, &delete)?;
-    if observed.migration().is_none() && observed.stateful_set.is_some() {
+    let (deletion, state) = delete::plan(context, release, &delete)?;
+    if state.migration().is_none() && state.stateful_set.is_some() {
         let name = &profile.name;
         let text = format!("`{name}` was not migrated, so it cannot be retired");
         let hint = format!("mqctl migrate {name} --to-chart builtin   # migrate it first");
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    let plan = match observed.migration() {
-        Some(mark) if !is_half_stopped(profile, &observed) => {
+    let plan = match state.migration() {
+        Some(mark) if !is_half_stopped(profile, &state) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
             let new = context.release(new)?;
             let new = endpoint(&new, &new.names.pods[0]);
-            let old = ready_endpoint(release, &observed)?;
+            let old = ready_endpoint(release, &state)?;
             let transfer = TransferCheck { old, new, stage: TransferStage::ReadyToRetire };
             let (new, old) = (fetch_inventory(context, &transfer.new)?, fetch_inventory(context, &transfer.old)?);
             if let Some(failure) = still_in_use(&transfer, &old, &new) {

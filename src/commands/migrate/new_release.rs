@@ -49,7 +49,7 @@ impl NewRelease {
                 }
                 None => draft.insert(new).profile.clone(),
             }
-        } else if old.observed.migration().is_some() {
+        } else if old.state.migration().is_some() {
             let profile = load(context, &old.release.profile, &name)?;
             require_shovel_plugin(&profile)?;
             profile
@@ -88,7 +88,7 @@ impl NewRelease {
 /// Returns the name from `--as`, from the migration in progress, or derived from the old profile's name.
 fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
     let own = &old.release.profile.name;
-    let current = old.observed.migration().map(|mark| &mark.to);
+    let current = old.state.migration().map(|mark| &mark.to);
     if let (Some(new), Some(current)) = (&args.new, current)
         && new != current
     {

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cluster::ClusterState;
-use crate::cluster::observe::{StateQuery, fetch_state, require_rights};
+use crate::cluster::observe::{StateQuery, fetch_state, require_permissions};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials, broker_check};
 use crate::error::code::ErrorCode;
@@ -26,7 +26,7 @@ const PERMISSIONS: [Permission; 2] = [("create", "", "pods/exec"), ("patch", "ap
 
 pub(super) struct OldRelease<'a> {
     pub(super) release: &'a Release,
-    pub(super) observed: ClusterState,
+    pub(super) state: ClusterState,
     pub(super) credentials: ResolvedCredentials,
     pub(super) endpoint: ClusterEndpoint,
     pub(super) inventory: ClusterInventory,
@@ -36,35 +36,35 @@ impl<'a> OldRelease<'a> {
     /// Reads the release, checks its credentials against the brokers, and counts its messages.
     pub(super) fn read(context: &Context, release: &'a Release) -> Result<Self> {
         let Release { profile, target, .. } = release;
-        let mut observed = lease::fetch_when_free(context, &StateQuery::new(release, &PERMISSIONS), fetch_state)?;
-        require_rights(&observed, target)?;
+        let mut state = lease::fetch_when_free(context, &StateQuery::new(release, &PERMISSIONS), fetch_state)?;
+        require_permissions(&state, target)?;
         let local = credentials::local(context, profile)?;
-        let credentials = credentials::check_against_cluster(local, profile, &mut observed)?;
-        let endpoint = ready_endpoint(release, &observed)?;
+        let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+        let endpoint = ready_endpoint(release, &state)?;
         // The shovels log in with the password.
         let user = &profile.credentials.username;
-        let answers = broker_check::ask(context, target, user, observed.running(), &credentials.vault)?;
+        let answers = broker_check::ask(context, target, user, state.running(), &credentials.vault)?;
         credentials::check_against_brokers(&credentials, release, &answers, &SecretKind::BOTH)?;
         let inventory = fetch_inventory(context, &endpoint)?;
-        Ok(Self { release, observed, credentials, endpoint, inventory })
+        Ok(Self { release, state, credentials, endpoint, inventory })
     }
 
     /// Returns the name of mqctl's own Service for external clients, if it exists.
     pub(super) fn external_service(&self) -> Option<String> {
-        let has_service = self.observed.external.as_ref().is_some_and(Service::is_managed_by_mqctl);
+        let has_service = self.state.external.as_ref().is_some_and(Service::is_managed_by_mqctl);
         has_service.then(|| self.release.names.external_service.clone())
     }
 
     pub(super) fn lease(&self) -> AdditionalLease {
-        let claim = LeaseRequest::on(&self.release.profile, &self.observed);
+        let claim = LeaseRequest::on(&self.release.profile, &self.state);
         AdditionalLease { target: self.release.target.clone(), lease: self.release.names.lease.clone(), claim }
     }
 }
 
 /// Returns the endpoint of the old cluster, which mqctl reaches through a ready pod.
-pub(super) fn ready_endpoint(release: &Release, observed: &ClusterState) -> Result<ClusterEndpoint> {
-    require_brokers(&release.profile, observed)?;
-    let Some(pod) = observed.ready().next() else {
+pub(super) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<ClusterEndpoint> {
+    require_brokers(&release.profile, state)?;
+    let Some(pod) = state.ready().next() else {
         let text = format!("no broker of `{}` is ready, so its messages cannot be moved", release.name());
         return Err(Failure::before_changes(ExitCode::Mismatch, text)
             .hint(format!("mqctl doctor {}", release.profile.name))
@@ -95,9 +95,9 @@ pub(super) fn fetch_inventory(context: &Context, endpoint: &ClusterEndpoint) -> 
 
 /// Returns whether an interrupted deletion has already stopped brokers. The messages were counted before that, and
 /// stopped brokers cannot be asked.
-pub(super) fn is_half_stopped(profile: &Profile, observed: &ClusterState) -> bool {
-    let retired = observed.migration().is_some_and(|mark| mark.retired);
-    retired && observed.stateful_set.as_ref().is_some_and(|set| set.replicas < profile.replicas)
+pub(super) fn is_half_stopped(profile: &Profile, state: &ClusterState) -> bool {
+    let retired = state.migration().is_some_and(|mark| mark.retired);
+    retired && state.stateful_set.as_ref().is_some_and(|set| set.replicas < profile.replicas)
 }
 
 /// Returns the first step for the deletion of a release that is being migrated. Returns `None` if no migration is in
@@ -109,12 +109,12 @@ pub(super) fn is_half_stopped(profile: &Profile, observed: &ClusterState) -> boo
 pub(crate) fn first_step_of_delete(
     context: &Context,
     release: &Release,
-    observed: &ClusterState,
+    state: &ClusterState,
     purge: bool,
 ) -> Result<Option<Step>> {
     let Release { profile, target, .. } = release;
-    let Some(mark) = observed.migration().filter(|_| !is_half_stopped(profile, observed)) else { return Ok(None) };
-    let inventory = ready_endpoint(release, observed).and_then(|endpoint| fetch_inventory(context, &endpoint));
+    let Some(mark) = state.migration().filter(|_| !is_half_stopped(profile, state)) else { return Ok(None) };
+    let inventory = ready_endpoint(release, state).and_then(|endpoint| fetch_inventory(context, &endpoint));
     let is_confirmed = !purge && context.globals.confirm.as_deref() == Some(target.release.as_str());
     if !is_confirmed {
         context.stop_if_interrupted()?;

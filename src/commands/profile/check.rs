@@ -21,7 +21,7 @@ use crate::tools::{git, secrets_file};
 
 pub(crate) fn run(args: &Check, context: &Context) -> Result<ExitCode> {
     let path = context.profile_path(args.name.as_deref())?;
-    let checked = Checked::new(path, args, context);
+    let checked = ProfileCheck::new(path, args, context);
     let failure = checked.failure();
     if context.json() {
         output::print_result(&output::to_json_text(&checked.to_json()));
@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Check, context: &Context) -> Result<ExitCode> {
 }
 
 /// The results for the profile and the files that belong to it.
-struct Checked {
+struct ProfileCheck {
     path: PathBuf,
     profile: Result<Profile, LoadError>,
     file: PathBuf,
@@ -45,7 +45,7 @@ struct Checked {
     tracked: Option<bool>,
 }
 
-impl Checked {
+impl ProfileCheck {
     fn new(path: PathBuf, args: &Check, context: &Context) -> Self {
         let tools = &context.tools;
         let lookup =
@@ -66,26 +66,26 @@ impl Checked {
 
     /// Returns all mistakes in one error. The hints about secrets come first.
     fn failure(&self) -> Option<Failure> {
-        let mut wrong: Vec<(String, Option<String>)> = Vec::new();
+        let mut errors: Vec<(String, Option<String>)> = Vec::new();
         if let Err(error) = &self.secrets {
             let hint = error.downcast_ref::<Failure>().and_then(|failure| failure.hints.first().cloned());
-            wrong.push((format!("{error:#}"), hint));
+            errors.push((format!("{error:#}"), hint));
         }
         if self.tracked == Some(true) {
-            wrong.push((git::tracked_text(&self.file), Some(git::untrack(&self.file))));
+            errors.push((git::tracked_text(&self.file), Some(git::untrack(&self.file))));
         }
-        wrong.extend(self.definitions_error());
-        wrong.extend(self.sources.iter().filter_map(|tried| Some((tried.complaint()?, None))));
+        errors.extend(self.definitions_error());
+        errors.extend(self.sources.iter().filter_map(|source| Some((source.error_message()?, None))));
         if let Err(error) = &self.profile {
-            wrong.push((error.to_string(), error.hint()));
+            errors.push((error.to_string(), error.hint()));
         }
-        if wrong.is_empty() {
+        if errors.is_empty() {
             return None;
         }
         // An unreachable chart repository is no mistake of the profile.
-        let is_unreachable = wrong.len() == 1 && matches!(self.profile, Err(LoadError::ChartLookup(_)));
+        let is_unreachable = errors.len() == 1 && matches!(self.profile, Err(LoadError::ChartLookup(_)));
         let exit_code = if is_unreachable { ExitCode::Unreachable } else { ExitCode::InvalidProfile };
-        let (texts, hints): (Vec<String>, Vec<Option<String>>) = wrong.into_iter().unzip();
+        let (texts, hints): (Vec<String>, Vec<Option<String>>) = errors.into_iter().unzip();
         let failure = Failure::new(exit_code, texts.join("\n"));
         Some(hints.into_iter().flatten().take(2).fold(failure, Failure::hint))
     }
@@ -125,7 +125,7 @@ impl Checked {
         let stored =
             if stored.is_empty() { "no secrets yet".to_owned() } else { format!("ok: {}", stored.join(" and ")) };
         let git = if self.tracked == Some(false) { ", not tracked by Git" } else { "" };
-        let row = |path: &Path, words: String| vec![path.display().to_string(), words];
+        let row = |path: &Path, text: String| vec![path.display().to_string(), text];
         let mut rows = vec![row(&self.path, "ok".to_owned()), row(&self.file, stored + git)];
         rows.extend(self.examined().map(|(path, examined)| row(path, format!("ok: {}", examined.summary()))));
         for source in &self.sources {
@@ -162,13 +162,13 @@ impl Checked {
 }
 
 impl SourceCheck {
-    fn complaint(&self) -> Option<String> {
+    fn error_message(&self) -> Option<String> {
         self.usable.as_ref().ok()?.as_ref().err().map(ToString::to_string)
     }
 
     fn to_json(&self) -> Value {
         let usable = self.usable.as_ref().ok().map(Result::is_ok);
-        json!({"field": self.name.key(), "source": self.source, "usable": usable, "message": self.complaint()})
+        json!({"field": self.name.key(), "source": self.source, "usable": usable, "message": self.error_message()})
     }
 }
 

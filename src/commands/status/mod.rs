@@ -60,11 +60,16 @@ fn with_next_command(mut error: anyhow::Error, release: &Release) -> anyhow::Err
 
 /// Asks Helm, Kubernetes and the brokers in parallel. The pods' names are known beforehand, so no broker waits for a
 /// list of pods.
-fn fetch(context: &Context, query: &StateQuery<'_>, vault: &SecretStore, more: &str) -> Result<Vec<CommandOutput>> {
+fn fetch(
+    context: &Context,
+    query: &StateQuery<'_>,
+    vault: &SecretStore,
+    extra_query: &str,
+) -> Result<Vec<CommandOutput>> {
     let Release { profile, target, names } = query.release;
     let (pods, user) = (names.pods.iter().map(String::as_str), &profile.credentials.username);
     let mut calls = query.calls();
-    calls.extend(rabbitmq::status_commands_with(target, pods, user, vault, more));
+    calls.extend(rabbitmq::status_commands_with(target, pods, user, vault, extra_query));
     calls.extend(helm_records::call(query.release));
     context.tools.run_all(&calls, vault).into_iter().collect()
 }
@@ -78,12 +83,12 @@ fn read_page<'a>(context: &Context, release: &'a Release, vault: &'a SecretStore
     let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());
 
-    let (mut observed, mut failed) =
+    let (mut state, mut failed) =
         query.read_objects(objects, brokers).map_err(|error| unknown(context, "Status", target, error))?;
     match helm::read_list(list) {
         Ok(release) => {
-            observed.release = release;
-            failed.extend(observed.lost_release(target));
+            state.release = release;
+            failed.extend(state.lost_release(target));
         }
         Err(error) => failed.push(FailedRead::from_error("helm list", error)),
     }
@@ -96,23 +101,24 @@ fn read_page<'a>(context: &Context, release: &'a Release, vault: &'a SecretStore
         unusable_records = helm_records::read(&context.tools, target, reply).unwrap_or_default();
     }
     for (name, reply) in names.pods.iter().zip(brokers) {
-        let pod = observed.pods.iter().find(|pod| pod.name == *name);
+        let pod = state.pods.iter().find(|pod| pod.name == *name);
         failed.extend(pod.and_then(|pod| silent_broker(pod, reply)));
     }
-    if let Err(error) = fetch_recovery_note(&context.tools, &query, &mut observed) {
+    if let Err(error) = fetch_recovery_note(&context.tools, &query, &mut state) {
         failed.push(FailedRead::from_error("kubectl get configmap", error));
     }
-    let scaled_to_zero = scaled_to_zero(context, target, &observed)?;
+    let scaled_to_zero = scaled_to_zero(context, target, &state)?;
     let answers: Vec<_> = brokers.iter().map(rabbitmq::read).collect();
-    let heard = names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
-    let drift = DriftInput { release, observed: &observed, answers: heard.collect(), definitions }.differences();
-    Ok(Page { release, observed, records: unusable_records, answers, vault, drift, scaled_to_zero, failed })
+    let answered =
+        names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
+    let drift = DriftInput { release, state: &state, answers: answered.collect(), definitions }.differences();
+    Ok(Page { release, state, records: unusable_records, answers, vault, drift, scaled_to_zero, failed })
 }
 
 /// Returns who scaled the release to zero. A recovery does that too, but it has its own line on the page.
-fn scaled_to_zero(context: &Context, target: &Target, observed: &ClusterState) -> Result<Option<ScaledToZero>> {
-    let is_zero = observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
-    if !is_zero || observed.recovery().is_some() {
+fn scaled_to_zero(context: &Context, target: &Target, state: &ClusterState) -> Result<Option<ScaledToZero>> {
+    let is_zero = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+    if !is_zero || state.recovery().is_some() {
         return Ok(None);
     }
     let set = context.tools.run(&kubectl::get_with_managers(target), &SecretStore::default())?;
@@ -125,7 +131,7 @@ fn silent_broker(pod: &Pod, reply: &CommandOutput) -> Option<FailedRead> {
     let is_explained = kubectl::outcome_of(&reply.stderr) != ExitCode::Failed || reply.timed_out;
     match rabbitmq::read(reply) {
         Err(_) if pod.is_running() && (is_explained || reply.success()) => Some(FailedRead::from_reply(&read, reply)),
-        Err(words) if unread::must_answer(pod, &words) => Some(unread::silent(pod, &words)),
+        Err(error) if unread::must_answer(pod, &error) => Some(unread::silent(pod, &error)),
         Ok(answer) if pod.state == PodState::Ready && !answer.is_whole() => {
             Some(FailedRead::new(read, "the broker's answer is incomplete"))
         }

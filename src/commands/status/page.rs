@@ -45,7 +45,7 @@ impl State {
 /// The input of the page. The answers are in the order of the pods' names.
 pub(crate) struct Page<'a> {
     pub(crate) release: &'a Release,
-    pub(crate) observed: ClusterState,
+    pub(crate) state: ClusterState,
     pub(crate) records: HelmRecords,
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
     pub(crate) vault: &'a SecretStore,
@@ -62,13 +62,13 @@ impl Page<'_> {
     }
 
     fn state(&self) -> State {
-        if self.observed.stateful_set.is_none() {
+        if self.state.stateful_set.is_none() {
             State::NotInstalled
         } else if self.running().next().is_some() || self.ready() > 0 {
             if self.is_faulty() { State::Degraded } else { State::Running }
         } else if self.scaled_to_zero.is_some() {
             State::Stopped
-        } else if self.observed.pods.iter().any(Pod::is_running) {
+        } else if self.state.pods.iter().any(Pod::is_running) {
             State::Starting
         } else {
             State::Down
@@ -91,7 +91,7 @@ impl Page<'_> {
     }
 
     fn ready(&self) -> usize {
-        self.observed.ready().count()
+        self.state.ready().count()
     }
 
     /// Returns whether the profile, the Secret and the brokers have the same secrets, and the brokers accept the login.
@@ -99,7 +99,7 @@ impl Page<'_> {
     fn credentials_agree(&self) -> Option<bool> {
         let mut results: Vec<bool> = Vec::new();
         for kind in SecretKind::BOTH {
-            let in_cluster = self.observed.secret.as_ref().and_then(|secret| secret.get(kind));
+            let in_cluster = self.state.secret.as_ref().and_then(|secret| secret.get(kind));
             if let Some((ours, theirs)) = self.vault.get(kind).zip(in_cluster) {
                 results.push(ours.fingerprint() == theirs.fingerprint());
             }
@@ -151,7 +151,7 @@ impl Page<'_> {
         let version = if versions.is_empty() { self.release.profile.image.tag.clone() } else { versions.join(" and ") };
         let store = self.running().max_by_key(|a| a.khepri != Some(true));
         let store = store.map_or_else(String::new, |a| format!(" ({})", a.store()));
-        let revision = match &self.observed.release {
+        let revision = match &self.state.release {
             Some(release) => format!("revision {}, {}", release.revision, release.status),
             None => "no release".to_owned(),
         };
@@ -162,11 +162,11 @@ impl Page<'_> {
     fn leftovers(&self) -> Vec<String> {
         let (names, name) = (&self.release.names, &self.release.profile.name);
         let mut lines = Vec::new();
-        let claims: Vec<&str> = self.observed.claims.iter().map(|c| c.metadata.name.as_str()).collect();
+        let claims: Vec<&str> = self.state.claims.iter().map(|c| c.metadata.name.as_str()).collect();
         if !claims.is_empty() {
             lines.push(format!("kept volumes: {}", claims.join(", ")));
         }
-        if self.observed.secret.is_some() {
+        if self.state.secret.is_some() {
             lines.push(format!("kept Secret: {}", names.secret));
         }
         if self.external().is_some() {
@@ -174,10 +174,10 @@ impl Page<'_> {
         }
         lines.extend(self.locked().map(|holder| format!("locked: {holder}")));
         // An interrupted upgrade may have deleted the StatefulSet to recreate it.
-        let is_deployed = self.observed.release.as_ref().is_some_and(HelmRelease::deployed);
+        let is_deployed = self.state.release.as_ref().is_some_and(HelmRelease::deployed);
         lines.push(match self.recovery() {
             Some(recovery) => format!("recovery: {recovery}"),
-            None if is_deployed && !self.observed.pods.is_empty() => {
+            None if is_deployed && !self.state.pods.is_empty() => {
                 format!("the pods run without their StatefulSet: mqctl install {name}")
             }
             None => format!("install it: mqctl install {name}"),
@@ -187,13 +187,13 @@ impl Page<'_> {
 
     /// Returns mqctl's own Service for external clients.
     fn external(&self) -> Option<&Service> {
-        self.observed.external.as_ref().filter(|service| service.is_managed_by_mqctl())
+        self.state.external.as_ref().filter(|service| service.is_managed_by_mqctl())
     }
 
     /// Describes how external clients connect, or says that the requested Service does not exist yet.
     fn exposed(&self) -> Option<String> {
         match self.external() {
-            Some(service) => Some(external_service::describe(service, &self.observed.nodes)),
+            Some(service) => Some(external_service::describe(service, &self.state.nodes)),
             None if self.release.profile.expose.is_some() => {
                 Some(format!("not yet: mqctl expose {}", self.release.profile.name))
             }
@@ -203,14 +203,14 @@ impl Page<'_> {
 
     /// Describes the mqctl process that holds the Lease.
     fn locked(&self) -> Option<String> {
-        let lease = self.observed.lease.as_ref()?;
+        let lease = self.state.lease.as_ref()?;
         let dead = if lease.is_expired { "; this process has ended, so the next command continues" } else { "" };
         Some(format!("by {lease}{dead}"))
     }
 
     /// Describes an interrupted recovery, whose changes are still in place.
     fn recovery(&self) -> Option<String> {
-        Some(format!("{} was interrupted: mqctl recover {}", self.observed.recovery()?, self.release.profile.name))
+        Some(format!("{} was interrupted: mqctl recover {}", self.state.recovery()?, self.release.profile.name))
     }
 
     /// Returns the objects in Helm's release records whose API the cluster does not serve.
@@ -220,7 +220,7 @@ impl Page<'_> {
     }
 
     fn pod(&self, name: &str) -> Option<&Pod> {
-        self.observed.pods.iter().find(|p| p.name == name)
+        self.state.pods.iter().find(|p| p.name == name)
     }
 
     fn pod_state(&self, name: &str) -> PodState {
@@ -228,7 +228,7 @@ impl Page<'_> {
     }
 
     fn brokers(&self) -> Vec<Vec<String>> {
-        let is_scaled_to_zero = self.observed.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+        let is_scaled_to_zero = self.state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
         let mut rows = vec![["broker", "state", "up", "memory", "disk free", "leaders"].map(str::to_owned).to_vec()];
         for (name, answer) in self.release.names.pods.iter().cloned().zip(&self.answers) {
             let state = match self.pod_state(&name) {
@@ -258,7 +258,7 @@ impl Page<'_> {
         ];
         if let Some(scaled) = &self.scaled_to_zero {
             facts.extend([("brokers", scaled.to_string()), ("start them", format!("mqctl start {name}"))]);
-        } else if let Some(stopped) = self.observed.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) {
+        } else if let Some(stopped) = self.state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) {
             facts.push(("brokers", format!("{stopped}, but only in part: mqctl stop {name}, or mqctl start {name}")));
         }
         facts.extend(self.exposed().map(|text| ("exposed", text)));
@@ -314,8 +314,8 @@ impl Page<'_> {
         };
         let names = &self.release.names.pods;
         let nodes = names.iter().zip(&self.answers).map(|(name, answer)| self.node_json(name, answer));
-        let release = self.observed.release.as_ref();
-        let lease = self.observed.lease.as_ref();
+        let release = self.state.release.as_ref();
+        let lease = self.state.lease.as_ref();
         let count = |messages: fn(&BrokerStatus) -> Option<u64>| self.sum(messages).filter(|_| self.uncounted() == 0);
         json!({
             "apiVersion": "mqctl/v1", "kind": "Status", "target": &self.release.target, "verdict": self.verdict().word(),
@@ -325,18 +325,18 @@ impl Page<'_> {
             "scaledToZero": self.scaled_to_zero.as_ref().map(ScaledToZero::to_json),
             "exposed": self.external().map(|service| self.exposed_json(service)),
             "lockedBy": lease.map(|l| json!({"holder": l.holder, "since": l.acquired, "dead": l.is_expired})),
-            "recovery": self.observed.recovery(),
+            "recovery": self.state.recovery(),
             "outdatedRecord": self.outdated(),
             "drift": drift::to_json(&self.drift),
             "queues": self.running().filter_map(|a| a.queues).max(),
             "messages": {"ready": count(|a| a.ready), "unacked": count(|a| a.unacked)},
             "credentialsAgree": self.credentials_agree(),
-            "volumes": self.observed.claims.iter().map(volume).collect::<Vec<_>>(),
+            "volumes": self.state.claims.iter().map(volume).collect::<Vec<_>>(),
         })
     }
 
     fn exposed_json(&self, service: &Service) -> Value {
-        let mut json = match ExternalAddress::from_service(service, &self.observed.nodes) {
+        let mut json = match ExternalAddress::from_service(service, &self.state.nodes) {
             Some(way) => way.to_json(&self.release.profile.credentials.username),
             None => json!({"type": service.service_type(), "addresses": [], "ports": [], "connections": []}),
         };
@@ -357,10 +357,10 @@ fn or_dash(value: Option<String>) -> String {
 }
 
 /// Shortens a long error, which would widen the column for all rows. `-o json` and `doctor` show the whole text.
-fn shortened(words: &str) -> String {
+fn shortened(text: &str) -> String {
     const WIDTH: usize = 70;
-    let line = words.lines().next().unwrap_or_default();
-    if line.chars().count() <= WIDTH && line == words {
+    let line = text.lines().next().unwrap_or_default();
+    if line.chars().count() <= WIDTH && line == text {
         return line.to_owned();
     }
     line.chars().take(WIDTH - 1).chain(['…']).collect()

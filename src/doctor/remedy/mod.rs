@@ -17,7 +17,7 @@ type Rule = (Regex, &'static str, &'static str);
 
 #[expect(clippy::expect_used, clippy::disallowed_methods, reason = "`mqctl self-test` compiles each table")]
 fn compiled(rows: &[Row]) -> Vec<Rule> {
-    rows.iter().map(|&(words, what, fix)| (Regex::new(words).expect("a pattern of ours"), what, fix)).collect()
+    rows.iter().map(|&(pattern, what, fix)| (Regex::new(pattern).expect("a pattern of ours"), what, fix)).collect()
 }
 
 /// Compiles all tables, and returns the number of their patterns.
@@ -35,10 +35,10 @@ pub(super) struct Remedy {
 
 /// Returns the remedy of the first rule that fits one of the lines.
 pub(super) fn find(rules: &[Rule], lines: &[String], snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Remedy> {
-    rules.iter().find_map(|(words, what, fix)| {
-        let (line, found) = lines.iter().find_map(|line| Some((line, words.captures(line)?)))?;
-        let case = Case { snapshot, broker, found };
-        Some(Remedy { what: case.filled(words, what), line: line.clone(), fix: case.filled(words, fix) })
+    rules.iter().find_map(|(pattern, what, fix)| {
+        let (line, found) = lines.iter().find_map(|line| Some((line, pattern.captures(line)?)))?;
+        let case = RemedyMatch { snapshot, broker, found };
+        Some(Remedy { what: case.expand(pattern, what), line: line.clone(), fix: case.expand(pattern, fix) })
     })
 }
 
@@ -55,13 +55,13 @@ pub(super) fn more_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Strin
 }
 
 /// A pod, and the match of a pattern in its messages.
-struct Case<'a> {
+struct RemedyMatch<'a> {
     snapshot: &'a Snapshot,
     broker: &'a BrokerSnapshot,
     found: Captures<'a>,
 }
 
-type Token = fn(&Case<'_>) -> String;
+type Token = fn(&RemedyMatch<'_>) -> String;
 
 /// The tokens in the order of their replacement. The text for a token may contain tokens that come after it.
 const TOKENS: [(&str, Token); 16] = [
@@ -88,15 +88,15 @@ const TOKENS: [(&str, Token); 16] = [
     ("{kubectl}", |case| case.snapshot.kubectl("").trim_end().to_owned()),
 ];
 
-impl Case<'_> {
-    fn filled(&self, words: &Regex, text: &str) -> String {
+impl RemedyMatch<'_> {
+    fn expand(&self, pattern: &Regex, text: &str) -> String {
         let mut text = text.to_owned();
         for (token, value) in TOKENS {
             if text.contains(token) {
                 text = text.replace(token, &value(self));
             }
         }
-        for name in words.capture_names().flatten() {
+        for name in pattern.capture_names().flatten() {
             text = text.replace(&format!("{{{name}}}"), self.found.name(name).map_or("", |group| group.as_str()));
         }
         text

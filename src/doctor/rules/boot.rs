@@ -189,7 +189,7 @@ fn reason_of_wait(snapshot: &Snapshot, waiting: &[&BrokerSnapshot], others: &[&B
 
 /// Returns what the broker's log says about the wait: why the last one ended, or else how far the current one is.
 fn log_of_wait(broker: &BrokerSnapshot) -> Option<String> {
-    let reason = failure::of(broker).into_iter().next().or_else(|| {
+    let reason = failure::last_reasons(broker).into_iter().next().or_else(|| {
         let is_waiting = matches!(broker.phase(), BootPhase::WaitingForTables { .. });
         last_step(broker).filter(|_| is_waiting).map(failure::text)
     });

@@ -16,7 +16,7 @@ use crate::tools::timestamp::Timestamp;
 /// Seconds for which a container that was killed is a finding.
 const RECENT: i64 = 3600;
 /// Seconds after which a CLI command counts as hanging. No command takes this long, and mqctl ends its own earlier.
-const HANGS: u64 = 120;
+const HANG_SECONDS: u64 = 120;
 /// The maximum number of queues that a finding names. The others are only counted.
 const NAMED_QUEUES: usize = 5;
 
@@ -86,7 +86,7 @@ fn was_killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 
 fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     // The first VM is the broker's own.
-    let hanging: Vec<&Process> = broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANGS).collect();
+    let hanging: Vec<&Process> = broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANG_SECONDS).collect();
     if hanging.is_empty() {
         return None;
     }

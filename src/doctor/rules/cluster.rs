@@ -21,7 +21,7 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
     }
     let lost = "without metadata: a failed upgrade to 4.3 removed users, virtual hosts and queues";
     let risk = "the data is still in the Khepri stores on the volumes; do not delete a volume or forget a broker";
-    let can_repair = MetadataRepair::of(&snapshot.evidence).is_ok();
+    let can_repair = MetadataRepair::from_evidence(&snapshot.evidence).is_ok();
     Some(
         Finding::error(ErrorCode::MetadataLost, format!("{} {lost}", pods_do(&pods, "runs", "run")))
             .evidence(format!("Mnesia has {EMPTY_SCHEMA_TABLES} tables left, of more than 20"))

@@ -42,7 +42,7 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
 pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let claim = broker.claim.as_ref()?;
     let deleted = claim.metadata.deletion_timestamp.as_ref()?;
-    if !broker.pod.exists() || snapshot.cluster.namespace_ends.is_some() {
+    if !broker.pod.exists() || snapshot.cluster.namespace_deletion.is_some() {
         return None;
     }
     let (name, pod) = (&claim.metadata.name, broker.name());

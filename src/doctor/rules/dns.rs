@@ -59,7 +59,7 @@ fn useless_selector(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Seconds until a new address must be known. The Service names a pod at once, but DNS servers cache answers for 30 s.
-const NAMES_TAKE: i64 = 60;
+const DNS_DELAY: i64 = 60;
 
 /// Symptom: a broker waits for peers that run, as if they were down.
 /// Cause: its DNS server does not answer, or does not know the peers.
@@ -91,7 +91,7 @@ pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Returns a peer that has had an address for a while, but whose name this broker cannot resolve, and its address.
 fn unresolved_peer<'a>(snapshot: &'a Snapshot, broker: &BrokerSnapshot) -> Option<(&'a str, &'a str)> {
-    if broker.runs() || broker.runs_for(snapshot) <= NAMES_TAKE {
+    if broker.runs() || broker.runs_for(snapshot) <= DNS_DELAY {
         return None;
     }
     snapshot.brokers.iter().filter(|peer| peer.name() != broker.name()).find_map(|peer| {
@@ -99,7 +99,7 @@ fn unresolved_peer<'a>(snapshot: &'a Snapshot, broker: &BrokerSnapshot) -> Optio
         let is_published = peer.pod.state == PodState::Ready || hides_waiting_pods(snapshot).is_none();
         let host = format!("{}.", peer.name());
         let is_unresolved = broker.probe.unresolved_peers.iter().any(|name| name.starts_with(&host));
-        let should_resolve = is_published && peer.runs_for(snapshot) > NAMES_TAKE;
+        let should_resolve = is_published && peer.runs_for(snapshot) > DNS_DELAY;
         (is_unresolved && should_resolve).then_some((peer.name(), address))
     })
 }

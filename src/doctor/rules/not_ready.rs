@@ -69,7 +69,7 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 fn remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Remedy> {
     let find = |lines: &[String]| remedy::find(&remedy::START, lines, snapshot, broker);
     let has_failed = matches!(broker.pod.state, PodState::Crashed(_)) || fails_again(broker);
-    let of_log = || find(&failure::of(broker)).or_else(|| find(&failure::hints(broker)));
+    let of_log = || find(&failure::last_reasons(broker)).or_else(|| find(&failure::hints(broker)));
     let of_log = if has_failed { of_log() } else { None };
     of_log.or_else(|| find(&kubernetes_messages(broker)))
 }
@@ -80,7 +80,8 @@ fn kubernetes_messages(broker: &BrokerSnapshot) -> Vec<String> {
 }
 
 fn not_ready(snapshot: &Snapshot, reason: &str, brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Finding {
-    let mut log = brokers.iter().map(|broker| last_words(broker)).find(|lines| !lines.is_empty()).unwrap_or_default();
+    let mut log =
+        brokers.iter().map(|broker| last_messages(broker)).find(|lines| !lines.is_empty()).unwrap_or_default();
     let mut warning = brokers.iter().find_map(|broker| broker.warning.clone());
     if let Some(Remedy { line, .. }) = remedy {
         if brokers.iter().any(|broker| kubernetes_messages(broker).contains(line)) {
@@ -134,8 +135,8 @@ fn fails_again(broker: &BrokerSnapshot) -> bool {
 }
 
 /// Returns why the broker failed, or else its last error, or else the last event in its log.
-fn last_words(broker: &BrokerSnapshot) -> Vec<String> {
-    let reasons = failure::of(broker);
+fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
+    let reasons = failure::last_reasons(broker);
     if !reasons.is_empty() {
         return reasons;
     }

@@ -31,7 +31,7 @@ fn reasons(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec<String>> {
     if broker.runs() {
         return None;
     }
-    let mut reasons = failure::of(broker);
+    let mut reasons = failure::last_reasons(broker);
     reasons.sort_by_key(|reason| !cause.is_match(reason));
     cause.is_match(reasons.first()?).then_some(reasons)
 }

@@ -95,7 +95,7 @@ fn risk_of_a_start(snapshot: &Snapshot) -> String {
 /// Cause: the namespace is being deleted.
 /// Source: Kubernetes documentation, Namespaces.
 pub(super) fn namespace(snapshot: &Snapshot) -> Option<Finding> {
-    let reason = snapshot.cluster.namespace_ends.as_ref()?;
+    let reason = snapshot.cluster.namespace_deletion.as_ref()?;
     Some(
         Finding::error(ErrorCode::Namespace, format!("namespace `{}` is being deleted", snapshot.profile.namespace))
             .evidence_lines(Some(reason).filter(|reason| !reason.is_empty()))

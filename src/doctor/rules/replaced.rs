@@ -11,11 +11,11 @@ use crate::tools::timestamp::Timestamp;
 
 /// Seconds that may pass between the creation of two volumes in the same installation: each broker may wait until the
 /// one before it is ready.
-const APART: i64 = 3600;
+const MAX_CREATION_GAP: i64 = 3600;
 /// Seconds for which a replaced volume is reported.
 const REPORTED_FOR: i64 = 7 * 86400;
 /// Seconds by which the clocks of two nodes may differ.
-const CLOCKS: i64 = 30;
+const CLOCK_SKEW: i64 = 30;
 
 fn created(broker: &BrokerSnapshot) -> Option<Timestamp> {
     Timestamp::read(&broker.claim.as_ref()?.metadata.creation_timestamp)
@@ -27,7 +27,7 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
     let own = created(broker)?;
     let oldest = snapshot.brokers.iter().filter_map(created).min()?;
     let age = snapshot.now.0 - own.0;
-    if age >= REPORTED_FOR || own.0 - oldest.0 <= APART {
+    if age >= REPORTED_FOR || own.0 - oldest.0 <= MAX_CREATION_GAP {
         return None;
     }
     let (pod, proof) = (broker.name(), proof_of_replacement(snapshot, broker, own));
@@ -58,7 +58,8 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
 /// order of the pods' ordinals.
 fn proof_of_replacement(snapshot: &Snapshot, broker: &BrokerSnapshot, own: Timestamp) -> Option<String> {
     let is_later_but_older = |other: &&BrokerSnapshot| {
-        other.pod.ordinal() > broker.pod.ordinal() && created(other).is_some_and(|created| own.0 - created.0 > APART)
+        other.pod.ordinal() > broker.pod.ordinal()
+            && created(other).is_some_and(|created| own.0 - created.0 > MAX_CREATION_GAP)
     };
     if let Some(later) = snapshot.brokers.iter().find(is_later_but_older) {
         return Some(format!("newer than the volume of {}, which Kubernetes creates later", later.name()));
@@ -70,12 +71,13 @@ fn proof_of_replacement(snapshot: &Snapshot, broker: &BrokerSnapshot, own: Times
 /// Returns whether a revision of the release has added the broker.
 fn was_added(snapshot: &Snapshot, own: Timestamp) -> bool {
     let revision = snapshot.cluster.release.as_ref().and_then(HelmRelease::started_at);
-    revision.is_some_and(|began| (-CLOCKS..APART).contains(&(own.0 - began.as_second())))
+    revision.is_some_and(|began| (-CLOCK_SKEW..MAX_CREATION_GAP).contains(&(own.0 - began.as_second())))
 }
 
 /// Returns whether the log of `peer` names the broker as a member of its cluster before its volume was created at
 /// `own`. A broker whose volume is replaced stops just before that time, and a new broker comes up some time after it.
 fn knew(peer: &BrokerSnapshot, pod: &str, own: Timestamp) -> bool {
-    let is_earlier = |event: &PeerEvent| event.at < own.plus(if event.down { CLOCKS } else { -CLOCKS });
-    LastRun::of(&peer.log).is_some_and(|run| run.sights.iter().any(|event| event.peer == pod && is_earlier(event)))
+    let is_earlier = |event: &PeerEvent| event.at < own.plus(if event.down { CLOCK_SKEW } else { -CLOCK_SKEW });
+    LastRun::from_log(&peer.log)
+        .is_some_and(|run| run.peer_events.iter().any(|event| event.peer == pod && is_earlier(event)))
 }

@@ -43,9 +43,11 @@ fn versions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option
     }
     let message = format!("the brokers run different versions ({})", pods.join(", "));
     let subject = format!("StatefulSet/{}", input.release.target.stateful_set);
-    let end = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
+    let remedy = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
     let found = versions.into_iter().collect::<Vec<_>>().join(", ");
-    Some(Difference::new(DriftKind::Versions, subject, message, end).between(&input.release.profile.image.tag, found))
+    Some(
+        Difference::new(DriftKind::Versions, subject, message, remedy).between(&input.release.profile.image.tag, found),
+    )
 }
 
 fn feature_flags(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option<Difference> {
@@ -56,8 +58,8 @@ fn feature_flags(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> O
     }
     let off = off.into_iter().collect::<Vec<_>>().join(", ");
     let message = format!("stable feature flags are disabled ({off}), and the next version requires them");
-    let end = Remedy::Command(format!("mqctl upgrade {} --enable-feature-flags", input.release.profile.name));
-    Some(Difference::new(DriftKind::FeatureFlags, "featureFlags", message, end).between("all stable ones", off))
+    let remedy = Remedy::Command(format!("mqctl upgrade {} --enable-feature-flags", input.release.profile.name));
+    Some(Difference::new(DriftKind::FeatureFlags, "featureFlags", message, remedy).between("all stable ones", off))
 }
 
 fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Difference> {
@@ -67,20 +69,20 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
     if input.answers.iter().any(|(_, answer)| answer.external_login().is_some()) {
         return None;
     }
-    let (message, end, found) = match users.iter().find(|user| user.name == name) {
+    let (message, remedy, found) = match users.iter().find(|user| user.name == name) {
         None => {
             let command = rabbitmqctl(input, "exec -it", pod, &["add_user", name]);
-            let end = format!("{command}   # asks for its password");
-            (format!("the brokers have no user `{name}`"), end, "no such user".to_owned())
+            let remedy = format!("{command}   # asks for its password");
+            (format!("the brokers have no user `{name}`"), remedy, "no such user".to_owned())
         }
         Some(user) if user.tags.iter().any(|tag| tag == TAG) => return None,
         Some(user) => {
-            let end = rabbitmqctl(input, "exec", pod, &["set_user_tags", name, TAG]);
-            (format!("user `{name}` is not an administrator"), end, user.tags.join(", "))
+            let remedy = rabbitmqctl(input, "exec", pod, &["set_user_tags", name, TAG]);
+            (format!("user `{name}` is not an administrator"), remedy, user.tags.join(", "))
         }
     };
     let subject = format!("user/{name}");
-    Some(Difference::new(DriftKind::User, subject, message, Remedy::Command(end)).between(TAG, found))
+    Some(Difference::new(DriftKind::User, subject, message, Remedy::Command(remedy)).between(TAG, found))
 }
 
 /// Reports the user `guest`. Its password is well known, and the built-in chart lets it log in from everywhere.
@@ -91,8 +93,8 @@ fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Diff
         return None;
     }
     let message = "the brokers have the user `guest` with its well-known password";
-    let end = Remedy::Command(rabbitmqctl(input, "exec", pod, &["delete_user", GUEST]));
-    Some(Difference::new(DriftKind::Guest, "user/guest", message, end).between("no such user", GUEST))
+    let remedy = Remedy::Command(rabbitmqctl(input, "exec", pod, &["delete_user", GUEST]));
+    Some(Difference::new(DriftKind::Guest, "user/guest", message, remedy).between("no such user", GUEST))
 }
 
 /// Reports definitions that the brokers lack, or have with other values. The fix is an upgrade, which imports them all:
@@ -104,8 +106,8 @@ fn definitions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Vec
     let missing = missing.map(|names| format!("the brokers lack {names} of `definitions`"));
     let other = other.map(|names| format!("the brokers have {names} with other values than `definitions`"));
     let to_difference = |message| {
-        let end = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
-        Difference::new(DriftKind::Definitions, "definitions", message, end)
+        let remedy = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
+        Difference::new(DriftKind::Definitions, "definitions", message, remedy)
     };
     missing.into_iter().chain(other).map(to_difference).collect()
 }

@@ -85,12 +85,12 @@ pub struct Difference {
     pub found: Option<String>,
     /// One sentence.
     pub message: String,
-    pub end: Remedy,
+    pub remedy: Remedy,
 }
 
 impl Difference {
-    pub(crate) fn new(kind: DriftKind, subject: impl Into<String>, message: impl Into<String>, end: Remedy) -> Self {
-        Self { kind, subject: subject.into(), desired: None, found: None, message: message.into(), end }
+    pub(crate) fn new(kind: DriftKind, subject: impl Into<String>, message: impl Into<String>, remedy: Remedy) -> Self {
+        Self { kind, subject: subject.into(), desired: None, found: None, message: message.into(), remedy }
     }
 
     pub(crate) fn between(mut self, desired: impl Into<String>, found: impl Into<String>) -> Self {
@@ -116,20 +116,20 @@ impl Difference {
     }
 
     pub(crate) fn is_fixed_by_upgrade(&self) -> bool {
-        matches!(self.end, Remedy::Upgrade(_))
+        matches!(self.remedy, Remedy::Upgrade(_))
     }
 }
 
 impl Display for Difference {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.message, self.end)
+        write!(f, "{}: {}", self.message, self.remedy)
     }
 }
 
 /// A profile, and the state of the cluster that it is compared with.
 pub(crate) struct DriftInput<'a> {
     pub(crate) release: &'a Release,
-    pub(crate) observed: &'a ClusterState,
+    pub(crate) state: &'a ClusterState,
     /// The answer of each broker that could be asked, by pod name.
     pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
     /// The content of the profile's definitions file, if there is one and it can be read.
@@ -139,7 +139,7 @@ pub(crate) struct DriftInput<'a> {
 impl DriftInput<'_> {
     /// Returns all differences. There are none if the release is not installed.
     pub(crate) fn differences(&self) -> Vec<Difference> {
-        if self.observed.stateful_set.is_none() {
+        if self.state.stateful_set.is_none() {
             return Vec::new();
         }
         objects::differences(self).into_iter().chain(broker::differences(self)).collect()

@@ -18,7 +18,7 @@ pub const LIMIT: Duration = Duration::from_secs(120);
 /// The input of the planner.
 pub struct ExposeInput<'a> {
     pub release: &'a Release,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub exposure: &'a Exposure,
     /// The time limit for the external address.
     pub timeout: Duration,
@@ -26,10 +26,10 @@ pub struct ExposeInput<'a> {
 
 /// Returns how mqctl's external Service differs from the profile. The list is empty if the Service is missing. `None`
 /// means no difference: the Service matches, the profile wants none, or the Service has another owner.
-pub(crate) fn differences_to_profile(release: &Release, observed: &ClusterState) -> Option<Vec<String>> {
+pub(crate) fn differences_to_profile(release: &Release, state: &ClusterState) -> Option<Vec<String>> {
     let exposure = release.profile.expose.as_ref()?;
-    let input = ExposeInput { release, observed, exposure, timeout: LIMIT };
-    let Some(live) = &observed.external else { return Some(Vec::new()) };
+    let input = ExposeInput { release, state, exposure, timeout: LIMIT };
+    let Some(live) = &state.external else { return Some(Vec::new()) };
     let found = differences(live, &input, &manifest(&input));
     Some(found).filter(|found| live.is_managed_by_mqctl() && !found.is_empty())
 }

@@ -27,9 +27,9 @@ pub(crate) fn questions(definitions: Option<&Definitions>) -> &'static str {
 }
 
 /// Returns whether an upgrade would remove a difference that the comparison of the values does not show.
-pub(crate) fn upgrade_fixes_drift(release: &Release, observed: &ClusterState) -> bool {
-    let compared = DriftInput { release, observed, answers: Vec::new(), definitions: None };
-    let all = compared.differences();
+pub(crate) fn upgrade_fixes_drift(release: &Release, state: &ClusterState) -> bool {
+    let input = DriftInput { release, state, answers: Vec::new(), definitions: None };
+    let all = input.differences();
     all.iter().any(|one| one.is_fixed_by_upgrade() && !matches!(one.kind, DriftKind::Values | DriftKind::Secret))
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn to_json<'a>(differences: impl IntoIterator<Item = &'a Difference>)
     let to_json = |one: &Difference| {
         json!({
             "kind": one.kind, "with": one.kind.side(), "subject": one.subject, "wished": one.desired,
-            "found": one.found, "message": one.message, "fix": one.end.as_str(),
+            "found": one.found, "message": one.message, "fix": one.remedy.as_str(),
         })
     };
     differences.into_iter().map(to_json).collect()
@@ -51,7 +51,7 @@ pub(crate) fn lines(differences: &[Difference]) -> Vec<String> {
     let mut lines = vec!["drift: differences from the profile, and how to fix them".to_owned()];
     for one in differences {
         lines.push(format!("  {:<7}  {}", one.kind.side(), one.message));
-        lines.push(format!("  {:<7}  fix: {}", "", one.end));
+        lines.push(format!("  {:<7}  fix: {}", "", one.remedy));
     }
     lines
 }

@@ -9,7 +9,7 @@ use crate::profile::{Image, Profile};
 use crate::tools::units::{Quantity, format_brokers};
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
-    let Some(set) = &input.observed.stateful_set else { return Vec::new() };
+    let Some(set) = &input.state.stateful_set else { return Vec::new() };
     let single = [
         values(input, set),
         username(input),
@@ -26,8 +26,8 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
 }
 
 /// Returns a difference in the StatefulSet.
-fn in_set(input: &DriftInput<'_>, kind: DriftKind, message: String, end: Remedy) -> Difference {
-    Difference::new(kind, format!("StatefulSet/{}", input.release.target.stateful_set), message, end)
+fn in_set(input: &DriftInput<'_>, kind: DriftKind, message: String, remedy: Remedy) -> Difference {
+    Difference::new(kind, format!("StatefulSet/{}", input.release.target.stateful_set), message, remedy)
 }
 
 /// Reports that the last revision was made with other values. The built-in chart stores a digest of them. The checks
@@ -61,10 +61,10 @@ fn as_deployed(profile: &Profile, set: &StatefulSet) -> Profile {
 /// Reports another first user. RabbitMQ creates it on blank volumes only, so the profile has to change.
 pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
     let desired = &input.release.profile.credentials.username;
-    let live = input.observed.secret_annotations.username.as_ref().filter(|live| *live != desired)?;
+    let live = input.state.secret_annotations.username.as_ref().filter(|live| *live != desired)?;
     let message = format!("the release was installed with the user `{live}`, the profile wants `{desired}`");
-    let end = Remedy::Profile(format!("credentials: {{username: {live}}}"));
-    Some(Difference::new(DriftKind::Username, format!("user/{live}"), message, end).between(desired, live))
+    let remedy = Remedy::Profile(format!("credentials: {{username: {live}}}"));
+    Some(Difference::new(DriftKind::Username, format!("user/{live}"), message, remedy).between(desired, live))
 }
 
 /// Reports another number of replicas. During a recovery some brokers may be held back, so nothing is reported. For a
@@ -76,13 +76,13 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
         return None;
     }
     let mut message = format!("the StatefulSet has {}, the profile wants {desired}", format_brokers(live));
-    let mut end = upgrade(&input.release.profile);
+    let mut remedy = upgrade(&input.release.profile);
     if live > desired {
         // A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.
         message += ", and mqctl cannot remove brokers";
-        end = Remedy::Profile(format!("replicas: {live}"));
+        remedy = Remedy::Profile(format!("replicas: {live}"));
     }
-    Some(in_set(input, DriftKind::Replicas, message, end).between(desired.to_string(), live.to_string()))
+    Some(in_set(input, DriftKind::Replicas, message, remedy).between(desired.to_string(), live.to_string()))
 }
 
 fn image_of<'a>(set: &'a StatefulSet, broker: &str) -> Option<&'a str> {
@@ -127,12 +127,12 @@ pub(crate) fn policy(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Differ
         Some(why) => format!("the StatefulSet is {live}, and {why}"),
         None => format!("the StatefulSet is {live}, the profile wants {desired}"),
     };
-    let end = if set.parallel {
+    let remedy = if set.parallel {
         Remedy::Profile(input.release.profile.parallel_setting())
     } else {
         recreate_set(&input.release.profile)
     };
-    Some(in_set(input, DriftKind::PodManagementPolicy, message, end).between(desired, live))
+    Some(in_set(input, DriftKind::PodManagementPolicy, message, remedy).between(desired, live))
 }
 
 /// Returns the command that recreates the StatefulSet, which is needed to change immutable fields.
@@ -153,7 +153,7 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
     let desired = &input.release.profile.storage.size;
     let bytes = |size: &str| size.parse().ok().map(|size: Quantity| size.bytes());
     let differs = |size: &str| bytes(size).is_some_and(|bytes| bytes != desired.bytes());
-    let mut claims: Vec<&VolumeClaim> = input.observed.claims.iter().filter(|claim| differs(claim.size())).collect();
+    let mut claims: Vec<&VolumeClaim> = input.state.claims.iter().filter(|claim| differs(claim.size())).collect();
     // Volumes cannot shrink. A larger one therefore decides what the profile can say.
     let is_larger = |claim: &&VolumeClaim| bytes(claim.size()).is_some_and(|bytes| bytes > desired.bytes());
     if claims.iter().any(is_larger) {
@@ -161,7 +161,7 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
     }
     let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
     let (live, volumes) = match claims.as_slice() {
-        [] if input.observed.claims.is_empty() => {
+        [] if input.state.claims.is_empty() => {
             let template = template_size(set?).filter(|size| differs(size))?;
             (template, "volumes of the StatefulSet have".to_owned())
         }
@@ -170,12 +170,12 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
         [first, ..] => (first.size(), format!("volumes {} have", names.join(", "))),
     };
     let mut message = format!("{volumes} {live}, the profile wants {}", desired.as_str());
-    let mut end = recreate_set(&input.release.profile);
+    let mut remedy = recreate_set(&input.release.profile);
     if bytes(live).is_some_and(|bytes| bytes > desired.bytes()) {
         message += ", and volumes cannot shrink";
-        end = Remedy::Profile(format!("storage: {{size: {live}}}"));
+        remedy = Remedy::Profile(format!("storage: {{size: {live}}}"));
     }
-    let mut difference = in_set(input, DriftKind::Storage, message, end).between(desired.as_str(), live);
+    let mut difference = in_set(input, DriftKind::Storage, message, remedy).between(desired.as_str(), live);
     if let Some(claim) = names.first() {
         difference.subject = format!("PersistentVolumeClaim/{claim}");
     }
@@ -189,7 +189,7 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -
             let differs = |claim: &&VolumeClaim| {
                 !claim.spec.storage_class_name.is_empty() && claim.spec.storage_class_name != *desired
             };
-            let claim = input.observed.claims.iter().find(differs)?;
+            let claim = input.state.claims.iter().find(differs)?;
             (format!("PersistentVolumeClaim/{}", claim.metadata.name), claim.spec.storage_class_name.as_str())
         }
         None if input.release.profile.chart == ChartRef::Builtin => {
@@ -199,14 +199,14 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&StatefulSet>) -
     };
     let desired = input.release.profile.storage.class.as_deref().unwrap_or("the cluster's default");
     let message = format!("the volumes have class {live}, the profile wants {desired}");
-    let end = Remedy::Profile(format!("storage: {{class: {live}}}"));
-    Some(Difference::new(DriftKind::StorageClass, subject, message, end).between(desired, live))
+    let remedy = Remedy::Profile(format!("storage: {{class: {live}}}"));
+    Some(Difference::new(DriftKind::StorageClass, subject, message, remedy).between(desired, live))
 }
 
 /// Reports a headless Service that publishes only ready pods. For external charts this depends on their values, and a
 /// lint warning reports it.
 fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
-    if input.release.profile.chart != ChartRef::Builtin || !input.observed.hides_not_ready_pods {
+    if input.release.profile.chart != ChartRef::Builtin || !input.state.hides_not_ready_pods {
         return None;
     }
     let service = input.release.names.headless_service().to_owned();
@@ -218,7 +218,7 @@ fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
 
 fn services(input: &DriftInput<'_>) -> Vec<Difference> {
     let mut missing = input.release.names.services.clone();
-    missing.retain(|name| !input.observed.services.contains(name));
+    missing.retain(|name| !input.state.services.contains(name));
     missing.iter().map(|name| missing_object(input, DriftKind::Service, "Service", name)).collect()
 }
 
@@ -233,22 +233,22 @@ fn missing_object(input: &DriftInput<'_>, kind: DriftKind, object: &str, name: &
 
 /// Reports that mqctl's Secret is missing, which contains the cluster's copy of password and Erlang cookie.
 fn secret(input: &DriftInput<'_>) -> Option<Difference> {
-    let is_missing = !input.observed.secret_annotations.there;
+    let is_missing = !input.state.secret_annotations.exists;
     is_missing.then(|| missing_object(input, DriftKind::Secret, "Secret", &input.release.names.secret))
 }
 
 /// Reports an external Service that is missing or differs from the profile.
 fn exposure(input: &DriftInput<'_>) -> Option<Difference> {
-    let DriftInput { release, observed, .. } = *input;
+    let DriftInput { release, state, .. } = *input;
     let name = &input.release.names.external_service;
-    let words = crate::plan::drift::exposure::differences_to_profile(release, observed)?;
+    let words = crate::plan::drift::exposure::differences_to_profile(release, state)?;
     let message = if words.is_empty() {
         format!("Service {name} is missing")
     } else {
         format!("the profile wants Service {name} with {}", words.join("; "))
     };
-    let end = Remedy::Command(format!("mqctl expose {}", release.profile.name));
-    Some(Difference::new(DriftKind::Exposure, format!("Service/{name}"), message, end))
+    let remedy = Remedy::Command(format!("mqctl expose {}", release.profile.name));
+    Some(Difference::new(DriftKind::Exposure, format!("Service/{name}"), message, remedy))
 }
 
 #[cfg(test)]

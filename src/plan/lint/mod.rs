@@ -82,12 +82,12 @@ fn in_namespace(name: &str) -> Target {
 /// Adapts the warnings to the existing cluster. If the headless Service already publishes pods that are not ready, that
 /// warning is dropped, because Helm keeps the field. Fixes that change an immutable field get the command that
 /// recreates the StatefulSet.
-pub(crate) fn beside(mut forecast: Vec<LintWarning>, observed: &ClusterState, release: &Release) -> Vec<LintWarning> {
+pub(crate) fn beside(mut forecast: Vec<LintWarning>, state: &ClusterState, release: &Release) -> Vec<LintWarning> {
     let published =
-        observed.services.iter().any(|name| name == release.names.headless_service()) && !observed.hides_not_ready_pods;
+        state.services.iter().any(|name| name == release.names.headless_service()) && !state.hides_not_ready_pods;
     forecast.retain(|one| !(published && one.code == ErrorCode::Dns));
     for one in &mut forecast {
-        if observed.stateful_set.is_some() && matches!(one.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
+        if state.stateful_set.is_some() && matches!(one.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
             one.fix = recreate_fix(&release.profile.name, &one.fix, release.profile.is_parallel());
         }
     }

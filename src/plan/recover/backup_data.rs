@@ -45,7 +45,7 @@ impl Recovery<'_> {
     /// Returns why a helper pod cannot use one of the volumes: some can only be mounted by the broker's own pod.
     fn unreachable_volume(&self) -> Option<String> {
         let claim = |pod| Some(&self.names.claims[self.ordinal(pod)?]);
-        self.copied().find_map(|pod| self.input.observed.node_for_helper_pod(pod, claim(pod)?).err())
+        self.copied().find_map(|pod| self.input.state.node_for_helper_pod(pod, claim(pod)?).err())
     }
 
     pub(super) fn no_backup_warning(&self) -> Option<String> {
@@ -88,12 +88,12 @@ impl Recovery<'_> {
             release: &self.target.release,
             claim,
             // The broker's own pod may be gone by then, while its volume is still attached to the node.
-            machine: self.input.observed.node_for_helper_pod(pod, claim).ok().flatten(),
+            machine: self.input.state.node_for_helper_pod(pod, claim).ok().flatten(),
             volume: &self.names.volume,
             broker: &self.names.container,
             set: &self.desired,
             image: &self.image(),
-            user: (!self.input.observed.assigns_users).then_some(self.names.user),
+            user: (!self.input.state.assigns_users).then_some(self.names.user),
             script: script.to_owned(),
             writes: true,
             seconds,

@@ -91,7 +91,7 @@ impl Recovery<'_> {
         let mut step = Step::changes(title, format!("at the start gate, by ConfigMap {}", self.names.start_gate))
             .done(format!("{} held back", held.join(", ")))
             .run(self.close_start_gate(&held));
-        let parallel = self.input.observed.stateful_set.as_ref().is_some_and(|set| set.parallel);
+        let parallel = self.input.state.stateful_set.as_ref().is_some_and(|set| set.parallel);
         step = self.delete_separate_volumes(step);
         step =
             if parallel { self.recreate_pods(step) } else { self.recreate_statefulset(step, &self.desired, |_| false) };
@@ -110,7 +110,7 @@ impl Recovery<'_> {
         let again =
             self.pods_where(|pod| pod.state.needs_recreation() || (pod.state != PodState::HeldBack && !first(pod)));
         let mut step = self.delete_pods(step, &again);
-        if self.input.observed.stateful_set.as_ref().is_some_and(|set| set.replicas < self.replicas()) {
+        if self.input.state.stateful_set.as_ref().is_some_and(|set| set.replicas < self.replicas()) {
             step = step.run(kubectl::scale(self.target, self.replicas()));
         }
         step

@@ -92,7 +92,7 @@ impl Recovery<'_> {
     pub(super) fn remove_leftover_force_load(&self) -> Option<Step> {
         let noted = self.input.noted.filter(|noted| noted.strategy == Strategy::ForceBoot)?;
         let pod = noted.way.first.first()?;
-        let runs = self.input.observed.pods.iter().any(|known| known.name == *pod && known.is_running());
+        let runs = self.input.state.pods.iter().any(|known| known.name == *pod && known.is_running());
         runs.then(|| self.remove_force_load(pod))
     }
 
@@ -109,7 +109,7 @@ impl Recovery<'_> {
     /// Returns whether this run or an earlier one forces a boot by the StatefulSet or by a value of the chart.
     pub(super) fn uses_force_boot(&self) -> bool {
         let template = "/spec/template";
-        let live = self.input.observed.stateful_set.as_ref().map(|set| set.manifest.pointer(template));
+        let live = self.input.state.stateful_set.as_ref().map(|set| set.manifest.pointer(template));
         let changed = self.input.noted.is_some() && live.is_some_and(|live| live != self.desired.pointer(template));
         changed
             || self.uses_chart_value()

@@ -36,7 +36,7 @@ mod upgrade_lock;
 pub struct RecoveryInput<'a> {
     pub verb: &'static str,
     pub release: &'a Release,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     pub evidence: &'a Evidence,
     pub strategy: Strategy,
     pub way: &'a StrategyDetails,
@@ -77,12 +77,12 @@ pub fn recover(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 }
 
 fn desired(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
-    let live = input.observed.stateful_set.as_ref().map(|set| set.manifest.clone());
+    let live = input.state.stateful_set.as_ref().map(|set| set.manifest.clone());
     let noted = input.noted.map(|noted| noted.stateful_set.clone());
     // An upgrade that was interrupted while it recreated the StatefulSet has saved it here. Without pods the saved one
     // is not used: an installation then recreates the StatefulSet.
-    let kept = input.observed.evidence.as_ref().and_then(in_progress::saved_statefulset);
-    let kept = kept.filter(|_| !input.observed.pods.is_empty());
+    let kept = input.state.evidence.as_ref().and_then(in_progress::saved_statefulset);
+    let kept = kept.filter(|_| !input.state.pods.is_empty());
     let Some(set) = noted.or(live).or(kept) else {
         return Err(hold_back::missing_statefulset_error(input));
     };
@@ -99,24 +99,22 @@ fn desired(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
 /// have it.
 fn with_previous_image(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failure> {
     let mut damaged = input.evidence.damaged();
-    let pod = damaged.next().and_then(|node| input.observed.pods.iter().find(|pod| pod.name == node.pod));
+    let pod = damaged.next().and_then(|node| input.state.pods.iter().find(|pod| pod.name == node.pod));
     match pod.and_then(|pod| pod.image.as_deref()) {
         Some(image) => Ok(repair_metadata::with_image(set, &input.release.target.container, image)),
-        None if input.way.repair.is_some() => repair_metadata::with_booted(
-            set,
-            input.observed.secret_annotations.booted.as_deref(),
-            &input.release.target,
-        ),
+        None if input.way.repair.is_some() => {
+            repair_metadata::with_booted(set, input.state.secret_annotations.booted.as_deref(), &input.release.target)
+        }
         None => Ok(set),
     }
 }
 
 /// Returns the step that makes the headless Service publish pods that are not ready, because waiting brokers must find
 /// each other. The setting stays, as the next full shutdown needs it too.
-pub(super) fn publish(release: &Release, observed: &ClusterState) -> Option<Step> {
+pub(super) fn publish(release: &Release, state: &ClusterState) -> Option<Step> {
     let headless = release.names.headless_service();
     let title = format!("Service {headless}");
-    observed.hides_not_ready_pods.then(|| {
+    state.hides_not_ready_pods.then(|| {
         Step::changes(&title, "publishes pods that are not ready, so that waiting brokers find each other")
             .run(recovery::publish_not_ready_addresses(&release.target, headless))
             .done(format!("{title} publishes pods that are not ready"))
@@ -180,8 +178,8 @@ impl<'a> Recovery<'a> {
     /// Returns the steps that start all brokers together, and recreate pods that cannot start by themselves.
     fn together(&self) -> Vec<Step> {
         let mut steps: Vec<Step> = self.remove_leftover_force_load().into_iter().chain(self.published()).collect();
-        let gate = self.input.observed.pods_held_back.then(|| self.open_gate());
-        match &self.input.observed.stateful_set {
+        let gate = self.input.state.pods_held_back.then(|| self.open_gate());
+        match &self.input.state.stateful_set {
             Some(set) if set.parallel && !self.is_left_changed() => {
                 steps.extend(gate.into_iter().chain(self.recreate_stuck_pods()));
                 steps.extend((set.replicas < self.replicas()).then(|| self.start_all()));
@@ -197,19 +195,19 @@ impl<'a> Recovery<'a> {
     fn is_left_changed(&self) -> bool {
         let other = |set: &StatefulSet, field: &str| set.manifest.pointer(field) != self.desired.pointer(field);
         let fields = ["/spec/template", "/spec/ordinals", "/spec/updateStrategy"];
-        let live = self.input.observed.stateful_set.as_ref();
+        let live = self.input.state.stateful_set.as_ref();
         self.input.noted.is_some() && live.is_some_and(|set| fields.iter().any(|field| other(set, field)))
     }
 
     fn published(&self) -> Option<Step> {
-        publish(self.input.release, self.input.observed)
+        publish(self.input.release, self.input.state)
     }
 
     /// Returns the step that recreates pods that do not start by themselves. It recreates them together, so that none
     /// waits longer than the others.
     fn recreate_stuck_pods(&self) -> Option<Step> {
         // Brokers that could not find each other do not try again.
-        let lost = |pod: &Pod| self.input.observed.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
+        let lost = |pod: &Pod| self.input.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
         let pods = self.pods_where(|pod| pod.state.needs_recreation() || lost(pod) || self.is_locked(&pod.name));
         (!pods.is_empty()).then(|| {
             Step::changes(format!("recreate {}", pods.join(", ")), "ends their back-off; volumes stay")
@@ -294,7 +292,7 @@ impl<'a> Recovery<'a> {
         let waits = |pod: &Pod| matches!(pod.state, PodState::Booting(_));
         // A waiting broker continues when the others start. Its pod must be recreated if it has a leftover force boot,
         // or if the broker cannot find the others any more.
-        let must_go = self.is_left_changed() || self.input.observed.hides_not_ready_pods;
+        let must_go = self.is_left_changed() || self.input.state.hides_not_ready_pods;
         let stays = |pod: &Pod| waits(pod) && !must_go && !self.is_locked(&pod.name);
         self.recreate_statefulset(step, &self.desired, stays).done(format!("{title} is Parallel"))
     }
@@ -308,7 +306,7 @@ impl<'a> Recovery<'a> {
     }
 
     fn pods_where(&self, picks: impl Fn(&Pod) -> bool) -> Vec<String> {
-        self.input.observed.pods.iter().filter(|pod| picks(pod)).map(|pod| pod.name.clone()).collect()
+        self.input.state.pods.iter().filter(|pod| picks(pod)).map(|pod| pod.name.clone()).collect()
     }
 
     fn delete_pods(&self, step: Step, pods: &[String]) -> Step {
@@ -344,7 +342,7 @@ impl<'a> Recovery<'a> {
                 .collect(),
             next_steps,
             timeout: input.timeout,
-            ..Plan::new(input.verb, input.release, input.observed, steps)
+            ..Plan::new(input.verb, input.release, input.state, steps)
         }
     }
 }

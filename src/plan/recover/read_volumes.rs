@@ -9,7 +9,7 @@ use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 
 /// Plans to create these helper pods. `pods` are the brokers' pods whose volumes they read.
-pub(crate) fn read_volumes(release: &Release, observed: &ClusterState, pods: &[&str], helpers: &[Value]) -> Plan {
+pub(crate) fn read_volumes(release: &Release, state: &ClusterState, pods: &[&str], helpers: &[Value]) -> Plan {
     let names = helpers.iter().filter_map(|helper| helper["metadata"]["name"].as_str().map(str::to_owned)).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": helpers}).to_string();
     let create = kubectl::create(&release.target, vec![StdinPart::Text(list)]);
@@ -21,6 +21,6 @@ pub(crate) fn read_volumes(release: &Release, observed: &ClusterState, pods: &[&
         summary: format!("read the volumes of {} through helper pods", pods.join(", ")),
         // The release does not change. The names of helper pods are fixed, so a second mqctl process cannot create them.
         lease: None,
-        ..Plan::new("reading volumes", release, observed, vec![step])
+        ..Plan::new("reading volumes", release, state, vec![step])
     }
 }

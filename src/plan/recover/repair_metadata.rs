@@ -24,7 +24,7 @@ impl Recovery<'_> {
     /// Returns all steps that are left. The files on the volumes show how far an earlier run has come.
     pub(super) fn repair_metadata(&self, repair: &MetadataRepair) -> Vec<Step> {
         let mut steps = vec![self.note()];
-        if !self.input.evidence.nodes.iter().all(|node| repair.is_laid(node)) {
+        if !self.input.evidence.nodes.iter().all(|node| repair.is_repaired(node)) {
             let (inside, outside): (Vec<&String>, Vec<&String>) =
                 repair.nodes().partition(|node| self.runs_damaged(node));
             steps.extend((!inside.is_empty()).then(|| self.write_flags_in_pods(&inside, repair)));
@@ -32,7 +32,7 @@ impl Recovery<'_> {
             steps.extend((!outside.is_empty()).then(|| self.write_flags_on_volumes(&outside, repair)));
         }
         steps.push(self.start_on_khepri());
-        if self.input.observed.pods_held_back {
+        if self.input.state.pods_held_back {
             steps.push(self.open_gate());
         }
         steps.push(self.all_ready());
@@ -91,7 +91,7 @@ impl Recovery<'_> {
     fn apply_as_parallel(&self, step: Step, manifest: &Value) -> Step {
         let target = self.target;
         let may_stay = |set: &StatefulSet| set.parallel && set.spec.ordinals.is_none();
-        if self.input.observed.stateful_set.as_ref().is_some_and(may_stay) {
+        if self.input.state.stateful_set.as_ref().is_some_and(may_stay) {
             return step.run(self.apply(manifest));
         }
         step.run(recovery::delete_statefulset_keep_pods(target, &self.names.stateful_set))

@@ -38,10 +38,10 @@ impl Recovery<'_> {
     fn noted_outgoing(&self) -> Option<Action> {
         let (own, missing) = (&self.names.secret, self.input.missing_secrets);
         let others: Vec<String> = missing.iter().filter(|secret| *secret != own).cloned().collect();
-        let own_exists = self.input.observed.secret_annotations.there || missing.contains(own);
+        let own_exists = self.input.state.secret_annotations.exists || missing.contains(own);
         let replaced = own_exists && self.input.release.profile.chart.plain_secrets().is_empty();
         (replaced && !others.is_empty()).then(|| {
-            let all = [self.input.observed.secret_annotations.outgoing.clone(), others].concat();
+            let all = [self.input.state.secret_annotations.outgoing.clone(), others].concat();
             Action::Run(replaced_secrets::note(&all, self.input.release))
         })
     }
@@ -57,7 +57,7 @@ impl Recovery<'_> {
     fn secret_named(&self, secret: &str) -> Vec<process::StdinPart> {
         let mut release = self.input.release.clone();
         secret.clone_into(&mut release.names.secret);
-        CredentialsSecret::new(&release, self.input.observed).manifest()
+        CredentialsSecret::new(&release, self.input.state).manifest()
     }
 
     /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.
@@ -68,7 +68,7 @@ impl Recovery<'_> {
     /// Returns the step that deletes replaced Secrets. It comes after the last revision, when every pod has been
     /// replaced.
     pub(super) fn deleted_secrets(&self) -> Option<Step> {
-        let all = [self.input.observed.secret_annotations.outgoing.as_slice(), self.input.outgoing].concat();
+        let all = [self.input.state.secret_annotations.outgoing.as_slice(), self.input.outgoing].concat();
         self.uses_chart_value().then(|| replaced_secrets::delete_secrets(all, self.input.release)).flatten()
     }
 }

@@ -114,7 +114,7 @@ impl Recovery<'_> {
     /// Returns the step that deletes Helm's record of an interrupted revision, because Helm creates no new revision
     /// after it. A rollback would start pods that are held back.
     pub(super) fn delete_failed_revision(&self) -> Option<Step> {
-        let release = self.input.observed.release.as_ref().filter(|release| release.is_interrupted_upgrade())?;
+        let release = self.input.state.release.as_ref().filter(|release| release.is_interrupted_upgrade())?;
         let record = helm::record_name(self.target, &release.revision);
         let detail = format!("of the interrupted revision {}; no other object is changed", release.revision);
         Some(

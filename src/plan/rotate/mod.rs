@@ -10,7 +10,7 @@ use super::install::log_in;
 use super::{Action, Condition, Plan, Step, delete};
 use crate::cluster::ClusterState;
 use crate::cluster::probe_login::{self, PasswordDelivery, ProbeLogin};
-use crate::credentials::rotation::Next;
+use crate::credentials::rotation::NewSecretSource;
 use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
 use crate::tools::process::CommandSpec;
@@ -24,11 +24,11 @@ mod with_probe_login;
 /// The input of the planner.
 pub struct RotationInput<'a> {
     pub release: &'a Release,
-    pub observed: &'a ClusterState,
+    pub state: &'a ClusterState,
     /// The secret to rotate.
     pub what: SecretKind,
     /// The origin of the new secret.
-    pub next: Next,
+    pub next: NewSecretSource,
     /// The secrets file, if the secret is stored there.
     pub file: Option<PathBuf>,
     /// The path for a backup of the secrets file, if there is to be one.
@@ -40,7 +40,7 @@ pub struct RotationInput<'a> {
 /// Plans a rotation, or the rest of an interrupted one.
 pub fn rotate(input: &RotationInput<'_>) -> Plan {
     let steps = match (input.next, input.what) {
-        (Next::NotYetApplied, _) => before_boot(input),
+        (NewSecretSource::NotYetApplied, _) => before_boot(input),
         (_, SecretKind::Password) => new_password(input),
         _ => new_cookie(input),
     };
@@ -60,21 +60,21 @@ pub(super) fn new_password(input: &RotationInput<'_>) -> Vec<Step> {
         return with_probe_login::new_password(input, &delivery);
     }
     let (call, step) =
-        change_password_call(&input.release.target, input.observed, &input.release.profile.credentials.username);
+        change_password_call(&input.release.target, input.state, &input.release.profile.credentials.username);
     let steps = [step.run(call), activate(input), finish(input), log_in(input.release)];
     store_next(input).into_iter().chain(steps).collect()
 }
 
 /// Returns which password the pods' probes log in with, if they log in.
-pub(crate) fn probe_login(release: &Release, observed: &ClusterState) -> Option<ProbeLogin> {
+pub(crate) fn probe_login(release: &Release, state: &ClusterState) -> Option<ProbeLogin> {
     let keys = release.profile.password_keys();
-    probe_login::find_probe_login(observed.pod_spec()?, &release.names.container, &keys, &release.names.secret)
+    probe_login::find_probe_login(state.pod_spec()?, &release.names.container, &keys, &release.names.secret)
 }
 
 /// Returns how the pods get the password for their probes, if it comes from mqctl's Secret.
 fn probe_password(input: &RotationInput<'_>) -> Option<PasswordDelivery> {
     let own = &input.release.names.secret;
-    probe_login(input.release, input.observed).filter(|found| found.secret == *own).map(|found| found.delivery)
+    probe_login(input.release, input.state).filter(|found| found.secret == *own).map(|found| found.delivery)
 }
 
 /// Returns the steps for a new password if no broker runs. It is stored, and the brokers get it after the next boot.
@@ -84,14 +84,14 @@ pub(super) fn store_pending_password(input: &RotationInput<'_>) -> Vec<Step> {
 
 fn new_cookie(input: &RotationInput<'_>) -> Vec<Step> {
     let mut steps: Vec<Step> = store_next(input).into_iter().collect();
-    steps.extend(delete::stop(&input.release.target, input.observed));
+    steps.extend(delete::stop(&input.release.target, input.state));
     steps.extend([activate(input), finish(input), start(input), log_in(input.release)]);
     steps
 }
 
 fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
     let (name, what) = (&input.release.profile.name, input.what);
-    let how = match probe_password(input).filter(|_| input.next != Next::NotYetApplied) {
+    let how = match probe_password(input).filter(|_| input.next != NewSecretSource::NotYetApplied) {
         _ if what == SecretKind::ErlangCookie => "; requires a full shutdown of all brokers",
         Some(PasswordDelivery::Variable) => "; pods restart one by one, because their probes log in",
         Some(PasswordDelivery::File(_)) => "; pods keep running, and their probes read it from a file",
@@ -100,17 +100,17 @@ fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
     Plan {
         summary: format!("a new {what}{how}"),
         next_steps: vec![match input.next {
-            Next::NotYetApplied => format!("the brokers get it when they start: mqctl install {name}"),
+            NewSecretSource::NotYetApplied => format!("the brokers get it when they start: mqctl install {name}"),
             _ => format!("the {what} is rotated.     mqctl credentials show {name} --reveal"),
         }],
         timeout: input.timeout,
-        ..Plan::new("credentials rotate", input.release, input.observed, steps)
+        ..Plan::new("credentials rotate", input.release, input.state, steps)
     }
 }
 
 /// Returns the step that stores the new secret beside the old one. `None` if an earlier run has done that.
 fn store_next(input: &RotationInput<'_>) -> Option<Step> {
-    if matches!(input.next, Next::Resumed | Next::NotYetApplied) {
+    if matches!(input.next, NewSecretSource::Resumed | NewSecretSource::NotYetApplied) {
         return None;
     }
     let detail = format!("{}; stored beside the old one until all brokers use it", new_secret(input));
@@ -119,9 +119,9 @@ fn store_next(input: &RotationInput<'_>) -> Option<Step> {
 
 fn new_secret(input: &RotationInput<'_>) -> String {
     let origin = match input.next {
-        Next::Generated => "generated, 32 characters",
-        Next::Profile => "from the profile",
-        Next::Resumed | Next::NotYetApplied => "from the interrupted rotation",
+        NewSecretSource::Generated => "generated, 32 characters",
+        NewSecretSource::Profile => "from the profile",
+        NewSecretSource::Resumed | NewSecretSource::NotYetApplied => "from the interrupted rotation",
     };
     format!("new {}: {origin}", input.what)
 }
@@ -129,7 +129,7 @@ fn new_secret(input: &RotationInput<'_>) -> String {
 /// Adds the actions that generate the secret, before the action that writes it.
 fn generated(input: &RotationInput<'_>, step: Step) -> Step {
     let mut step = step.done(format!("new {} stored in the Secret", input.what));
-    if input.next == Next::Generated {
+    if input.next == NewSecretSource::Generated {
         // The chart needs a current secret, even if its value is unknown.
         step.actions.splice(0..0, [Action::Generate(input.what.next()), Action::UseNextIfUnset(input.what)]);
     }
@@ -140,13 +140,13 @@ fn generated(input: &RotationInput<'_>, step: Step) -> Step {
 /// [`CredentialsSecret::ahead`].
 fn write_secret(input: &RotationInput<'_>, detail: &str, with_next: bool, ahead: Option<&[String]>) -> Step {
     let next = with_next.then(|| input.what.next());
-    CredentialsSecret { next, ahead, ..CredentialsSecret::new(input.release, input.observed) }.write(detail)
+    CredentialsSecret { next, ahead, ..CredentialsSecret::new(input.release, input.state) }.write(detail)
 }
 
 /// Returns the command that changes the password in the broker, and the step for it. Open connections stay open,
 /// because RabbitMQ only checks the password when a connection starts.
-pub(super) fn change_password_call(target: &Target, observed: &ClusterState, user: &str) -> (CommandSpec, Step) {
-    let pod = observed.ready().next().map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
+pub(super) fn change_password_call(target: &Target, state: &ClusterState, user: &str) -> (CommandSpec, Step) {
+    let pod = state.ready().next().map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
     let call = kubectl::eval_erlang(target, &pod, rabbitmq::change_password(user));
     let detail = format!("changed through {pod}; open connections stay open");
     let step = Step::changes(format!("password of {user}"), detail);

@@ -46,19 +46,19 @@ pub(super) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDeliver
 
 /// Returns the pods that were started with the old password, the highest ordinal first.
 fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a Pod> {
-    let observed = input.observed;
-    let noted = observed.secret_annotations.rotating.as_ref();
+    let state = input.state;
+    let noted = state.secret_annotations.rotating.as_ref();
     let is_old = |pod: &&Pod| noted.is_none_or(|uids| uids.contains(&pod.uid));
-    let mut pods: Vec<&Pod> = observed.pods.iter().filter(is_old).collect();
+    let mut pods: Vec<&Pod> = state.pods.iter().filter(is_old).collect();
     pods.sort_by_key(|pod| std::cmp::Reverse(pod.ordinal()));
     pods
 }
 
 fn restart_pods(input: &RotationInput<'_>, old: &[&Pod]) -> Vec<Step> {
     let names = &input.release.names;
-    let published = recover::publish(input.release, input.observed).filter(|_| names.pods.len() > 1);
+    let published = recover::publish(input.release, input.state).filter(|_| names.pods.len() > 1);
     let mut steps: Vec<Step> = published.into_iter().collect();
-    if input.observed.ready().next().is_none() {
+    if input.state.ready().next().is_none() {
         // All probes fail already. Pods that are created in order have to become ready from the lowest ordinal on.
         steps.push(change_password(input, &[]));
         steps.extend(old.iter().rev().map(|pod| restart(input, &pod.name, Condition::Ready(vec![pod.name.clone()]))));
@@ -78,7 +78,7 @@ fn restart_pods(input: &RotationInput<'_>, old: &[&Pod]) -> Vec<Step> {
 /// Returns the step that changes the password in the broker, and then waits until these pods are ready.
 fn change_password(input: &RotationInput<'_>, ready: &[String]) -> Step {
     let (call, step) =
-        super::change_password_call(&input.release.target, input.observed, &input.release.profile.credentials.username);
+        super::change_password_call(&input.release.target, input.state, &input.release.profile.credentials.username);
     // A broker that an earlier run has restarted may still be booting.
     let step = step.wait(Condition::AcceptedByBootingNode(call));
     if ready.is_empty() { step } else { step.wait(Condition::Ready(ready.to_vec())) }

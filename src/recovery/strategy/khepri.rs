@@ -1,6 +1,6 @@
 //! The strategies for stopped brokers on Khepri: any majority of the volumes boots by itself. Pure.
 
-use super::{Judged, NOTHING, NOTHING_DAMAGED, Strategy, StrategyDetails, way};
+use super::{Evaluation, NO_LOSS, NOTHING_DAMAGED, Strategy, StrategyDetails, details_without};
 use crate::recovery::evidence::{Evidence, NodeEvidence, Quorum};
 use crate::recovery::node_reading::MetadataStore;
 
@@ -22,13 +22,13 @@ fn is_stopped_and_blank(node: &NodeEvidence) -> bool {
 /// Source: RabbitMQ documentation, Clustering Guide, "What is Replicated?"; seen with 4.0.5 and 4.3.6.
 pub(super) fn rejoin_warning(blank: &[String]) -> String {
     if blank.is_empty() {
-        NOTHING.to_owned()
+        NO_LOSS.to_owned()
     } else {
         format!("classic queues of {} come back empty", blank.join(", "))
     }
 }
 
-pub(super) fn on_khepri(strategy: Strategy, evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Judged {
+pub(super) fn on_khepri(strategy: Strategy, evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Evaluation {
     match strategy {
         Strategy::Together if quorum.majority() => Ok(majority(evidence, quorum)),
         Strategy::Together => {
@@ -57,7 +57,7 @@ fn majority(evidence: &Evidence, quorum: &Quorum) -> (StrategyDetails, String) {
     (StrategyDetails { first, ..StrategyDetails::default() }, rejoin_warning(&blank_on_khepri(evidence)))
 }
 
-fn standalone(evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Judged {
+fn standalone(evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Evaluation {
     if quorum.majority() {
         return Err("a majority of volumes is left and boots by itself: use `together`".to_owned());
     }
@@ -75,5 +75,5 @@ fn standalone(evidence: &Evidence, quorum: &Quorum, node: Option<&str>) -> Judge
     }
     let lost: Vec<String> = quorum.members.iter().filter(|pod| *pod != only).cloned().collect();
     let risk = format!("{}; what only they knew is lost", rejoin_warning(&lost));
-    Ok((way(evidence, vec![only.clone()], &lost), risk))
+    Ok((details_without(evidence, vec![only.clone()], &lost), risk))
 }

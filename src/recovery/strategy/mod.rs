@@ -75,9 +75,9 @@ pub struct StrategyDetails {
 
 impl StrategyDetails {
     /// Returns whether all names of pods, brokers and feature flags are valid.
-    pub(super) fn has_sound_names(&self) -> bool {
+    pub(super) fn has_valid_names(&self) -> bool {
         let mut pods = self.first.iter().chain(&self.lost).chain(&self.separate_brokers);
-        pods.all(|pod| is_dns_name(pod)) && self.repair.as_ref().is_none_or(MetadataRepair::has_sound_names)
+        pods.all(|pod| is_dns_name(pod)) && self.repair.as_ref().is_none_or(MetadataRepair::has_valid_names)
     }
 }
 
@@ -127,7 +127,7 @@ pub fn evaluate_all(evidence: &Evidence, node: Option<&str>) -> Vec<StrategyOpti
 }
 
 pub fn evaluate(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> StrategyOption {
-    match judge(strategy, evidence, node) {
+    match check(strategy, evidence, node) {
         Ok((details, risk)) => StrategyOption { strategy, details: Ok(details), risk },
         Err(why) => StrategyOption { strategy, details: Err(why), risk: String::new() },
     }
@@ -139,13 +139,13 @@ pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
 }
 
 /// How a strategy is carried out and what it loses, or why it is refused.
-type Judged = Result<(StrategyDetails, String), String>;
+type Evaluation = Result<(StrategyDetails, String), String>;
 
-const NOTHING: &str = "loses nothing";
+const NO_LOSS: &str = "loses nothing";
 const NOTHING_DAMAGED: &str = "no broker runs without its metadata";
 const NOTHING_LOST: &str = "no volume is lost";
 
-fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged {
+fn check(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Evaluation {
     if let Some(node) = node
         && !evidence.nodes.iter().any(|known| known.pod == node)
     {
@@ -156,7 +156,7 @@ fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged 
     }
     match &evidence.verdict {
         _ if evidence.healthy() => Err("all brokers run: there is nothing to recover".to_owned()),
-        Verdict::Running(running) => beside_running(strategy, evidence, running),
+        Verdict::Running(running) => with_running_brokers(strategy, evidence, running),
         Verdict::Mnesia(order) => on_mnesia(strategy, evidence, order, node),
         Verdict::Khepri(quorum) => on_khepri(strategy, evidence, quorum, node),
         Verdict::Blank if evidence.unknown().next().is_some() => {
@@ -170,37 +170,37 @@ fn judge(strategy: Strategy, evidence: &Evidence, node: Option<&str>) -> Judged 
 }
 
 /// Allows only the repair. Any start or stop that leaves the brokers' files unchanged makes the damage worse.
-fn only_repair(strategy: Strategy, evidence: &Evidence, against: &str) -> Judged {
-    match (strategy, MetadataRepair::of(evidence)) {
+fn only_repair(strategy: Strategy, evidence: &Evidence, refusal: &str) -> Evaluation {
+    match (strategy, MetadataRepair::from_evidence(evidence)) {
         (Strategy::Repair, Ok(repair)) => {
-            Ok((StrategyDetails { repair: Some(repair), ..StrategyDetails::default() }, NOTHING.to_owned()))
+            Ok((StrategyDetails { repair: Some(repair), ..StrategyDetails::default() }, NO_LOSS.to_owned()))
         }
         (Strategy::Repair, Err(why)) => Err(why),
-        (_, Ok(_)) => Err(format!("{against}: use `repair`")),
-        (_, Err(why)) => Err(format!("{against}, and `repair` is not possible: {why}")),
+        (_, Ok(_)) => Err(format!("{refusal}: use `repair`")),
+        (_, Err(why)) => Err(format!("{refusal}, and `repair` is not possible: {why}")),
     }
 }
 
 /// Evaluates a strategy while some brokers serve clients. The others copy the data from them when they start. Only a
 /// lost volume needs more than a start.
-fn beside_running(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Judged {
+fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Evaluation {
     // On Khepri, members with blank volumes rejoin by themselves.
     let members = members_of_mnesia(evidence);
     let lost = evidence.pods_where(|node| !node.runs && node.is_blank() && members.contains(&&node.pod));
     match strategy {
         Strategy::Together if lost.is_empty() => {
-            Ok((StrategyDetails::default(), as_far_as_read(evidence, rejoin_warning(&blank_on_khepri(evidence)))))
+            Ok((StrategyDetails::default(), with_unread_volumes(evidence, rejoin_warning(&blank_on_khepri(evidence)))))
         }
-        Strategy::Together => Err(blank(&lost)),
+        Strategy::Together => Err(blank_volume_refusal(&lost)),
         Strategy::Forget if lost.is_empty() => Err(NOTHING_LOST.to_owned()),
-        Strategy::Forget => Ok((way(evidence, running.to_vec(), &lost), gone_with(&lost))),
+        Strategy::Forget => Ok((details_without(evidence, running.to_vec(), &lost), loss_of_queues(&lost))),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
         _ => Err(format!("not needed: the stopped brokers copy their data from {}", running.join(", "))),
     }
 }
 
 /// Adds the volumes that could not be read to the risk: the data is lost if such a volume was replaced.
-fn as_far_as_read(evidence: &Evidence, risk: String) -> String {
+fn with_unread_volumes(evidence: &Evidence, risk: String) -> String {
     let unread: Vec<&str> = evidence.unknown().map(|node| node.pod.as_str()).collect();
     if unread.is_empty() { risk } else { format!("{risk}, unless the volume of {} was replaced", unread.join(", ")) }
 }
@@ -219,22 +219,22 @@ pub fn has_rejoined(evidence: &Evidence, pod: &str) -> bool {
 /// Returns the members that were lost when the recovery began, have not rejoined, and still count as members.
 pub fn still_missing(evidence: &Evidence, lost: &[String]) -> Vec<String> {
     let members = members_of_mnesia(evidence);
-    let stranger = |pod: &String| evidence.nodes.iter().any(|node| node.pod == *pod && node.is_separate_broker);
-    let counted = |pod: &String| members.is_empty() || members.contains(&pod) || stranger(pod);
+    let is_separate = |pod: &String| evidence.nodes.iter().any(|node| node.pod == *pod && node.is_separate_broker);
+    let counted = |pod: &String| members.is_empty() || members.contains(&pod) || is_separate(pod);
     lost.iter().filter(|pod| counted(pod) && !has_rejoined(evidence, pod)).cloned().collect()
 }
 
 /// Returns the details of a strategy that gives up the `lost` members, including data in separate brokers.
-fn way(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> StrategyDetails {
+fn details_without(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> StrategyDetails {
     let separate_brokers = evidence.pods_where(|node| node.is_separate_broker && lost.contains(&node.pod));
     StrategyDetails { first, lost: lost.to_vec(), separate_brokers, repair: None }
 }
 
-fn blank(lost: &[String]) -> String {
+fn blank_volume_refusal(lost: &[String]) -> String {
     format!("the volume of {} is blank: it would start as a separate, empty broker", lost.join(", "))
 }
 
-fn gone_with(lost: &[String]) -> String {
+fn loss_of_queues(lost: &[String]) -> String {
     format!("classic queues of {} with their messages", lost.join(", "))
 }
 
@@ -248,25 +248,25 @@ struct Mnesia<'a> {
     lost: &'a [String],
 }
 
-fn on_mnesia(strategy: Strategy, evidence: &Evidence, order: &ShutdownOrder, node: Option<&str>) -> Judged {
+fn on_mnesia(strategy: Strategy, evidence: &Evidence, order: &ShutdownOrder, node: Option<&str>) -> Evaluation {
     let lost = evidence.pods_where(|node| node.is_blank() && order.rank.contains(&node.pod));
-    let stop = Mnesia { evidence, order, node, lost: &lost };
+    let shutdown = Mnesia { evidence, order, node, lost: &lost };
     match strategy {
-        Strategy::Together | Strategy::NewestFirst if !lost.is_empty() => Err(blank(&lost)),
-        Strategy::Together => stop.together(),
-        Strategy::NewestFirst => stop.newest_first(),
-        Strategy::Forget => stop.forget(),
-        Strategy::ForceBoot => stop.force_boot(),
+        Strategy::Together | Strategy::NewestFirst if !lost.is_empty() => Err(blank_volume_refusal(&lost)),
+        Strategy::Together => shutdown.together(),
+        Strategy::NewestFirst => shutdown.newest_first(),
+        Strategy::Forget => shutdown.forget(),
+        Strategy::ForceBoot => shutdown.force_boot(),
         Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
 
 impl Mnesia<'_> {
-    fn together(&self) -> Judged {
+    fn together(&self) -> Evaluation {
         let order = self.order;
         if order.together_is_safe() {
-            return Ok((StrategyDetails::default(), NOTHING.to_owned()));
+            return Ok((StrategyDetails::default(), NO_LOSS.to_owned()));
         }
         Err(format!("loads the copy of {}: queues and users declared after it stopped would be lost", order.lowest))
     }
@@ -288,26 +288,26 @@ impl Mnesia<'_> {
         Ok(first)
     }
 
-    fn newest_first(&self) -> Judged {
+    fn newest_first(&self) -> Evaluation {
         let first = self.first()?;
         if first.len() == self.order.rank.len() {
             return Err("no broker is known to have stopped earlier".to_owned());
         }
-        let risk = if first.len() == 1 { NOTHING.to_owned() } else { format!("loses nothing that {} knew", first[0]) };
+        let risk = if first.len() == 1 { NO_LOSS.to_owned() } else { format!("loses nothing that {} knew", first[0]) };
         Ok((StrategyDetails { first, ..StrategyDetails::default() }, risk))
     }
 
-    fn forget(&self) -> Judged {
+    fn forget(&self) -> Evaluation {
         if self.lost.is_empty() {
             return Err(NOTHING_LOST.to_owned());
         }
         let first = self.first()?;
         let more = if self.order.confidence == Confidence::Certain { "" } else { "; and what only they knew" };
-        let risk = format!("{}{more}", gone_with(self.lost));
-        Ok((way(self.evidence, first, self.lost), risk))
+        let risk = format!("{}{more}", loss_of_queues(self.lost));
+        Ok((details_without(self.evidence, first, self.lost), risk))
     }
 
-    fn force_boot(&self) -> Judged {
+    fn force_boot(&self) -> Evaluation {
         if self.lost.is_empty() && self.order.together_is_safe() {
             return Err("starting all together loses nothing: use `together`".to_owned());
         }
@@ -323,11 +323,11 @@ impl Mnesia<'_> {
             }
             (None, _) => order.newest.first().map(String::as_str).unwrap_or_default(),
         };
-        self.usable(node)?;
-        Ok((StrategyDetails { first: vec![node.to_owned()], ..StrategyDetails::default() }, self.cost_of(node)))
+        self.require_data(node)?;
+        Ok((StrategyDetails { first: vec![node.to_owned()], ..StrategyDetails::default() }, self.force_boot_risk(node)))
     }
 
-    fn usable(&self, node: &str) -> Result<(), String> {
+    fn require_data(&self, node: &str) -> Result<(), String> {
         let store = self.evidence.nodes.iter().find(|known| known.pod == node).and_then(NodeEvidence::store);
         match store {
             Some(MetadataStore::Mnesia) => Ok(()),
@@ -340,7 +340,7 @@ impl Mnesia<'_> {
         }
     }
 
-    fn cost_of(&self, node: &str) -> String {
+    fn force_boot_risk(&self, node: &str) -> String {
         if self.order.newest.iter().any(|pod| pod == node) {
             return "what only other brokers knew".to_owned();
         }

@@ -186,7 +186,7 @@ fn kubelet_hint(stderr: &str) -> &'static str {
 }
 
 /// Returns the failure that a single line of error output describes.
-pub fn failure_in_words(what: &str, line: &str) -> Failure {
+pub fn from_error_line(what: &str, line: &str) -> Failure {
     let stderr = line.to_owned();
     from_output(what, &CommandOutput { code: Some(1), stdout: Zeroizing::default(), stderr, timed_out: false })
 }

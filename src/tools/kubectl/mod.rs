@@ -11,7 +11,7 @@ use crate::tools::target::Target;
 use annotations::{BOOTED_TAG, MIGRATION, Migration};
 use stop_note::{STOPPED, StopNote};
 
-pub use errors::{container_error, failure_in_words, from_output, last_error_line, outcome_of};
+pub use errors::{container_error, from_error_line, from_output, last_error_line, outcome_of};
 pub use permissions::Permission;
 
 pub mod annotations;
@@ -284,7 +284,7 @@ pub fn announce_full_stop(target: &Target) -> CommandSpec {
 
 /// Records on mqctl's Secret which image tag has booted on the volumes.
 pub fn note_boot(target: &Target, secret: &str, tag: &str) -> CommandSpec {
-    note(target, secret, BOOTED_TAG, tag)
+    annotate_secret(target, secret, BOOTED_TAG, tag)
 }
 
 /// Records on the StatefulSet to which cluster its messages are migrated.
@@ -300,7 +300,7 @@ pub fn note_stop(target: &Target, note: Option<&StopNote>) -> CommandSpec {
 }
 
 /// Sets an annotation on a Secret.
-pub fn note(target: &Target, secret: &str, key: &str, value: &str) -> CommandSpec {
+pub fn annotate_secret(target: &Target, secret: &str, key: &str, value: &str) -> CommandSpec {
     call(target, &["annotate", "secret", secret, "--overwrite", &format!("{key}={value}")])
 }
 

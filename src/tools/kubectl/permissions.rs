@@ -73,7 +73,7 @@ pub fn count_allowed(reply: &CommandOutput) -> usize {
 }
 
 /// Returns a permission for people, such as `create pods/exec`.
-pub fn in_words((verb, _, resource): &Permission) -> String {
+pub fn describe((verb, _, resource): &Permission) -> String {
     format!("{verb} {resource}")
 }
 
@@ -162,7 +162,7 @@ mod tests {
         ];
         for (line, permissions) in cases {
             let call = CommandSpec::new(Program::Kubectl, line.split(' '));
-            let said: Vec<String> = required_by(&call).iter().map(in_words).collect();
+            let said: Vec<String> = required_by(&call).iter().map(describe).collect();
             assert_eq!(said.join(", "), permissions, "{line}");
         }
         let list = json!({"kind": "List", "items": [{"kind": "Pod"}]}).to_string();

@@ -23,7 +23,7 @@ pub fn note_tried(target: &Target, object: &Value) -> CommandSpec {
 
 /// Saves the StatefulSet that an upgrade recreates, or removes the saved copy. Like `apply_note`, it has its own field
 /// manager.
-pub fn keep_set(target: &Target, object: &Value) -> CommandSpec {
+pub fn apply_saved_statefulset(target: &Target, object: &Value) -> CommandSpec {
     apply_as("mqctl-upgrade", target, object)
 }
 

@@ -100,15 +100,15 @@ impl Scenario {
         let objects: Vec<Value> = self.objects.iter().chain([&self.lease]).filter(|o| !o.is_null()).cloned().collect();
         let failure = FailedRead::new("kubectl exec", "no such container");
         let said = |text: &String| ProbeOutput { text: text.clone(), failure: failure.clone() };
-        let heard = PodOutput {
+        let outputs = PodOutput {
             logs: [lines(&self.logs), lines(&self.previous)],
             failed: Vec::new(),
             probes: self.probes.iter().take(self.replicas).map(|text| Some(said(text))).collect(),
         };
         let release = serde_json::from_value(self.release.clone()).ok();
-        let observed = ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
-        Snapshot::of(
-            SnapshotInput { observed, objects, heard, now: self.now },
+        let state = ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
+        Snapshot::new(
+            SnapshotInput { state, objects, outputs, now: self.now },
             &profile,
             &names,
             &SecretStore::default(),
@@ -127,7 +127,7 @@ impl Scenario {
             container: chart::CONTAINER.to_owned(),
         };
         let picture = self.picture();
-        Page::of(&target, &picture, &CodeFilter::default()).to_text()
+        Page::new(&target, &picture, &CodeFilter::default()).to_text()
     }
 
     /// Returns the codes of errors and warnings, including their consequences.

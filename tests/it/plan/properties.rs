@@ -57,7 +57,7 @@ impl Made {
         profile::read(&text, Path::new("profiles/prodmq.yaml")).unwrap()
     }
 
-    fn observed(&self) -> ClusterState {
+    fn state(&self) -> ClusterState {
         let claim = |n: u32| {
             let metadata = json!({"name": format!("data-prodmq-{n}")});
             let spec = json!({"storageClassName": "standard", "resources": {"requests": {"storage": "8Gi"}}});
@@ -91,7 +91,7 @@ impl Made {
 
     /// Returns the plan or the error.
     fn install(&self) -> Result<Plan, String> {
-        planned(&self.profile(), &self.observed(), &self.found())
+        planned(&self.profile(), &self.state(), &self.found())
     }
 
     /// Returns all possible plans for this state.
@@ -100,7 +100,7 @@ impl Made {
     }
 
     fn delete(&self) -> Plan {
-        delete::delete(&Release::new(self.profile(), target()), &self.observed(), self.purge, LIMIT)
+        delete::delete(&Release::new(self.profile(), target()), &self.state(), self.purge, LIMIT)
     }
 }
 
@@ -155,11 +155,11 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet 
     }
 }
 
-fn planned(profile: &Profile, observed: &ClusterState, found: &ResolvedCredentials) -> Result<Plan, String> {
+fn planned(profile: &Profile, state: &ClusterState, found: &ResolvedCredentials) -> Result<Plan, String> {
     let chart = mqctl::tools::helm::ChartSource { reference: "/chart".into(), version: None };
     let given = ReleaseChange {
         release: &Release::new(profile.clone(), target()),
-        observed,
+        state,
         credentials: found,
         chart,
         timeout: LIMIT,
@@ -179,17 +179,17 @@ fn installed(profile: &Profile) -> ClusterState {
     let values = profile.chart_values();
     let digest = values["annotations"]["mqctl/values"].as_str().map(str::to_owned);
     let replicas = profile.replicas;
-    let mut observed = ClusterState {
+    let mut state = ClusterState {
         release: Some(release("deployed")),
         stateful_set: Some(set(replicas, replicas, digest)),
         services: profile.names().services,
         namespace: Existence::Present,
         ..ClusterState::default()
     };
-    observed.secret_annotations.tag = Some(profile.image.tag.clone());
-    observed.secret_annotations.booted = Some(profile.image.tag.clone());
-    observed.secret_annotations.username = Some(profile.credentials.username.clone());
-    observed
+    state.secret_annotations.tag = Some(profile.image.tag.clone());
+    state.secret_annotations.booted = Some(profile.image.tag.clone());
+    state.secret_annotations.username = Some(profile.credentials.username.clone());
+    state
 }
 
 fn shows_a_secret(text: &str) -> bool {
@@ -216,7 +216,7 @@ proptest! {
         }
         let refusal = made.install().err().unwrap_or_default();
         prop_assert!(!shows_a_secret(&refusal), "{}", refusal);
-        let seen = format!("{:?}", (made.found(), made.observed()));
+        let seen = format!("{:?}", (made.found(), made.state()));
         prop_assert!(!shows_a_secret(&seen), "{}", seen);
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mqctl::tools::kubectl::permissions::{in_words, required_by};
+use mqctl::tools::kubectl::permissions::{describe, required_by};
 use mqctl::tools::process::{CommandSpec, Program, StdinPart};
 use serde_json::Value;
 
@@ -70,7 +70,7 @@ fn needs(run: &Transcript) -> BTreeSet<String> {
     let calls = kubectl.map(|call| {
         CommandSpec::new(Program::Kubectl, &call.args).with_stdin(vec![StdinPart::Text(call.stdin.clone())])
     });
-    calls.flat_map(|call| required_by(&call)).map(|right| in_words(&right)).collect()
+    calls.flat_map(|call| required_by(&call)).map(|right| describe(&right)).collect()
 }
 
 /// Returns the checked permissions, except for those of the Lease.

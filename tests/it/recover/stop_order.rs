@@ -21,7 +21,7 @@ pub fn nodes(scenario: &str) -> Vec<NodeEvidence> {
 fn node(reading: NodeReading) -> NodeEvidence {
     NodeEvidence {
         pod: reading.pod.clone(),
-        standing: "not created yet".to_owned(),
+        state: "not created yet".to_owned(),
         runs: false,
         is_separate_broker: false,
         crashes: false,
@@ -195,7 +195,7 @@ fn ignores_member_lists_rewritten_while_waiting() {
 fn trusts_a_single_waiting_broker() {
     let alone = |nodes: &mut [NodeEvidence]| {
         let reading = nodes[2].reading.as_mut().unwrap();
-        reading.sights.clear();
+        reading.peer_events.clear();
         let began = reading.member_list_time().unwrap().plus(3600);
         reading.written.insert("nodes_running_at_shutdown".to_owned(), began.plus(2));
         nodes[2].started = Some(began);

@@ -217,7 +217,7 @@ fn handles_an_empty_broker_that_started_alone() {
     serves(&mut split[1], &["rmq-1"]);
     let evidence = weighed(split);
     assert!(!evidence.healthy(), "three nodes run, and they are two brokers");
-    assert_eq!(evidence.nodes[1].standing, "runs as a separate broker");
+    assert_eq!(evidence.nodes[1].state, "runs as a separate broker");
     assert_snapshot!(told(&evidence, None), @"
        together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
        newest-first      refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
