@@ -3,7 +3,7 @@
 //! Only the keywords that charts use are compared; every other keyword accepts all values. Required keys are not
 //! checked, because the chart's defaults contain them.
 
-use regex::Regex;
+use regex_lite::Regex;
 use serde_json::{Map, Value};
 
 use crate::tools::yaml::sanitize;
@@ -157,7 +157,7 @@ fn expected_list(schema: &Value, value: &Value) -> Option<String> {
     (schema["uniqueItems"] == true && repeats).then(|| "each item once".to_owned())
 }
 
-/// Returns whether the text matches a pattern of the schema. The `regex` crate and JSON Schema agree on the patterns
+/// Returns whether the text matches a pattern of the schema. `regex_lite` and JSON Schema agree on the patterns
 /// that charts use. A pattern that the crate cannot parse accepts every text.
 #[expect(clippy::disallowed_methods, reason = "a pattern of the chart's schema, not one of ours")]
 fn is_match(pattern: &str, text: &str) -> bool {

@@ -1,11 +1,11 @@
 //! `mqctl self-test`: a check of a finished binary, for its tests only, so it is in no help page.
 //!
-//! A build whose `regex` lacks a feature compiles and starts. It fails when it first uses a pattern that needs the feature.
+//! A pattern with unsupported syntax does not fail the build. It fails when mqctl first uses it.
 
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
-use regex::Regex;
+use regex_lite::Regex;
 
 use crate::chart;
 use crate::doctor::remedy;

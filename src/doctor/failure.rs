@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex_lite::Regex;
 
 use super::snapshot::BrokerSnapshot;
 use crate::recovery::last_run::{START, strip_colours};

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::LazyLock;
 
 use anyhow::Result;
-use regex::Regex;
+use regex_lite::Regex;
 
 use super::read_nodes::LOG_LINES;
 use crate::cluster::Pod;

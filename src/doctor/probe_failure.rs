@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex_lite::Regex;
 
 use crate::tools::kubectl::objects::pod::StateDetails;
 use crate::tools::kubectl::objects::{Event, Metadata};

@@ -1,6 +1,6 @@
 //! The only place that compiles regular expressions.
 
-use regex::Regex;
+use regex_lite::Regex;
 
 /// Compiles a constant pattern. The argument must be a literal: `tests/it/repository/embedded.rs` finds all literals and tests
 /// them.

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use super::field;
@@ -16,17 +16,17 @@ static ALLOWED_IDS: LazyLock<Regex> =
 /// `k8sallowedrepos` of the same library, and similar messages of other policies about images.
 static REGISTRY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r#"\b(?i-u:repos|registry|registries|repository|repositories|images?)\b.*?[\s"'`\[(](?<host>[a-z0-9-]+(\.[a-z0-9-]+)+(:[0-9]+)?(/[\w./-]*)?|[a-z0-9-]+:[0-9]+/[\w./-]*)"#,
+        r#"\b(?i:repos|registry|registries|repository|repositories|images?)\b.*?[\s"'`\[(](?<host>[a-z0-9-]+(\.[a-z0-9-]+)+(:[0-9]+)?(/[\w./-]*)?|[a-z0-9-]+:[0-9]+/[\w./-]*)"#,
     )
 });
 /// `you must provide labels: {"team"}`, ``a label `team` is wanted``, `/metadata/labels/team/`.
 static LABEL: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r#"\b(?<kind>(?i-u:label|annotation))s?([./]|[^\w"'`{\[<]{0,3}(\w+ ){0,2}[\[{<]*["'`<])(?<name>[a-z0-9][\w.-]*(/[a-z0-9][\w.-]*)?)(?<more>(["'`>], ?["'`][\w./-]+)*)(["'`>/)]|$)"#,
+        r#"\b(?<kind>(?i:label|annotation))s?([./]|[^\w"'`{\[<]{0,3}(\w+ ){0,2}[\[{<]*["'`<])(?<name>[a-z0-9][\w.-]*(/[a-z0-9][\w.-]*)?)(?<more>(["'`>], ?["'`][\w./-]+)*)(["'`>/)]|$)"#,
     )
 });
 static PLAIN_LABEL: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"\b(?<kind>(?i-u:label|annotation)):? (?<name>[a-z0-9][\w./-]*) (is|must|was|has)\b"));
+    LazyLock::new(|| pattern(r"\b(?<kind>(?i:label|annotation)):? (?<name>[a-z0-9][\w./-]*) (is|must|was|has)\b"));
 static QUOTED: LazyLock<Regex> = LazyLock::new(|| pattern(r"[\w./-]+"));
 
 /// The placeholder for a text that only the cluster's administrators know.

@@ -1,6 +1,6 @@
 //! Finds the cause and the fix for a known message of RabbitMQ, Kubernetes or a registry. Pure.
 
-use regex::{Captures, Regex};
+use regex_lite::{Captures, Regex};
 use serde_json::{Value, json};
 
 use super::snapshot::{BrokerSnapshot, Snapshot};

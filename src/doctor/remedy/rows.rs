@@ -27,7 +27,7 @@ pub(in crate::doctor) static ADMISSION: LazyLock<Vec<Rule>> = LazyLock::new(|| {
 /// Reasons why a volume claim gets no volume.
 pub(in crate::doctor) static CLAIM: LazyLock<Vec<Rule>> = LazyLock::new(|| {
     compiled(&[(
-        "(?i-u:resourceexhausted|not enough|insufficient|no space|quota|capacity)",
+        "(?i:resourceexhausted|not enough|insufficient|no space|quota|capacity)",
         "",
         "free space in the storage behind the StorageClass, or delete the pending claim and take a smaller `storage.size`{then}",
     )])
@@ -201,7 +201,7 @@ const REGISTRY: [Row; 7] = [
     (r"ErrImageNeverPull", "", "values: {image: {pullPolicy: IfNotPresent}}{after}"),
     ("no space left on device", "", "delete unused images on the node, or enlarge its disk"),
     (
-        r"(?i-u:unauthorized|authentication required|no basic auth credentials|403 forbidden|access (to the resource is )?denied|authorization failed)",
+        r"(?i:unauthorized|authentication required|no basic auth credentials|403 forbidden|access (to the resource is )?denied|authorization failed)",
         "",
         "{kubectl} create secret docker-registry SECRET --from-file .dockerconfigjson=config.json     then: {login}{after}",
     ),

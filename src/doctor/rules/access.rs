@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex::Regex;
+use regex_lite::Regex;
 
 use super::cluster::is_empty_broker;
 use crate::doctor::finding::Finding;
