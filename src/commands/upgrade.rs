@@ -59,7 +59,7 @@ fn to_json(from: Series, path: &[Series]) -> serde_json::Value {
 
 fn to_text(from: Series, path: &[Series], profile: &str) -> String {
     if path.is_empty() {
-        return format!("already on {from}: for another {from} release, change only `image.tag`");
+        return format!("already on {from}: for another {from} release, change only `version` or `image.tag`");
     }
     let mut lines = vec![format!("now RabbitMQ {from}")];
     for step in path {
@@ -67,7 +67,7 @@ fn to_text(from: Series, path: &[Series], profile: &str) -> String {
         lines.push(format!("  -> {step}   first enable all stable feature flags{khepri}"));
     }
     lines.push(format!(
-        "for each step, change `image.tag` in the profile, then run: mqctl upgrade {profile} --enable-feature-flags"
+        "for each step, change `version` or `image.tag` in the profile, then run: mqctl upgrade {profile} --enable-feature-flags"
     ));
     lines.join("\n")
 }

@@ -120,7 +120,15 @@ fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Optio
 
 fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &UpgradeError) -> Failure {
     let (name, target) = (&change.release.profile.name, &change.release.target);
-    refuse(change, brokers, error).hint(match error {
+    let to = Series::parse(&change.release.profile.image.tag);
+    let mut failure = refuse(change, brokers, error);
+    if matches!(error, UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri)
+        && let Some((from, to)) = brokers.iter().map(|broker| broker.series).min().zip(to)
+        && let [next, _, ..] = versions::upgrade_path(from, to)[..]
+    {
+        failure = failure.hint(format!("upgrade to {next} first: set `version` or `image.tag` to the newest {next}.x"));
+    }
+    failure.hint(match error {
         UpgradeError::FlagsDisabled(_) => target.kubectl(&format!(
             "exec {}-0 --container {} -- rabbitmqctl enable_feature_flag all",
             target.stateful_set, target.container
@@ -129,7 +137,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
             format!("image: {{tag: {}}}   # in the profile", tag_of_newest(change, brokers))
         }
         UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri => {
-            let to = Series::parse(&change.release.profile.image.tag).map_or_else(String::new, |to| to.to_string());
+            let to = to.map_or_else(String::new, |to| to.to_string());
             format!("mqctl upgrade {name} --to {to}   # shows the upgrade path")
         }
     })

@@ -1,4 +1,4 @@
-//! `mqctl list`: all RabbitMQ releases from one read of the StatefulSets
+//! `mqctl list`: all RabbitMQ releases from one read of the `StatefulSets`
 
 mod entry;
 

@@ -148,7 +148,7 @@ fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagn
     match lookup(request) {
         Ok(metadata) => return Some(metadata),
         Err(LookupError::InvalidReference(reason)) => {
-            errors.at_value(&REF, format!("`{}`: {reason}", request.location.name()))
+            errors.at_value(&REF, format!("`{}`: {reason}", request.location.name()));
         }
         Err(LookupError::UnknownFamily(reason)) => {
             errors.at_value(&DIALECT, format!("missing, and {reason}: {}", known_dialects()));
