@@ -37,10 +37,7 @@ impl Kind {
 
 /// A local port that is forwarded to one broker while this value exists.
 pub(crate) struct Broker {
-    port: u16,
-    password: String,
-    /// In the notation of a URL.
-    vhost: &'static str,
+    url: String,
     _forward: Running,
 }
 
@@ -55,12 +52,16 @@ impl Broker {
             port.is_some()
         });
         let port = port.unwrap_or_else(|| panic!("kubectl port-forward: {}{}", forward.stdout(), forward.stderr()));
-        Self { port, password: password.to_owned(), vhost: "%2f", _forward: forward }
+        Self::from_url(format!("amqp://user:{password}@127.0.0.1:{port}"), forward)
+    }
+
+    pub(crate) fn from_url(url: String, forward: Running) -> Self {
+        Self { url, _forward: forward }
     }
 
     /// Selects another virtual host of the same broker.
     pub(crate) fn at(self, vhost: &'static str) -> Self {
-        Self { vhost, ..self }
+        Self { url: format!("{}/{vhost}", self.url), ..self }
     }
 
     /// Declares the queue of a kind and publishes persistent messages; each is confirmed by the broker.
@@ -118,7 +119,7 @@ impl Broker {
     fn hold(&self, connected: &Sender<()>, ended: &Receiver<()>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
-            let connection = Connection::connect(&self.address(), ConnectionProperties::default()).await?;
+            let connection = Connection::connect(&self.url, ConnectionProperties::default()).await?;
             connected.send(()).expect("somebody waits for it");
             while ended.try_recv() == Err(TryRecvError::Empty) {
                 tokio::time::sleep(Duration::from_millis(200)).await;
@@ -128,12 +129,8 @@ impl Broker {
         runtime.block_on(session).expect("the client stays connected");
     }
 
-    fn address(&self) -> String {
-        format!("amqp://user:{}@127.0.0.1:{}/{}", self.password, self.port, self.vhost)
-    }
-
     pub(crate) fn session<T>(&self, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> T {
-        let address = self.address();
+        let address = self.url.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
             let connection = Connection::connect(&address, ConnectionProperties::default()).await?;

@@ -34,6 +34,7 @@ mod environment;
 mod evidence;
 mod expose;
 mod family;
+mod first_use;
 mod from_release;
 mod healthy;
 mod homes;
@@ -85,6 +86,7 @@ fn main() -> std::process::ExitCode {
     let mut tests = Vec::new();
     tests.extend(whole_life::tests());
     tests.extend(journey::tests());
+    tests.extend(first_use::tests());
     tests.extend(init::tests());
     tests.extend(killed::tests());
     tests.extend(cut_short::tests());

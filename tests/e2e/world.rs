@@ -1,6 +1,6 @@
 //! The environment of one test: a namespace, a home folder, a working folder with a profile, and one Helm version.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
@@ -29,6 +29,8 @@ pub(crate) struct World {
     pub(crate) migrates: bool,
     /// The saved declarations, which are compared later.
     pub(crate) objects: RefCell<Option<BTreeSet<String>>>,
+    /// The number of mqctl commands so far.
+    pub(crate) commands: Cell<usize>,
     folder: TempDir,
     helm: Helm,
     /// The name and duration of each mqctl command.
@@ -45,8 +47,9 @@ impl World {
         std::os::unix::fs::symlink(helm.program(), folder.path().join("bin/helm")).expect("a link");
         let namespace = Namespace::new(test);
         let profile = profile(&namespace.0, tag, replicas);
-        let (objects, took) = Default::default();
-        let world = Self { namespace, profile, kubeconfig: None, migrates: false, objects, folder, helm, took };
+        let (objects, commands, took) = Default::default();
+        let world =
+            Self { namespace, profile, kubeconfig: None, migrates: false, objects, commands, folder, helm, took };
         world.write_profile();
         world
     }
@@ -110,9 +113,17 @@ impl World {
         Running::start(command).wait(LIMIT)
     }
 
+    /// Prepares and counts a command of mqctl.
+    pub(crate) fn mqctl_command(&self, args: &[&str]) -> Command {
+        self.commands.set(self.commands.get() + 1);
+        let mut command = self.command(program::mqctl());
+        command.args(args);
+        command
+    }
+
     /// Starts mqctl.
     pub(crate) fn start(&self, args: &[&str]) -> Running {
-        Running::start(self.command(program::mqctl()).args(args))
+        Running::start(&mut self.mqctl_command(args))
     }
 
     /// Runs mqctl until it ends.
