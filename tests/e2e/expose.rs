@@ -68,7 +68,7 @@ fn what_is_changed_by_hand_is_taken_back(world: &World) {
 fn it_outlives_the_release(world: &World, port: u64) {
     let uid = service(world)["metadata"]["uid"].clone();
     let deleted = world.delete();
-    assert!(deleted.stdout.contains("the Service mq-external"), "{}", deleted.said());
+    assert!(deleted.stdout.contains(", Service mq-external, profile"), "{}", deleted.said());
     world.install();
     let after = service(world);
     assert_eq!((&after["metadata"]["uid"], &after["spec"]["ports"][0]["nodePort"]), (&uid, &json!(port)));

@@ -207,7 +207,7 @@ fn custom(name: &str) {
     let init = ["init", "other", "--from-release", NAME, "-n", &world.namespace.0, "--chart", &chart, "--yes"];
     let refused = world.mqctl(&init).expect(78);
     assert_hidden(&refused.everything());
-    refused.says(&["dialect: custom", "A chart of your own", "mqctl credentials adopt other", "nothing was changed"]);
+    refused.says(&["dialect: custom", "docs/other-charts.md", "mqctl credentials adopt other", "nothing was changed"]);
     world.wish("/chart", custom_chart(&BY_SECRET));
     world.wish("/values", family.values());
     assert_hidden(&world.mqctl(&["credentials", "adopt", NAME, "--yes", "-vv"]).expect(0).everything());

@@ -227,7 +227,7 @@ fn expose() {
     let node_port = ["expose", NAME, "--type", "NodePort", "--yes"];
     let more_ports = [&node_port[..], &["--port", "amqp", "--port", "management"]].concat();
     let remove = ["expose", NAME, "--remove", "--yes"];
-    let written = ["expose: ", "mq-external written", "address for clients outside"];
+    let written = ["expose: ", "mq-external written", "external address is ready"];
     let rounds: [(&[&str], &[&str], &[&str]); 3] = [
         (&remove, &node_port, &written),
         (&node_port, &more_ports, &written),

@@ -107,7 +107,7 @@ pub(crate) fn assert_healthy(world: &World) {
 fn moved() {
     let (world, password) = left_behind("migrate: bitnami", Helm::Four, Family::Bitnami, HALF);
     let plan = world.mqctl(&["migrate", NAME, "--to-chart", "builtin", "--dry-run"]).expect(0);
-    for words in ["user id 1001 would be 999", "10000 messages", "2 shovels"] {
+    for words in ["user id 1001 would become 999", "10000 messages", "2 shovels"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.said());
     }
     let ran = world.mqctl(&[&MOVE[..], &["-o", "json"]].concat()).expect(0);
@@ -150,12 +150,12 @@ fn held_by_a_client(world: &World, password: &str) {
     let broker = Broker::of(&world.namespace, "mq-1", password);
     broker.held_while(|| {
         world.mqctl(&MOVE).expect(75).says(&[
-            "1 client is connected",
+            "1 client is still connected",
             "127.0.0.1",
             "mq-next",
             "mqctl explain MIGRATION",
         ]);
-        world.mqctl(&RETIRE).expect(78).says(&["1 client is connected", "nothing was changed"]);
+        world.mqctl(&RETIRE).expect(78).says(&["1 client is still connected", "nothing was changed"]);
     });
     assert_harmless(world, password);
     broker.fill("e2e.late", Kind::Quorum, 7, None);
