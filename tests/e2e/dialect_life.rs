@@ -32,7 +32,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("whole life", Helm::Three, Family::Groundhog2k, life).long(),
         test("whole life", Helm::Three, Family::Custom, life).long(),
         test("killed: rotation of the password", Helm::Four, Family::Stable, |world, family| {
-            killed(world, family, &["mq-1 ", "have the new password"]);
+            killed(world, family, &["mq-1 restarted", "have the new password"]);
         })
         .long(),
         test("killed: rotation of the password", Helm::Three, Family::Bitnami, |world, family| {
