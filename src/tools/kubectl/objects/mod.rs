@@ -63,7 +63,7 @@ pub fn labels_with_value<'a>(labels: &'a BTreeMap<String, String>, value: &str) 
 /// A field has another type than Kubernetes defines.
 pub fn parse<T: DeserializeOwned>(object: &Value) -> serde_json::Result<T> {
     let mut object = object.clone();
-    remove_nulls(&mut object);
+    normalize(&mut object);
     T::deserialize(&object)
 }
 
@@ -101,16 +101,35 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
-fn remove_nulls(value: &mut Value) {
+fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(remove_nulls);
+            fields.values_mut().for_each(normalize);
         }
         Value::Array(items) => {
             items.retain(|item| !item.is_null());
-            items.iter_mut().for_each(remove_nulls);
+            items.iter_mut().for_each(normalize);
+        }
+        // Helm renders a large number, such as a user ID of OpenShift, as `1.00068e+09`, and sends it as an integer.
+        Value::Number(number) => {
+            if let Some(Ok(integer)) = number.to_string().strip_suffix(".0").map(str::parse::<i64>) {
+                *number = integer.into();
+            }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools::yaml;
+
+    #[test]
+    fn reads_an_integer_that_helm_renders_with_an_exponent() {
+        let rendered = yaml::parse_documents("kind: Pod\nspec: {securityContext: {runAsUser: 1.00068e+09}}");
+        let pod: pod::Pod = parse(&rendered[0]).unwrap();
+        assert_eq!(pod.spec.security_context.run_as_user, Some(1_000_680_000));
     }
 }
