@@ -33,6 +33,8 @@ pub struct Page<'a> {
     groups: Vec<FindingGroup>,
     /// The layer of each finding that the filter hides.
     hidden: Vec<Layer>,
+    /// The layer of each other finding, including the consequences that are listed in the layer of their cause.
+    shown: Vec<Layer>,
     verdict: Verdict,
 }
 
@@ -41,12 +43,13 @@ impl<'a> Page<'a> {
         let (selected, hidden): (Vec<_>, Vec<_>) =
             findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
         let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();
+        let shown = selected.iter().map(|(layer, _)| *layer).collect();
         let groups = group_by_cause(selected);
         let least = if filter.strict { Severity::Warning } else { Severity::Error };
         // A starting broker is not a finding, but the release is not healthy until the broker serves clients.
         let is_down = filter.selects(ErrorCode::NotReady) && !snapshot.brokers.iter().all(BrokerSnapshot::runs);
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= least);
-        Self { target, snapshot, groups, hidden, verdict: Verdict::new(is_faulty, &snapshot.failed_reads) }
+        Self { target, snapshot, groups, hidden, shown, verdict: Verdict::new(is_faulty, &snapshot.failed_reads) }
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -129,6 +132,11 @@ impl<'a> Page<'a> {
         let findings: Vec<String> = self.findings_of(layer).flat_map(render).collect();
         if !findings.is_empty() {
             return std::iter::once(layer.word().to_owned()).chain(findings).collect();
+        }
+        let consequences = self.shown.iter().filter(|other| **other == layer).count();
+        if consequences > 0 {
+            let noun = plural(consequences, "consequence", "consequences");
+            return vec![format!("{:<22} - {consequences} {noun}, listed above", layer.word())];
         }
         let hidden = self.hidden.iter().filter(|other| **other == layer).count();
         if hidden > 0 {

@@ -127,7 +127,7 @@ fn shows_the_cause_and_its_consequences() {
     container start        √ 8 checks
     boot                   √ 8 checks
     cluster                √ 2 checks
-    broker                 √ 4 checks
+    broker                 - 1 consequence, listed above
     access                 √ 3 checks
     deletion               √ 3 checks
     "#);
