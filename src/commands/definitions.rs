@@ -14,7 +14,8 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::{backup, lease};
 use crate::plan::import_definitions::{self, RestoreInput};
 use crate::plan::preconditions::require_ready_pod;
-use crate::profile::definitions::{Definitions, DefinitionsFile};
+use crate::profile::Profile;
+use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
 use crate::terminal::output;
 use crate::tools::secret::SecretStore;
 
@@ -25,7 +26,7 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
         Some(file) => file.clone(),
         None => backup::file(&context.state_folder()?, &target.release, context.now()),
     };
-    require_regular_file(&file)?;
+    require_replaceable(&file, &release.profile)?;
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let pod = require_ready_pod(&release.profile, &state)?;
@@ -46,13 +47,19 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     Ok(ExitCode::Success)
 }
 
-/// Refuses `-` and paths such as `/dev/stdout`, which an atomic write would replace.
-fn require_regular_file(file: &Path) -> Result<(), Failure> {
-    if file == Path::new("-") || file.metadata().is_ok_and(|metadata| !metadata.is_file()) {
-        let text = format!("`--file`: `{}` is not a regular file", file.display());
-        return Err(Failure::new(ExitCode::Usage, text).hint("name a file, such as --file backup.json"));
-    }
-    Ok(())
+/// Allows a new file, an empty file and an earlier export. A mistyped path must not replace the secrets file.
+fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
+    let problem = if file == Path::new("-") || file.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+        "is not a regular file"
+    } else if file.metadata().is_ok_and(|metadata| metadata.len() > 0)
+        && DefinitionsFile::new(file.to_owned(), profile).read().is_err()
+    {
+        "exists and is not a readable export of definitions"
+    } else {
+        return Ok(());
+    };
+    let text = format!("`--file`: `{}` {problem}", file.display());
+    Err(Failure::before_changes(ExitCode::Usage, text).hint("name a new file, such as --file backup.json"))
 }
 
 pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<ExitCode> {
@@ -65,12 +72,15 @@ pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<Exit
     let state = lease::fetch_when_free(context, &StateQuery::new(&release, &IMPORT_PERMISSIONS), fetch_state)?;
     require_permissions(&state, &release.target)?;
     let pod = &require_ready_pod(&release.profile, &state)?.name;
+    let exported = backup::fetch(context, &release.target, pod)?.into();
+    let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
+    let is_partial = !diff.conflicts.is_empty() && !context.globals.dry_run;
     let input = RestoreInput {
         release: &release,
         state: &state,
         pod,
-        exported: backup::fetch(context, &release.target, pod)?.into(),
         backup: backup::file(&context.state_folder()?, &release.target.release, context.now()),
     };
-    context.run_plan(&import_definitions::restore(&input, checked)?, &mut SecretStore::default())
+    let code = context.run_plan(&import_definitions::restore(&input, checked, diff)?, &mut SecretStore::default())?;
+    Ok(if is_partial && code == ExitCode::Success { ExitCode::PartialFailure } else { code })
 }

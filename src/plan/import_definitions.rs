@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use serde_json::Value;
-
 use super::install::note_boot;
 use super::{Action, Plan, Step, upgrade};
 use crate::cluster::{ClusterState, StatefulSet};
@@ -46,8 +44,6 @@ pub(crate) struct RestoreInput<'a> {
     pub(crate) state: &'a ClusterState,
     /// A ready pod.
     pub(crate) pod: &'a str,
-    /// The definitions that the brokers have now.
-    pub(crate) exported: Value,
     pub(crate) backup: PathBuf,
 }
 
@@ -55,11 +51,14 @@ pub(crate) struct RestoreInput<'a> {
 ///
 /// # Errors
 /// The file has mistakes.
-pub(crate) fn restore(input: &RestoreInput<'_>, checked: CheckedDefinitions) -> Result<Plan, Failure> {
+pub(crate) fn restore(
+    input: &RestoreInput<'_>,
+    checked: CheckedDefinitions,
+    diff: DefinitionsDiff,
+) -> Result<Plan, Failure> {
     let RestoreInput { release, state, pod, .. } = *input;
     let definitions = checked.definitions.clone();
     let file = definitions.file.display().to_string();
-    let diff = DefinitionsDiff::for_restore(&checked.content, &input.exported);
     let mut warnings = checked.warnings();
     warnings.extend(checked.content.left_out.lines());
     let comparison = if diff.conflicts.is_empty() {

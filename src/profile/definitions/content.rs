@@ -50,10 +50,14 @@ pub(crate) struct Kind {
 }
 
 impl Kind {
-    /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``.
+    /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``. Comparisons use this text as
+    /// a key, so names with spaces are quoted.
     pub(super) fn describe(&self, entry: &Value) -> String {
-        let identity: Vec<&str> =
-            self.identity.iter().map(|field| entry[*field].as_str().unwrap_or_default()).collect();
+        let mut identity = Vec::new();
+        for field in self.identity {
+            let name = entry[*field].as_str().unwrap_or_default();
+            identity.push(if name.contains([' ', '"']) { entry[*field].to_string() } else { name.to_owned() });
+        }
         format!("{} `{}`", self.word, identity.join(" "))
     }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::left_out::is_built_in;
 use super::{Definitions, KINDS, Kind, may_be_missing};
+use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
 
 /// The names of the entries that an import would add or change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,8 +42,8 @@ impl DefinitionsDiff {
         diff
     }
 
-    /// Compares with a complete export. Unlike `between`, it also compares arguments, and finds missing queues and
-    /// exchanges that brokers delete when nothing uses them.
+    /// Compares with a complete export. Unlike `between`, it also compares arguments and plain passwords, and finds
+    /// missing queues and exchanges that brokers delete when nothing uses them.
     pub(crate) fn for_restore(content: &Definitions, exported: &Value) -> Self {
         let mut diff = Self::between(content, exported);
         for kind in KINDS.iter().filter(|kind| ["exchanges", "queues", "bindings"].contains(&kind.key)) {
@@ -60,6 +61,14 @@ impl DefinitionsDiff {
                     Some(_) => diff.conflicts.push(name),
                     None if is_declared && may_be_missing(kind, entry) => diff.added.push(name),
                     None => {}
+                }
+            }
+        }
+        for kind in KINDS.iter().filter(|kind| kind.key == "users") {
+            for user in content.entries(kind).iter().filter(|user| plain_password_differs(user, exported)) {
+                let name = kind.describe(user);
+                if !diff.changed.contains(&name) {
+                    diff.changed.push(name);
                 }
             }
         }
@@ -127,6 +136,15 @@ fn user_differs(desired: &Value, existing: &Value) -> bool {
     let other_hash =
         hash(desired).zip(hash(existing)).is_some_and(|(desired, existing)| !desired.is_empty() && desired != existing);
     other_hash || (!existing["tags"].is_null() && tags(desired) != tags(existing))
+}
+
+/// Returns whether the user exists with another password than the plain one in the file. mqctl cannot compute MD5.
+fn plain_password_differs(desired: &Value, exported: &Value) -> bool {
+    let Some(password) = desired["password"].as_str().filter(|password| !password.is_empty()) else { return false };
+    let mut users = exported["users"].as_array().into_iter().flatten();
+    let Some(existing) = users.find(|user| user["name"] == desired["name"]) else { return false };
+    well_known_passwords::fault(existing, None) != Some(HashFault::Md5)
+        && !well_known_passwords::has_password(existing, None, password)
 }
 
 /// Returns the tags of a user. Old exports have a text with commas instead of a list.

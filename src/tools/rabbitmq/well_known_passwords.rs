@@ -86,7 +86,7 @@ fn decoded(hash: &str) -> Option<Vec<u8>> {
 }
 
 /// Returns whether this is the password of the user. Hashes are case-sensitive, and a password is compared without case.
-fn has_password(user: &Value, version: Option<&str>, guess: &str) -> bool {
+pub(crate) fn has_password(user: &Value, version: Option<&str>, guess: &str) -> bool {
     if let Some(password) = user["password"].as_str() {
         return guess.eq_ignore_ascii_case(password);
     }

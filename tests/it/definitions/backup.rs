@@ -119,7 +119,7 @@ fn import_fails_if_the_brokers_still_differ() {
 fn import_names_queues_that_it_cannot_change() {
     let mut existing = backup();
     existing["queues"][0]["arguments"]["x-queue-type"] = "classic".into();
-    let run = with_brokers(&existing).run(&IMPORT).assert_exit(0);
+    let run = with_brokers(&existing).run(&IMPORT).assert_exit(3);
     run.assert_unchanged();
     assert!(run.stdout.contains("except for queue `/ orders`"), "{run}");
 }
@@ -150,4 +150,37 @@ fn lists_of_pairs_become_objects() {
     world.write("work/b.json", &pairs.to_string());
     world.respond_once("*export_definitions*", r#"{"parameters": [], "global_parameters": []}"#);
     assert_eq!(imported(&world.run(&IMPORT).assert_exit(0)), [objects.to_string()]);
+}
+
+#[test]
+fn export_replaces_no_other_kind_of_file() {
+    let world = with_brokers(&backup());
+    for file in ["profiles/prodmq.secrets.yaml", "profiles/prodmq.yaml"] {
+        let run = world.run(&[&EXPORT[..4], &[file]].concat()).assert_exit(64);
+        assert!(run.wrote.is_empty() && run.stderr.contains("is not a readable export"), "{run}");
+    }
+    world.write("work/b.json", "");
+    world.run(&EXPORT).assert_exit(0);
+}
+
+fn plan_import(existing: &Value, file: &Value) -> String {
+    let world = with_brokers(existing);
+    world.write("work/b.json", &file.to_string());
+    world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout
+}
+
+#[test]
+fn import_distinguishes_names_with_spaces() {
+    let with_queue = |vhost: &str, name: &str| json!({"vhosts": [{"name": "a"}, {"name": "a b"}], "queues": [{"vhost": vhost, "name": name, "durable": true}]});
+    let plan = plan_import(&with_queue("a", "b c"), &with_queue("a b", "c"));
+    assert!(plan.contains(r#"+ queue `"a b" c`"#), "{plan}");
+}
+
+#[test]
+fn import_compares_a_plain_password_with_the_hash() {
+    let with_user = |key: &str, value: &str| json!({"users": [{"name": "shop", key: value, "tags": []}]});
+    let existing = with_user("password_hash", "c2FsdBWLv7KUOQDSRq5TKcQDwWWpGv+5q5L89SrhBPo2vIhE");
+    assert!(plan_import(&existing, &with_user("password", "first-Zq8")).contains("nothing to import"));
+    let plan = plan_import(&existing, &with_user("password", "second-Zq8"));
+    assert!(plan.contains("~ user `shop`") && !plan.contains("Zq8"), "{plan}");
 }
