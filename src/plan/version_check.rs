@@ -58,8 +58,9 @@ fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
     let (name, desired) = (&change.release.profile.name, &change.release.profile.image.tag);
     let text =
         format!("`image.tag`: the volumes of `{}` were written by {existing}, not {desired}", change.release.name());
-    let refusal = refusal(ErrorCode::VersionStep, &text)
-        .hint(format!("image: {{tag: {existing}}}   # in the profile; or run mqctl upgrade {name}"));
+    let line = change.release.profile.line_for_tag(existing);
+    let refusal =
+        refusal(ErrorCode::VersionStep, &text).hint(format!("{line}   # in the profile; or run mqctl upgrade {name}"));
     let unsure = change.state.secret_annotations.booted.is_none();
     if unsure { refusal.hint(format!("if {existing} never ran: mqctl delete {name} --purge")) } else { refusal }
 }
@@ -134,7 +135,7 @@ fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &Upgra
             target.stateful_set, target.container
         )),
         UpgradeError::Downgrade | UpgradeError::ExperimentalKhepri => {
-            format!("image: {{tag: {}}}   # in the profile", tag_of_newest(change, brokers))
+            format!("{}   # in the profile", change.release.profile.line_for_tag(tag_of_newest(change, brokers)))
         }
         UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri => {
             let to = to.map_or_else(String::new, |to| to.to_string());

@@ -27,10 +27,33 @@ pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -
     }
 }
 
+/// Returns whether `version` accepts this text.
+pub(super) fn is_version(text: &str) -> bool {
+    let is_number = |part: &str| (1..=3).contains(&part.len()) && part.chars().all(|c| c.is_ascii_digit());
+    text.split('.').count() == 3 && text.split('.').all(is_number)
+}
+
 impl Profile {
     /// Returns whether the profile has this shortcut, such as `configuration`.
     pub(crate) fn has_shortcut(&self, key: &str) -> bool {
         self.shortcuts.iter().any(|shortcut| shortcut.field[0] == key)
+    }
+
+    /// Returns the line that sets this image tag. A profile with `version` must not have `image.tag` too.
+    pub(crate) fn line_for_tag(&self, tag: &str) -> String {
+        match tag.strip_suffix("-management") {
+            _ if !self.has_version => format!("image: {{tag: {tag}}}"),
+            Some(version) if is_version(version) => format!("version: {version}"),
+            _ => format!("replace `version` with image: {{tag: {tag}}}"),
+        }
+    }
+
+    /// Moves a line for `values.resources` to the top level, if the profile has `resources` there.
+    pub(crate) fn adapt_line<'a>(&self, line: &'a str) -> &'a str {
+        match line.strip_prefix("values: {").and_then(|rest| rest.strip_suffix('}')) {
+            Some(inner) if inner.starts_with("resources:") && self.has_shortcut("resources") => inner,
+            _ => line,
+        }
     }
 
     pub(crate) fn keys(&self) -> ProfileKeys {

@@ -31,6 +31,8 @@ pub struct Profile {
     /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded files.
     pub exported: Option<ExportedChart>,
     pub image: Image,
+    /// Whether the image tag comes from `version`.
+    pub has_version: bool,
     /// The number of brokers, 1 to 9. Default: 3.
     pub replicas: u32,
     pub storage: Storage,

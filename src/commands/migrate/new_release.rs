@@ -223,6 +223,10 @@ fn require_shovel_plugin(profile: &Profile) -> Result<()> {
     let path = profile.path.display();
     let text = format!("`{path}`: `values.{key}` lacks the plugin {}, which moves the messages", shovels::PLUGIN);
     let values = Value::Object(chart_change::with_plugins(&profile.chart, &[shovels::PLUGIN]));
-    let hint = format!("in the profile: values: {values}");
+    let hint = if profile.has_shortcut("plugins") {
+        format!("add {} to `plugins` in the profile", shovels::PLUGIN)
+    } else {
+        format!("in the profile: values: {values}")
+    };
     Err(Failure::before_changes(ExitCode::InvalidProfile, text).hint(hint).into())
 }

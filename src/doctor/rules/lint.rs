@@ -40,7 +40,7 @@ fn finding(snapshot: &Snapshot, warning: LintWarning) -> Finding {
         }
         recreate_fix(&profile.name, &fix, profile.is_parallel())
     } else if fix.starts_with("values:") {
-        snapshot.upgrade_with(&fix)
+        snapshot.upgrade_with(profile.adapt_line(&fix))
     } else {
         on_cluster(&fix, target)
     };

@@ -121,7 +121,7 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
     let (pod, what, names) = (broker.name(), plural(flags.len(), "flag", "flags"), quoted(&flags));
     let title = format!("{pod} does not start: its version needs the feature {what} {names}");
     let previous = match snapshot.running().find_map(|broker| broker.pod.tag()) {
-        Some(tag) => format!("image: {{tag: {tag}}}"),
+        Some(tag) => snapshot.profile.line_for_tag(tag),
         None => "set the previous `image.tag`".to_owned(),
     };
     let enable = format!("mqctl upgrade {} --enable-feature-flags", snapshot.profile.name);
@@ -138,7 +138,7 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     }
     let flags = quoted(&matches(&UNSUPPORTED, &reasons));
     let title = format!("{} does not start: the other brokers do not support its feature flag {flags}", broker.name());
-    let mut fix = snapshot.upgrade_with(&format!("image: {{tag: {previous}}}"));
+    let mut fix = snapshot.upgrade_with(&snapshot.profile.line_for_tag(previous));
     if let Some(series) =
         broker.pod.tag().and_then(Series::parse).filter(|series| Series::parse(previous) != Some(*series))
     {

@@ -65,7 +65,7 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarnin
         secret_keys: profile.secret_keys(),
     });
     for one in &mut all {
-        one.fix = on_cluster(&one.fix, target);
+        one.fix = on_cluster(profile.adapt_line(&one.fix), target);
     }
     all
 }

@@ -79,6 +79,7 @@ fn two_lines_are_a_valid_profile() {
             definitions: None,
             values: Map::new(),
             shortcuts: Vec::new(),
+            has_version: false,
             timeouts: Timeouts { install: Duration::from_secs(600), boot: Duration::from_secs(600) },
             warnings: Vec::new(),
         }

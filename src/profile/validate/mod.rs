@@ -59,6 +59,7 @@ pub(super) fn check(
     };
     let schema = exported.as_ref().map_or_else(|| chart.contents().schema, |copy| copy.contents.schema.clone());
     values::check(&values, &schema, &settings, errors);
+    shortcuts::check_configuration(file.configuration.unwrap_or_default(), errors);
     let profile = Profile {
         name: name_of(path),
         path: path.to_owned(),
@@ -67,6 +68,7 @@ pub(super) fn check(
         context,
         protected: file.protected.unwrap_or(false),
         image,
+        has_version: file.version_tag.is_some(),
         replicas: replicas?,
         storage: storage?,
         credentials: Credentials {

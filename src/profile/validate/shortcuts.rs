@@ -8,7 +8,7 @@ use crate::chart::families::table::{Path, PluginFormat};
 use crate::chart::{self, ChartRef};
 use crate::profile::errors::Diagnostics;
 use crate::profile::helm::chart_change::{BUILTIN_PLUGINS, NEEDED};
-use crate::profile::shortcuts::Shortcut;
+use crate::profile::shortcuts::{Shortcut, is_version};
 use crate::tools::units::{self, ParseError};
 use crate::tools::yaml::sanitize;
 
@@ -32,9 +32,7 @@ impl<'a> Section<'a> {
     pub(super) fn version_tag(&self, errors: &mut Diagnostics) -> Option<String> {
         const EXPECTED: &str = "a RabbitMQ version with three numbers, such as 4.3.6";
         let parse = |text: &str| {
-            let is_number = |part: &str| (1..=3).contains(&part.len()) && part.chars().all(|c| c.is_ascii_digit());
-            let is_version = text.split('.').count() == 3 && text.split('.').all(is_number);
-            if is_version { Ok(format!("{text}-management")) } else { Err(ParseError(EXPECTED.to_owned())) }
+            if is_version(text) { Ok(format!("{text}-management")) } else { Err(ParseError(EXPECTED.to_owned())) }
         };
         self.parsed("version", Text::Form(EXPECTED), parse, errors)
     }
@@ -74,6 +72,19 @@ pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Di
         errors.at_key(&["version"], text);
     } else if file.tag.is_some() {
         refuse_both(&["version"], &["image", "tag"], errors);
+    }
+}
+
+/// Refuses lines such as `heartbeat: 30`, with which no broker starts. No message repeats a line: it may be a secret.
+pub(super) fn check_configuration(text: &str, errors: &mut Diagnostics) {
+    // Helm templates and values of several lines have another syntax.
+    if text.contains("{{") || text.contains("'''") {
+        return;
+    }
+    for line in text.lines().map(str::trim) {
+        if !(line.is_empty() || line.contains('=') || line.starts_with('#') || line.starts_with("include ")) {
+            errors.at_line(&["configuration"], line, "expected `KEY = VALUE`, as in rabbitmq.conf");
+        }
     }
 }
 

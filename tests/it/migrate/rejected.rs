@@ -186,6 +186,8 @@ fn rejects_impossible_migrations() {
     error: `profiles/other.yaml`: `values.plugins` lacks the plugin rabbitmq_shovel, which moves the messages; nothing was changed
     hint: in the profile: values: {"plugins":["rabbitmq_management","rabbitmq_prometheus","rabbitmq_shovel"]}
     "#);
+    world.profile("other", "format: 1\nnamespace: rabbitmq\nplugins: [rabbitmq_mqtt]\n");
+    assert!(refused(65, &["--to-chart", "builtin", "--as", "other"]).contains("add rabbitmq_shovel to `plugins`"));
     world.profile("far", "format: 1\nnamespace: elsewhere\n");
     assert!(refused(64, &["--to-chart", "builtin", "--as", "far"]).contains("is in namespace `elsewhere`"));
     world.write("work/profiles/prodmq-next.secrets.yaml", "erlangCookie: \"OTHER\"\npassword: \"other\"\n");

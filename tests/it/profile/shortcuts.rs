@@ -180,3 +180,19 @@ fn requires_the_tls_secret_before_any_change() {
     let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(!run.to_string().contains("CANARY"), "{run}");
 }
+
+#[test]
+fn rejects_configuration_lines_without_an_equals_sign() {
+    let text = mistakes("configuration: |\n  # comment\n\n  include more.conf\n  heartbeat: 30\n");
+    assert!(text.contains("1 mistake") && text.contains("7:3") && text.contains("`KEY = VALUE`"), "{text}");
+    assert!(!mistakes("configuration: default_pass CANARY\n").contains("CANARY"));
+}
+
+#[test]
+fn fix_for_low_memory_names_resources_at_the_top_level() {
+    let world = with("resources: {limits: {memory: 256Mi}}\n");
+    let manifest = crate::plan::lint::manifest("builtin").replace("memory: 1Gi", "memory: 256Mi");
+    world.respond("helm template *", 0, &manifest, "");
+    let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(page["forecast"][0]["fix"], "resources: {limits: {memory: 1Gi}}");
+}

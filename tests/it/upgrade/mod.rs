@@ -229,6 +229,18 @@ fn rejects_unsupported_version_steps() {
     );
 }
 
+#[test]
+fn hint_names_version_if_the_profile_has_it() {
+    for (from, hint) in
+        [("4.0.5-management", "version: 4.0.5"), ("4.0.5", "replace `version` with image: {tag: 4.0.5}")]
+    {
+        let world = from_to(from, "3.13.7", &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+        world.profile("prodmq", &format!("{PROFILE}version: 3.13.7\n"));
+        let text = refused(&world.run(&UPGRADE), 78);
+        assert!(text.contains(&format!("hint: {hint}   #")), "{text}");
+    }
+}
+
 /// An upgrade from 4.0 was interrupted after the pod with the highest ordinal had started with 4.1.
 fn half_way(wished: &str) -> World {
     let world = from_to("4.0.5-management", wished, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
