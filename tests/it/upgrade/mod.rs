@@ -200,6 +200,7 @@ fn rejects_unsupported_version_steps() {
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &mnesia).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
     hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
     see: mqctl explain VERSION-STEP
     ");
@@ -207,6 +208,7 @@ fn rejects_unsupported_version_steps() {
     assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &khepri).run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: from 4.0.5-management to 4.3.6-management: this needs several steps: 4.2, then 4.3; nothing was changed
+    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
     hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
     see: mqctl explain VERSION-STEP
     ");
