@@ -35,8 +35,11 @@ pub(super) fn pull_failed(snapshot: &Snapshot) -> Vec<Finding> {
 fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
     let (first, pods) = (brokers[0], names(brokers));
     let image = image(first);
-    // `Back-off pulling image` does not contain the registry's answer. An event does.
-    let messages: Vec<String> = first.warning.iter().cloned().chain([first.pod.state.to_string()]).collect();
+    // An event contains the registry's answer. Only newer kubelets repeat it after `Back-off pulling image`.
+    let state = first.pod.state.to_string();
+    let prefix = format!("Failed to pull image \"{image}\": ");
+    let event = first.warning.clone().filter(|event| !state.contains(event.trim_start_matches(&prefix)));
+    let messages: Vec<String> = event.into_iter().chain([state]).collect();
     let title = format!("{} image {image}", pods_do(&pods, "cannot pull its", "cannot pull their"));
     let finding = Finding::error(ErrorCode::Img, title).subjects(pods).evidence_lines(messages.iter().rev());
     if WITHDRAWN.is_match(image) {

@@ -211,6 +211,15 @@ fn quotes_the_registry_error_of_an_image() {
     }
 }
 
+#[test]
+fn quotes_the_registry_error_only_once() {
+    let (image, answer) = ("\"rabbitmq:4.0.5-management\"", "failed to resolve reference: not found");
+    let mut scenario = recorded("healthy-khepri");
+    waits(&mut scenario, 2, "ImagePullBackOff", &format!("Back-off pulling image {image}: ErrImagePull: {answer}"));
+    event(&mut scenario, "Pod", "rmq-2", &format!("Failed to pull image {image}: {answer}"));
+    assert_eq!(scenario.page().matches(answer).count(), 1, "{}", scenario.page());
+}
+
 const PLACES: [(&str, &str); 5] = [
     (
         "1 node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }, 2 Insufficient memory.",
