@@ -17,7 +17,7 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
     let Release { target, names, .. } = release;
     let mut steps = stop(target, state);
     if state.release.is_some() {
-        steps.push(uninstall(target, state));
+        steps.push(uninstall(target, state, purge));
     }
     if purge {
         steps.extend(expose::delete_service(release, state));
@@ -82,9 +82,10 @@ fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
     step.done(format!("{pod} stopped")).wait(Condition::Deleted(vec![pod]))
 }
 
-fn uninstall(target: &Target, state: &ClusterState) -> Step {
+fn uninstall(target: &Target, state: &ClusterState, purge: bool) -> Step {
     let pods = state.pods.iter().map(|p| p.name.clone()).collect();
-    Step::changes("helm uninstall", "deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret")
+    let kept = if purge { "" } else { "; keeps volumes and Secret" };
+    Step::changes("helm uninstall", format!("deletes StatefulSet, Services, ConfigMap{kept}"))
         .run(helm::uninstall(target))
         .wait(Condition::Deleted(pods))
         .done("release uninstalled")

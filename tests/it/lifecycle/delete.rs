@@ -81,7 +81,7 @@ fn dry_run_lists_what_a_purge_deletes() {
       2  changes   stop prodmq-2
       3  changes   stop prodmq-1
       4  changes   stop prodmq-0                    last, so that it has the newest metadata
-      5  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
+      5  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
       6  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       7  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
     ");
