@@ -37,7 +37,7 @@ pub enum Rule {
 }
 
 /// Every rule with its layer.
-pub const RULES: [(Layer, Rule); 47] = [
+pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::pending)),
     (Layer::Helm, Release(helm::record_api)),
     (Layer::Helm, Release(helm::other_chart)),
@@ -104,7 +104,7 @@ impl Rule {
 /// Returns the findings of all rules, then those for brokers whose problem no rule explains.
 pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     let mut findings = Vec::new();
-    for (layer, rule) in &RULES {
+    for (layer, rule) in RULES {
         findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
     }
     let unexplained = not_ready::unexplained(snapshot, &findings);
