@@ -9,6 +9,9 @@ use clap::{Args, Subcommand};
 /// Definitions are virtual hosts, users, permissions, parameters, policies, exchanges, queues and bindings. They
 /// contain no messages.
 #[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  mqctl definitions export prodmq --file backup.json     save a backup\n  mqctl definitions import prodmq --file backup.json     restore it"
+)]
 pub struct DefinitionsArgs {
     #[command(subcommand)]
     pub command: DefinitionsCommand,
@@ -16,7 +19,9 @@ pub struct DefinitionsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum DefinitionsCommand {
+    #[command(alias = "backup")]
     Export(ExportDefinitions),
+    #[command(alias = "restore")]
     Import(ImportDefinitions),
 }
 

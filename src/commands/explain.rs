@@ -6,8 +6,8 @@ use anyhow::Result;
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
 
-use crate::cli::Explain;
 use crate::cli::help::PROFILE_TOPIC;
+use crate::cli::{Explain, synonyms};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -36,6 +36,12 @@ fn search(query: &str, context: &Context) -> Result<String> {
         next.extend(codes.first().map(|code| format!("mqctl explain {code}")));
         if count_matches(PROFILE_TOPIC, query) > 0 {
             next.push("mqctl help profile".to_owned());
+        }
+        for hint in synonyms::hints(&query.to_ascii_lowercase()) {
+            let command = hint.split_once("   #").map_or(hint, |(command, _)| command).to_owned();
+            if !next.contains(&command) {
+                next.push(command);
+            }
         }
         if next.is_empty() {
             return Err(not_found(query).into());

@@ -154,6 +154,8 @@ fn searches_the_pages_for_words() {
     let run = world.run(&["explain", "Memory"]).assert_exit(0);
     assert!(run.stdout.starts_with("MEM ") && !run.stdout.contains("CONSENT"), "{run}");
     assert!(world.run(&["explain", "tls"]).assert_exit(0).stdout.ends_with("see: mqctl help profile\n"));
+    assert_eq!(run.stdout.matches("see: mqctl help profile").count(), 1, "{run}");
+    assert!(world.run(&["explain", "backup"]).assert_exit(0).stdout.ends_with("see: mqctl definitions export NAME\n"));
     let found = world.run(&["explain", "alarm", "disk", "-o", "json"]).assert_exit(0).json();
     assert_eq!(found["codes"][0]["code"], "DISK-ALARM");
 }

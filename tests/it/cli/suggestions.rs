@@ -31,6 +31,15 @@ fn synonyms_lead_to_the_right_command() {
 }
 
 #[test]
+fn definitions_accepts_backup_and_restore() {
+    let world = World::new();
+    for (alias, command) in [("backup", "export"), ("restore", "import")] {
+        let run = world.run(&["definitions", alias, "-h"]).assert_exit(0);
+        assert!(run.stdout.contains(&format!("Usage: mqctl definitions {command} ")), "{run}");
+    }
+}
+
+#[test]
 fn all_commands_in_the_table_of_synonyms_parse() {
     let source = include_str!("../../../src/cli/synonyms.rs");
     let hints: Vec<&str> = source.split('"').filter(|text| text.starts_with("mqctl ")).collect();
