@@ -75,12 +75,12 @@ fn identify_protocol(name: &str, pod_port: u16) -> Option<ExposedPort> {
     ExposedPort::ALL.into_iter().find(|protocol| protocol.number() == pod_port).or_else(|| name.parse().ok())
 }
 
-impl Endpoint {
-    /// Returns a name such as `WEB_MQTT_URL`.
-    pub(super) fn variable(&self) -> String {
-        format!("{}_URL", self.protocol.name().to_uppercase().replace('-', "_"))
-    }
+/// Returns a name such as `WEB_MQTT_URL`.
+pub(super) fn url_variable(protocol: ExposedPort) -> String {
+    format!("{}_URL", protocol.name().to_uppercase().replace('-', "_"))
+}
 
+impl Endpoint {
     pub(super) fn url(&self, login: Login<'_>) -> Zeroizing<String> {
         let scheme = self.protocol.scheme();
         let is_metrics = self.protocol.name().starts_with("prometheus");

@@ -26,7 +26,7 @@ use crate::profile::{Profile, Release};
 use crate::terminal::{output, spinner};
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::secret::{Secret, SecretKind};
-use endpoint::{Endpoint, Login};
+use endpoint::{Endpoint, Login, url_variable};
 use forward::Forwarder;
 
 pub(crate) fn run(args: &Connect, context: &Context) -> Result<ExitCode> {
@@ -54,6 +54,8 @@ pub(crate) fn run(args: &Connect, context: &Context) -> Result<ExitCode> {
     }
     while_forwarding(context, &release, &endpoints, || {
         if let Some((program, arguments)) = args.command.split_first() {
+            // An inherited URL would lead the client to another cluster.
+            context.tools.remove_from_env(ExposedPort::ALL.map(url_variable).to_vec());
             return context.tools.run_attached(program, arguments, &variables(&endpoints, login));
         }
         if let Some(page) = page {
@@ -99,9 +101,9 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
 
 /// Returns the environment variables for `--exec`.
 fn variables(endpoints: &[Endpoint], login: Login<'_>) -> Vec<(String, Zeroizing<String>)> {
-    let mut variables: Vec<_> = endpoints.iter().map(|endpoint| (endpoint.variable(), endpoint.url(login))).collect();
+    let mut variables: Vec<_> =
+        endpoints.iter().map(|endpoint| (url_variable(endpoint.protocol), endpoint.url(login))).collect();
     let find = |protocol| endpoints.iter().find(|endpoint| endpoint.protocol == protocol);
-    // Otherwise the client might inherit an `AMQP_URL` of another cluster.
     if let (None, Some(amqps)) = (find(ExposedPort::AMQP), find(ExposedPort::AMQPS)) {
         variables.push(("AMQP_URL".to_owned(), amqps.url(login)));
     }
@@ -126,8 +128,9 @@ fn to_json(release: &Release, endpoints: &[Endpoint], login: Login<'_>) -> Strin
         "apiVersion": "mqctl/v1", "kind": "Connection", "target": release.target, "username": login.username,
     });
     for endpoint in endpoints {
-        page["endpoints"][endpoint.protocol.name()] =
-            json!({"port": endpoint.local.number, "url": *endpoint.url(login), "variable": endpoint.variable()});
+        page["endpoints"][endpoint.protocol.name()] = json!({
+            "port": endpoint.local.number, "url": *endpoint.url(login), "variable": url_variable(endpoint.protocol),
+        });
     }
     if let Some(password) = login.password {
         page["password"] = password.reveal().into();

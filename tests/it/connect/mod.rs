@@ -131,6 +131,13 @@ fn exec_passes_the_urls_and_returns_the_exit_code() {
 }
 
 #[test]
+fn exec_inherits_no_url_of_another_cluster() {
+    let world = with_ports(&json!([{"name": "amqp", "port": 5672}]));
+    let args = ["connect", "prodmq", "--exec", "--", "/bin/sh", "-c", "echo ${MQTT_URL-unset}"];
+    assert_eq!(world.run_with(("MQTT_URL", "mqtt://other"), &args).assert_exit(0).stdout, "unset\n");
+}
+
+#[test]
 fn exec_passes_sigterm_to_the_command() {
     let world = world();
     let mut connection = Connection::start(&world, &["--exec", "--", "/bin/sh", "-c", "echo runs; exec /bin/sleep 60"]);
