@@ -144,7 +144,7 @@ fn problems(world: &World) {
     world.namespace.until("no pod exists", BOOT, |namespace| namespace.pods().is_empty());
     task(world, "find out that no broker runs", 1, |world| {
         let found = world.mqctl(&["doctor", NAME]).expect(4);
-        assert!(found.stdout.contains("scaled to 0"), "{}", found.said());
+        assert!(found.stdout.contains("SCALED-TO-ZERO"), "{}", found.said());
     });
     world.namespace.kubectl(&["set", "image", "statefulset/mq", "*=127.0.0.1:1/rabbitmq:4.0.99"]);
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "1"]);

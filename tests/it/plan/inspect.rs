@@ -212,6 +212,7 @@ fn rejects_what_cannot_be_inspected() {
     let world = World::new();
     let run = world.run(&["inspect", "prodmp"]).assert_exit(65);
     assert!(run.stderr.contains("hint: did you mean `prodmq`?"), "{run}");
+    world.profile("second", "format: 1\nnamespace: rabbitmq\n");
     world.run(&["inspect"]).assert_exit(64).assert_unchanged();
     world.profile("prodmq", "format: 1\n");
     world.run(&["inspect", "prodmq"]).assert_exit(65).assert_unchanged();

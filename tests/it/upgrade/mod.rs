@@ -115,7 +115,7 @@ fn reverts_changes_of_other_programs() {
         "cluster/conflicts",
         "error: Apply failed with 1 conflict: conflict with \"kubectl-patch\" using apps/v1: .spec.replicas\n",
     );
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(2).take(5).collect::<Vec<_>>().join("\n"), @"
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout.lines().skip(3).take(5).collect::<Vec<_>>().join("\n"), @"
     1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
     2  changes   reset 1 field         changed outside Helm; the profile's values are restored
                  .spec.replicas  (changed by kubectl-patch)
@@ -358,7 +358,7 @@ fn shows_the_upgrade_path() {
       -> 3.13   first enable all stable feature flags
       -> 4.2   first enable all stable feature flags
       -> 4.3   first enable all stable feature flags and khepri_db
-    for each step, change `image.tag` in the profile, then run: mqctl upgrade prodmq --enable-feature-flags
+    for each step, change `version` or `image.tag` in the profile, then run: mqctl upgrade prodmq --enable-feature-flags
     ");
     let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).assert_exit(0).json();
     assert_eq!(json["path"], json!(["3.11", "3.12", "3.13", "4.0"]));
