@@ -42,6 +42,6 @@ pub fn main() -> std::process::ExitCode {
 
 fn run(cli: &cli::Cli) -> ExitCode {
     let result = context::Context::new(&cli.globals)
-        .and_then(|cx| commands::run(&cli.command, &cx).map_err(|error| cx.advise(error)));
+        .and_then(|context| commands::run(&cli.command, &context).map_err(|error| context.advise(error)));
     result.unwrap_or_else(|error| output::print_error(&error))
 }

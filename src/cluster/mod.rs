@@ -352,11 +352,11 @@ impl ClusterState {
 }
 
 fn read_secret(object: &SecretObject) -> SecretStore {
-    let mut vault = SecretStore::default();
+    let mut secrets = SecretStore::default();
     for name in SecretKind::BOTH.into_iter().flat_map(|name| [name, name.next()]) {
         if let Some(secret) = object.decode(name.secret_key()) {
-            vault.insert(name, secret);
+            secrets.insert(name, secret);
         }
     }
-    vault
+    secrets
 }

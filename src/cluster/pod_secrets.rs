@@ -10,18 +10,18 @@ use crate::tools::secret::{self, Secret, SecretKind, SecretStore};
 /// else under one of the usual keys of charts. The name is that of the first Secret that contains one of them.
 pub(crate) fn find_credentials(template: &PodSpec, secrets: &[Value]) -> Option<(String, SecretStore)> {
     let mut found = None;
-    let mut vault = SecretStore::default();
+    let mut credentials = SecretStore::default();
     for object in secrets {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         for what in SecretKind::BOTH {
             let secret = secret_in(object, what, key_of_variable(template, name, what));
-            if let Some(secret) = secret.filter(|_| vault.get(what).is_none()) {
-                vault.insert(what, secret);
+            if let Some(secret) = secret.filter(|_| credentials.get(what).is_none()) {
+                credentials.insert(what, secret);
                 found.get_or_insert_with(|| name.to_owned());
             }
         }
     }
-    Some((found?, vault))
+    Some((found?, credentials))
 }
 
 fn secret_in(object: &Value, what: SecretKind, key: Option<&str>) -> Option<Secret> {
@@ -75,17 +75,17 @@ mod tests {
     #[test]
     fn finds_cookie_and_password_by_variable_or_usual_key() {
         let secret = |data: Value| json!({"metadata": {"name": "mq"}, "data": data});
-        let text = |vault: &SecretStore, name| vault.get(name).map(|secret| secret.reveal().to_owned());
+        let text = |credentials: &SecretStore, name| credentials.get(name).map(|secret| secret.reveal().to_owned());
         let by_variable = json!({"word": "cA==", "rabbitmq-password": "b3RoZXI=", "rabbitmq-erlang-cookie": "Yw=="});
-        let (name, vault) = find_credentials(&template(), &[secret(by_variable)]).unwrap();
+        let (name, credentials) = find_credentials(&template(), &[secret(by_variable)]).unwrap();
         assert_eq!(
-            (name.as_str(), text(&vault, SecretKind::Password), text(&vault, SecretKind::ErlangCookie)),
+            (name.as_str(), text(&credentials, SecretKind::Password), text(&credentials, SecretKind::ErlangCookie)),
             ("mq", Some("p".into()), Some("c".into()))
         );
         let usual = json!({"password": "cA==", "erlang-cookie": "Yw=="});
-        let (_, vault) = find_credentials(&PodSpec::default(), &[secret(usual)]).unwrap();
+        let (_, credentials) = find_credentials(&PodSpec::default(), &[secret(usual)]).unwrap();
         assert_eq!(
-            (text(&vault, SecretKind::Password), text(&vault, SecretKind::ErlangCookie)),
+            (text(&credentials, SecretKind::Password), text(&credentials, SecretKind::ErlangCookie)),
             (Some("p".into()), Some("c".into()))
         );
         assert!(find_credentials(&template(), &[secret(json!({"tls.key": "Yw=="}))]).is_none());

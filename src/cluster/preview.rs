@@ -47,10 +47,10 @@ pub(crate) fn preview(
     live: Option<&StatefulSet>,
     render: (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
-    vault: &SecretStore,
+    secrets: &SecretStore,
 ) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
     let has_secrets = render.0.stdin.0.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
-    let (mut changes, next_manifest, broker_replies) = compare(tools, target, render, brokers, vault)?;
+    let (mut changes, next_manifest, broker_replies) = compare(tools, target, render, brokers, secrets)?;
     let rendered = yaml::parse_documents(&next_manifest);
     let is_live =
         |object: &&Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == target.stateful_set;
@@ -62,8 +62,8 @@ pub(crate) fn preview(
     }
     // A manifest with secrets is returned only in a redacted form, and the API server does not check it.
     if has_secrets {
-        changes.redact(&|text| vault.redact(text) != text);
-        let rendered = yaml::parse_documents(&vault.redact(&next_manifest));
+        changes.redact(&|text| secrets.redact(text) != text);
+        let rendered = yaml::parse_documents(&secrets.redact(&next_manifest));
         return Ok((UpgradePreview { changes, rendered, ..UpgradePreview::default() }, broker_replies));
     }
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
@@ -81,14 +81,14 @@ pub(crate) fn compare(
     target: &Target,
     (render, may_generate): (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
-    vault: &SecretStore,
+    secrets: &SecretStore,
 ) -> Result<(ManifestDiff, String, Vec<CommandOutput>)> {
     let mut calls: Vec<CommandSpec> = [helm::manifest(target), render].into_iter().chain(brokers).collect();
-    let mut replies = tools.run_all(&calls, vault).into_iter().collect::<Result<Vec<_>>>()?;
+    let mut replies = tools.run_all(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
     let broker_replies = replies.split_off(2);
     if helm::needs_server_lookup(&replies[1]) {
         calls[1] = helm::with_server_lookup(calls[1].clone());
-        replies[1] = tools.run(&calls[1], vault)?;
+        replies[1] = tools.run(&calls[1], secrets)?;
     }
     let next_manifest = helm::read_rendered(&replies[1])?;
     // A release without a manifest counts as empty. Any other error ends the preview, because the unread manifest could
@@ -98,7 +98,7 @@ pub(crate) fn compare(
     let mut changes = ManifestDiff::between(deployed, &next_manifest);
     if !changes.objects.is_empty() && may_generate {
         // Values that differ in a second rendering are generated. They alone are no reason to upgrade.
-        let again = helm::read_rendered(&tools.run(&calls[1], vault)?)?;
+        let again = helm::read_rendered(&tools.run(&calls[1], secrets)?)?;
         let others = ManifestDiff::without_generated(deployed, &next_manifest, &again);
         if others.objects.is_empty() {
             changes = others;

@@ -90,7 +90,7 @@ fn explains_why_a_namespace_is_still_terminating() {
 #[test]
 fn reads_credentials_from_the_keys_of_a_secret() {
     let secret = json!({"data": {"erlang-cookie": "Y29va2ll", "password": "cGFzcw==", "username": "dXNlcg=="}});
-    let vault = read_secret(&objects::read(&secret).unwrap());
-    assert_eq!(vault.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
-    assert_eq!(vault.get(SecretKind::Password).unwrap().reveal(), "pass");
+    let secrets = read_secret(&objects::read(&secret).unwrap());
+    assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
+    assert_eq!(secrets.get(SecretKind::Password).unwrap().reveal(), "pass");
 }

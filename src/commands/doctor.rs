@@ -27,7 +27,7 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, .. } = &release;
     context.require_tools()?;
     let found = credentials::to_compare(context, &release)?;
-    let input = DoctorInput { release: &release, vault: &found.vault };
+    let input = DoctorInput { release: &release, secrets: &found.secrets };
     let strict = args.fail_on == FailOn::Warning;
     let filter = CodeFilter { only: args.only.clone(), suppress: args.suppress.clone(), strict };
     let is_healthy = |snapshot: &Snapshot| Page::new(target, snapshot, &filter).verdict() == Verdict::Healthy;

@@ -292,7 +292,7 @@ fn make_plan(
 
 /// Reads the Helm release, which matters only if the recovery uses the chart's value for a force boot. Returns the
 /// Secrets that the next revision would delete although pods refer to them.
-fn fetch_release(context: &Context, outage: &mut Outage, vault: &SecretStore) -> Result<Vec<String>> {
+fn fetch_release(context: &Context, outage: &mut Outage, secrets: &SecretStore) -> Result<Vec<String>> {
     context.tools.require_installed(&Program::Helm)?;
     outage.state.release =
         helm::read_list(&context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?)?;
@@ -301,7 +301,7 @@ fn fetch_release(context: &Context, outage: &mut Outage, vault: &SecretStore) ->
     pending_release::require_no_running_helm(release, state, context.now())?;
     let Some(values) = profile.force_boot_values(state.pods.len(), false) else { return Ok(Vec::new()) };
     let render = helm::dry_run(target, &profile.chart_source(&context.cache()?), profile.values_for_stdin(&values));
-    let (changes, ..) = preview::compare(&context.tools, target, (render, false), Vec::new(), vault)?;
+    let (changes, ..) = preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
     Ok(replaced_secrets::deleted_while_in_use(&changes.objects, state))
 }
 
@@ -330,14 +330,14 @@ pub(super) fn carry_out(
     let mut found = credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?;
     let by_chart =
         chosen.via == ForceBootMethod::Chart || outage.recovery_in_progress().is_some_and(|noted| noted.by_chart);
-    let outgoing = if by_chart { fetch_release(context, outage, &found.vault)? } else { Vec::new() };
+    let outgoing = if by_chart { fetch_release(context, outage, &found.secrets)? } else { Vec::new() };
     let mut plan = make_plan(context, outage, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;
     let keep = outage.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
         plan.steps.splice(0..0, keep.steps);
     }
-    let outcome = context.run_plan(&plan, &mut found.vault)?;
+    let outcome = context.run_plan(&plan, &mut found.secrets)?;
     note_tried(context, outage, chosen, outcome);
     if !matches!(outcome, ExitCode::Success | ExitCode::PartialFailure) && !context.globals.dry_run {
         let hint = format!("to finish the recovery: mqctl recover {}", outage.release.profile.name);

@@ -21,5 +21,5 @@ pub(crate) fn run(args: &Start, context: &Context) -> Result<ExitCode> {
     let plan = stop::start(&StopInput { release: &release, state: &state, timeout })?;
     require_permissions_for(plan.calls(), &state, target)?;
     let mut found = credentials::check_against_cluster(local, profile, &mut state)?;
-    context.run_plan(&plan, &mut found.vault)
+    context.run_plan(&plan, &mut found.secrets)
 }

@@ -86,11 +86,11 @@ pub(crate) fn decide(input: &AdoptionInput<'_>, mut checked: CheckResult) -> Res
 }
 
 fn secret_from<'a>(checked: &'a CheckResult, holder: &Holder, name: SecretKind) -> Option<&'a Secret> {
-    checked.candidates.iter().find(|candidate| candidate.holder == *holder)?.vault.get(name)
+    checked.candidates.iter().find(|candidate| candidate.holder == *holder)?.secrets.get(name)
 }
 
 fn first_with(checked: &CheckResult, name: SecretKind) -> Option<usize> {
-    checked.candidates.iter().position(|candidate| candidate.vault.get(name).is_some())
+    checked.candidates.iter().position(|candidate| candidate.secrets.get(name).is_some())
 }
 
 /// Returns the index of the candidate with the right cookie. Returns nothing if no cookie was found and a new one can
@@ -207,7 +207,7 @@ fn compare(
         booted: checked.booted,
     };
     for (name, index) in [(SecretKind::ErlangCookie, cookie), (SecretKind::Password, password)] {
-        let right = index.and_then(|n| checked.candidates[n].vault.get(name)).map(Secret::fingerprint);
+        let right = index.and_then(|n| checked.candidates[n].secrets.get(name)).map(Secret::fingerprint);
         let in_cluster = secret_from(checked, &Holder::Cluster, name).map(Secret::fingerprint);
         let local = secret_from(checked, &Holder::Local, name).map(Secret::fingerprint);
         if right.is_none() || in_cluster != right {
@@ -234,16 +234,16 @@ fn compare(
 /// Returns the secrets to adopt. If the password will be replaced, these are the old and the new password from mqctl's
 /// Secret, if it has them.
 fn take_secrets(checked: &mut CheckResult, cookie: Option<usize>, password: Option<usize>) -> SecretStore {
-    let mut vault = SecretStore::default();
+    let mut secrets = SecretStore::default();
     let from_secret = checked.candidates.iter().position(|candidate| candidate.holder == Holder::Cluster);
     for (name, index) in [
         (SecretKind::ErlangCookie, cookie),
         (SecretKind::Password, password.or(from_secret)),
         (SecretKind::NextPassword, from_secret),
     ] {
-        if let Some(secret) = index.and_then(|n| checked.candidates[n].vault.remove(name)) {
-            vault.insert(name, secret);
+        if let Some(secret) = index.and_then(|n| checked.candidates[n].secrets.remove(name)) {
+            secrets.insert(name, secret);
         }
     }
-    vault
+    secrets
 }

@@ -54,7 +54,7 @@ impl AdviceInput<'_> {
 
     fn cookie_hints(&self, failure: Failure) -> Failure {
         let name = &self.profile.name;
-        let own = self.found.vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+        let own = self.found.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
         let (mut has_same, mut other) = (false, None);
         for (pod, answer) in &self.answers {
             let cookie = answer.cookie.as_deref().and_then(Fingerprint::from_hex);

@@ -29,7 +29,7 @@ pub enum Holder {
 /// The secrets from one place, which may be right or wrong.
 pub(crate) struct Candidate {
     pub(crate) holder: Holder,
-    pub(crate) vault: SecretStore,
+    pub(crate) secrets: SecretStore,
 }
 
 /// The candidates, and which of them have the right secrets. `cookie` and `password` are indexes of `candidates`.
@@ -47,17 +47,17 @@ pub(crate) struct CheckResult {
 /// The name of a pod, and what its broker answered, or why it did not answer.
 pub(crate) type BrokerAnswer = (String, Result<BrokerStatus, String>);
 
-/// Asks the brokers in these pods for their status, and whether they accept the password in `vault`.
+/// Asks the brokers in these pods for their status, and whether they accept the password in `secrets`.
 pub(crate) fn ask<'a>(
     context: &Context,
     target: &Target,
     user: &str,
     pods: impl Iterator<Item = &'a str>,
-    vault: &SecretStore,
+    secrets: &SecretStore,
 ) -> Result<Vec<BrokerAnswer>> {
     let pods: Vec<&str> = pods.collect();
-    let calls = rabbitmq::status_commands(target, pods.iter().copied(), user, vault);
-    let replies = context.tools.run_all(&calls, vault);
+    let calls = rabbitmq::status_commands(target, pods.iter().copied(), user, secrets);
+    let replies = context.tools.run_all(&calls, secrets);
     pods.into_iter().zip(replies).map(|(pod, reply)| Ok((pod.to_owned(), rabbitmq::read(&reply?)))).collect()
 }
 
@@ -153,11 +153,11 @@ impl Brokers<'_> {
     /// Records which candidates have the right secrets. Candidates before the index `from` are skipped.
     fn check(&self, checked: &mut CheckResult, cookie: Option<&Fingerprint>, from: usize) -> Result<()> {
         for (n, candidate) in checked.candidates.iter().enumerate().skip(from) {
-            let own_cookie = candidate.vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+            let own_cookie = candidate.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
             if checked.cookie.is_none() && cookie.is_some() && own_cookie.as_ref() == cookie {
                 checked.cookie = Some(n);
             }
-            if checked.password.is_none() && self.accept_password(&candidate.vault)? {
+            if checked.password.is_none() && self.accept_password(&candidate.secrets)? {
                 checked.password = Some(n);
             }
         }
@@ -166,9 +166,9 @@ impl Brokers<'_> {
 
     /// Returns whether a broker accepts this password. One broker is enough, because all brokers of a cluster have the
     /// same users.
-    fn accept_password(&self, vault: &SecretStore) -> Result<bool> {
-        let (Some(pod), Some(_)) = (self.booted(), vault.get(SecretKind::Password)) else { return Ok(false) };
-        let answers = ask(self.context, self.target, self.user, [pod].into_iter(), vault)?;
+    fn accept_password(&self, secrets: &SecretStore) -> Result<bool> {
+        let (Some(pod), Some(_)) = (self.booted(), secrets.get(SecretKind::Password)) else { return Ok(false) };
+        let answers = ask(self.context, self.target, self.user, [pod].into_iter(), secrets)?;
         Ok(answers.into_iter().any(|(_, answer)| answer.is_ok_and(|answer| answer.login == Some(true))))
     }
 
@@ -177,8 +177,8 @@ impl Brokers<'_> {
         let calls: Vec<_> = self.answers.iter().map(|(pod, _)| rabbitmq::read_secrets(self.target, pod)).collect();
         let mut candidates = Vec::new();
         for ((pod, _), reply) in self.answers.iter().zip(self.context.tools.run_all(&calls, &SecretStore::default())) {
-            if let Some(vault) = login::from_broker_output(&reply?) {
-                candidates.push(Candidate { holder: Holder::Broker(pod.clone()), vault });
+            if let Some(secrets) = login::from_broker_output(&reply?) {
+                candidates.push(Candidate { holder: Holder::Broker(pod.clone()), secrets });
             }
         }
         Ok(candidates)

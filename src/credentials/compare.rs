@@ -38,8 +38,8 @@ impl fmt::Display for PasswordView {
 }
 
 impl CredentialView {
-    fn new(who: String, vault: &SecretStore) -> Self {
-        let fingerprint = |name| vault.get(name).map(Secret::fingerprint);
+    fn new(who: String, secrets: &SecretStore) -> Self {
+        let fingerprint = |name| secrets.get(name).map(Secret::fingerprint);
         let password = fingerprint(SecretKind::Password).map_or(PasswordView::Unknown, PasswordView::Is);
         Self { who, cookie: fingerprint(SecretKind::ErlangCookie), password }
     }
@@ -60,7 +60,7 @@ impl CredentialView {
 pub fn local(found: &ResolvedCredentials, profile: &Profile) -> CredentialView {
     let from_file = found.origins.iter().any(|(_, origin)| *origin == CredentialOrigin::File);
     let who = if from_file { found.file_name() } else { format!("{}.yaml", profile.name) };
-    let mut view = CredentialView::new(who, &found.vault);
+    let mut view = CredentialView::new(who, &found.secrets);
     // If the chart leaves the cookie to the brokers, theirs does not have to match.
     if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
         view.cookie = None;

@@ -44,7 +44,7 @@ pub enum CredentialOrigin {
 /// The secrets that were found, and where each one comes from.
 #[derive(Debug)]
 pub struct ResolvedCredentials {
-    pub vault: SecretStore,
+    pub secrets: SecretStore,
     pub origins: Vec<(SecretKind, CredentialOrigin)>,
     pub file: PathBuf,
     /// Whether mqctl's Secret contains both secrets already, with the same values.
@@ -62,15 +62,15 @@ impl ResolvedCredentials {
     }
 
     pub(crate) fn insert(&mut self, name: SecretKind, secret: Secret, origin: CredentialOrigin) {
-        self.vault.insert(name, secret);
+        self.secrets.insert(name, secret);
         self.origins.push((name, origin));
     }
 
     /// Adds the secrets that are still missing.
-    fn add_missing(&mut self, mut vault: SecretStore, origin: &CredentialOrigin) {
+    fn add_missing(&mut self, mut secrets: SecretStore, origin: &CredentialOrigin) {
         for name in SecretKind::BOTH {
-            if self.vault.get(name).is_none()
-                && let Some(secret) = vault.remove(name)
+            if self.secrets.get(name).is_none()
+                && let Some(secret) = secrets.remove(name)
             {
                 self.insert(name, secret, origin.clone());
             }
@@ -79,7 +79,7 @@ impl ResolvedCredentials {
 
     /// Returns the secrets that are so short that they can be guessed.
     pub fn short(&self) -> Vec<SecretKind> {
-        SecretKind::BOTH.into_iter().filter(|&name| self.vault.get(name).is_some_and(Secret::is_short)).collect()
+        SecretKind::BOTH.into_iter().filter(|&name| self.secrets.get(name).is_some_and(Secret::is_short)).collect()
     }
 
     /// Returns the secrets that were not found, so that mqctl has to generate them.
@@ -131,7 +131,7 @@ pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCred
 /// As `local`.
 pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<ResolvedCredentials> {
     let mut found = local_to_compare(context, &release.profile)?;
-    if found.vault.get(SecretKind::Password).is_none() && release.profile.credentials.password.is_none() {
+    if found.secrets.get(SecretKind::Password).is_none() && release.profile.credentials.password.is_none() {
         // An unreadable cluster is no error here, because the page reports it.
         let secret = secret_in_cluster(&context.tools, &release.target, &release.names.secret).ok().flatten();
         found.add_missing(secret.unwrap_or_default(), &CredentialOrigin::Cluster);
@@ -168,7 +168,8 @@ fn resolve_all(
     wanted: &[SecretKind],
 ) -> Result<ResolvedCredentials> {
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let mut found = ResolvedCredentials { vault: SecretStore::default(), origins: Vec::new(), file, in_cluster: false };
+    let mut found =
+        ResolvedCredentials { secrets: SecretStore::default(), origins: Vec::new(), file, in_cluster: false };
     for &name in wanted {
         if let Some(source) = source_of(profile, name) {
             let secret = resolve(context, profile, name, source)?;
@@ -195,7 +196,7 @@ pub(crate) fn check_against_cluster(
         require_same_secrets(&found, &secret, profile)?;
         // The brokers do not have this password yet. They get it after they have booted.
         if let Some(next) = secret.remove(SecretKind::NextPassword) {
-            found.vault.insert(SecretKind::NextPassword, next);
+            found.secrets.insert(SecretKind::NextPassword, next);
         }
         found.in_cluster = SecretKind::BOTH.into_iter().all(|name| secret.get(name).is_some());
         found.add_missing(secret, &CredentialOrigin::Cluster);

@@ -21,7 +21,7 @@ pub enum NewSecretSource {
     NotYetApplied,
 }
 
-/// Fills the vault with both secrets from the cluster, and with the new secret unless it has to be generated.
+/// Fills the store with both secrets from the cluster, and with the new secret unless it has to be generated.
 ///
 /// # Errors
 /// A rotation of the other secret was interrupted, or the profile's source has no new secret.
@@ -42,20 +42,20 @@ pub(crate) fn prepare(
     };
     let new = match next {
         NewSecretSource::Generated => None,
-        NewSecretSource::Profile => found.vault.remove(kind),
+        NewSecretSource::Profile => found.secrets.remove(kind),
         NewSecretSource::Resumed | NewSecretSource::NotYetApplied => cluster.remove(kind.next()),
     };
     if let Some(secret) = new {
-        found.vault.insert(kind.next(), secret);
+        found.secrets.insert(kind.next(), secret);
     }
     for name in SecretKind::BOTH {
         if let Some(secret) = cluster.remove(name) {
-            found.vault.insert(name, secret);
+            found.secrets.insert(name, secret);
         }
     }
     if next == NewSecretSource::NotYetApplied {
         // No broker has to be asked with the old password any more, so that the new one replaces it at once.
-        drop(found.vault.remove(kind));
+        drop(found.secrets.remove(kind));
     }
     Ok(next)
 }
@@ -64,7 +64,7 @@ fn source(found: &ResolvedCredentials, cluster: &SecretStore, kind: SecretKind) 
     if cluster.get(kind.next()).is_some() {
         return Ok(NewSecretSource::Resumed);
     }
-    if let (Some(ours), Some(theirs)) = (found.vault.get(kind), cluster.get(kind))
+    if let (Some(ours), Some(theirs)) = (found.secrets.get(kind), cluster.get(kind))
         && ours.fingerprint() != theirs.fingerprint()
     {
         return Ok(NewSecretSource::Profile);

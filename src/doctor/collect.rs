@@ -23,7 +23,7 @@ use crate::tools::{helm, kubectl};
 pub(crate) struct DoctorInput<'a> {
     pub(crate) release: &'a Release,
     /// The secrets from the profile's sources; without a secrets file, those of the Secret in the cluster.
-    pub(crate) vault: &'a SecretStore,
+    pub(crate) secrets: &'a SecretStore,
 }
 
 /// Reads the release once. Starts three child processes and one for each pod, all in parallel, because the names of the
@@ -37,7 +37,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let Release { target, names, .. } = release;
     let query = StateQuery::new(release, &[]);
     let calls = first_calls(context, input, &query);
-    let replies = context.tools.run_all(&calls, input.vault).into_iter().collect::<Result<Vec<CommandOutput>>>()?;
+    let replies = context.tools.run_all(&calls, input.secrets).into_iter().collect::<Result<Vec<CommandOutput>>>()?;
     context.stop_if_interrupted()?;
     let [helm, get, logs, probes @ ..] = &replies[..] else { anyhow::bail!("an answer is missing") };
     let (mut state, mut failed) = query.read_objects(get, probes)?;
@@ -57,13 +57,13 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         objects.splice(0..0, kubectl::items(&set));
     }
     let masked = |text: &str| {
-        let secrets = [Some(input.vault), state.secret.as_ref()].into_iter().flatten();
-        secrets.fold(text.to_owned(), |text, vault| vault.redact(&text))
+        let secrets = [Some(input.secrets), state.secret.as_ref()].into_iter().flatten();
+        secrets.fold(text.to_owned(), |text, secrets| secrets.redact(&text))
     };
     long_log::fetch_complete(context, target, &unready(&state), &masked, &mut outputs.logs)?;
     outputs.logs = outputs.logs.each_ref().map(|log| masked(&character_codes::as_text(log)));
     let answers = SnapshotInput { state, objects, outputs, now: Timestamp(context.now().as_second()) };
-    Ok(Snapshot { target: target.clone(), ..Snapshot::new(answers, &input.release.profile, names, input.vault) })
+    Ok(Snapshot { target: target.clone(), ..Snapshot::new(answers, &input.release.profile, names, input.secrets) })
 }
 
 /// Returns the call that reads the Helm records of an external chart. They contain what `helm list` prints, and also
@@ -98,9 +98,9 @@ fn read_release(
 }
 
 fn first_calls(context: &Context, input: &DoctorInput<'_>, query: &StateQuery<'_>) -> Vec<CommandSpec> {
-    let DoctorInput { release, vault } = *input;
+    let DoctorInput { release, secrets } = *input;
     let Release { profile, target, names } = release;
-    let with_login = vault.get(SecretKind::Password).is_some();
+    let with_login = secrets.get(SecretKind::Password).is_some();
     let script = |pod: &String| doctor_script(pod, names, &profile.credentials.username, with_login);
     let probe = |pod: &String| kubectl::exec_script(target, pod, &names.container, script(pod));
     let helm = records_call(context, input).unwrap_or_else(|| helm::list(target));

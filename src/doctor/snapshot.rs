@@ -354,7 +354,7 @@ fn object(objects: &[Value], kind: &str, name: &str) -> Value {
 /// another password, that one may be right. Otherwise the user needs a new password. If the profile names a source for
 /// it, or the chart takes it as a value, `mqctl plan` shows what to change first.
 fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> String {
-    let of = |vault: &SecretStore| vault.get(SecretKind::Password).map(Secret::fingerprint);
+    let of = |secrets: &SecretStore| secrets.get(SecretKind::Password).map(Secret::fingerprint);
     let (ours, theirs) = (of(local), cluster.secret.as_ref().and_then(of));
     let name = &profile.name;
     if ours.is_some() && theirs.is_some() && ours != theirs {
@@ -370,7 +370,7 @@ fn cookies(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Ve
     if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
         return Vec::new();
     }
-    let of = |vault: &SecretStore| vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+    let of = |secrets: &SecretStore| secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
     let secret = cluster.secret.as_ref().and_then(of).map(|fingerprint| ("mqctl's Secret", fingerprint));
     secret.into_iter().chain(of(local).map(|fingerprint| ("the profile", fingerprint))).collect()
 }

@@ -20,7 +20,7 @@ impl Context {
     /// Executes a plan: prints it, asks for confirmation, runs the steps and prints the report. With `--dry-run` or
     /// without steps, only prints the plan. Commands call this instead of handling `--dry-run`, confirmation and output
     /// themselves.
-    pub(crate) fn run_plan(&self, plan: &Plan, vault: &mut SecretStore) -> Result<ExitCode> {
+    pub(crate) fn run_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
         if self.globals.dry_run || plan.steps.is_empty() {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
             if !self.globals.dry_run {
@@ -34,13 +34,13 @@ impl Context {
         }
         self.show(plan);
         require_consent(self, plan)?;
-        let report = self.execute(plan, vault)?;
+        let report = self.execute(plan, secrets)?;
         Ok(self.print_report(plan, report))
     }
 
     /// Executes a plan of a command that prints another result, such as the evidence of
     /// `mqctl recover --evidence-only`. Messages about the plan go to stderr, so that stdout contains only that result.
-    pub(crate) fn run_secondary_plan(&self, plan: &Plan, vault: &mut SecretStore) -> Result<ExitCode> {
+    pub(crate) fn run_secondary_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
         if self.globals.dry_run || plan.steps.is_empty() {
             for step in &plan.steps {
                 output::print_status(&format!("skipped because of --dry-run: {}", step.title));
@@ -51,7 +51,7 @@ impl Context {
             self.show(plan);
         }
         require_consent(self, plan)?;
-        let report = self.execute(plan, vault)?;
+        let report = self.execute(plan, secrets)?;
         Ok(self.print_failure(plan, report))
     }
 
@@ -83,7 +83,7 @@ impl Context {
         self.interactivity == Interactivity::Interactive || self.globals.yes || self.globals.confirm.is_some()
     }
 
-    fn execute(&self, plan: &Plan, vault: &mut SecretStore) -> Result<ExecutionReport> {
+    fn execute(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExecutionReport> {
         self.stop_if_interrupted()?;
         run::require_writable(plan)?;
         if let Some(error) = self.known.get().and_then(|known| known.remember().err()) {
@@ -98,7 +98,7 @@ impl Context {
         let run = Execution {
             context: self,
             plan,
-            vault,
+            secrets,
             progress: &progress,
             lock: &lock,
             report: ExecutionReport::default(),

@@ -23,9 +23,9 @@ pub(super) fn create(
     generate: &[SecretKind],
 ) -> Result<()> {
     for &name in generate {
-        run.vault.insert(name, Secret::generate()?);
+        run.secrets.insert(name, Secret::generate()?);
     }
-    if run.lock.create(with_namespace, secret, run.vault)? {
+    if run.lock.create(with_namespace, secret, run.secrets)? {
         return Ok(());
     }
     let existing = observe::secret_in_cluster(&run.context.tools, &run.plan.target, &run.plan.names.secret)?;
@@ -34,9 +34,9 @@ pub(super) fn create(
 
 fn adopt(run: &mut Execution<'_>, mut existing: SecretStore, generated: &[SecretKind]) -> Result<()> {
     for name in SecretKind::BOTH {
-        let own = run.vault.get(name).map(Secret::fingerprint);
+        let own = run.secrets.get(name).map(Secret::fingerprint);
         match existing.remove(name) {
-            Some(secret) if generated.contains(&name) => run.vault.insert(name, secret),
+            Some(secret) if generated.contains(&name) => run.secrets.insert(name, secret),
             Some(secret) if Some(secret.fingerprint()) == own => {}
             _ => {
                 let text = format!(

@@ -207,7 +207,7 @@ impl ExecutionReport {
 pub(crate) struct Execution<'a> {
     pub(crate) context: &'a Context,
     pub(crate) plan: &'a Plan,
-    pub(crate) vault: &'a mut SecretStore,
+    pub(crate) secrets: &'a mut SecretStore,
     pub(crate) progress: &'a Progress,
     pub(crate) lock: &'a ReleaseLease<'a>,
     pub(crate) report: ExecutionReport,
@@ -218,7 +218,7 @@ pub(crate) struct Execution<'a> {
 impl Execution<'_> {
     /// Runs a command, and returns its output even if the command fails.
     pub(crate) fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
-        self.context.tools.run(call, self.vault)
+        self.context.tools.run(call, self.secrets)
     }
 
     /// Runs a command.

@@ -21,12 +21,12 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// A broker still reports a problem or does not answer at the time limit. The exit code depends on the problem.
 pub(crate) fn until_healthy(run: &Execution<'_>, expected: &ExpectedHealth) -> Result<()> {
     let pods = expected.pods.iter().map(String::as_str);
-    let calls = rabbitmq::status_commands(&run.plan.target, pods, &expected.username, run.vault);
+    let calls = rabbitmq::status_commands(&run.plan.target, pods, &expected.username, run.secrets);
     let (mut problem, mut external) = (None, None);
     let is_healthy = wait::poll(run, LIMIT.min(run.plan.timeout), || {
-        let replies = run.context.tools.run_all(&calls, run.vault).into_iter().collect::<Result<Vec<_>>>()?;
+        let replies = run.context.tools.run_all(&calls, run.secrets).into_iter().collect::<Result<Vec<_>>>()?;
         let answers: Vec<_> = replies.iter().map(rabbitmq::read).collect();
-        problem = first_problem(expected, &answers, run.vault);
+        problem = first_problem(expected, &answers, run.secrets);
         external = answers.iter().flatten().find_map(BrokerStatus::external_login);
         // Waiting does not fix a refused login or a wrong Erlang cookie.
         Ok(Some(problem.as_ref().is_none_or(|failure| failure.exit_code == ExitCode::Mismatch)))
@@ -47,10 +47,10 @@ pub(crate) fn until_healthy(run: &Execution<'_>, expected: &ExpectedHealth) -> R
 fn first_problem(
     expected: &ExpectedHealth,
     answers: &[Result<BrokerStatus, String>],
-    vault: &SecretStore,
+    secrets: &SecretStore,
 ) -> Option<Failure> {
     expected.pods.iter().zip(answers).find_map(|(pod, answer)| match answer {
         Err(reason) => Some(timed_out(format!("`{pod}` did not answer: {reason}"))),
-        Ok(answer) => expected.problem(pod, answer, vault),
+        Ok(answer) => expected.problem(pod, answer, secrets),
     })
 }

@@ -102,12 +102,12 @@ impl<'a> ReleaseLease<'a> {
     ///
     /// # Errors
     /// Another mqctl process holds the Lease (exit 75), or kubectl reports another error.
-    pub(crate) fn create(&self, with_namespace: bool, secret: &[StdinPart], vault: &SecretStore) -> Result<bool> {
+    pub(crate) fn create(&self, with_namespace: bool, secret: &[StdinPart], secrets: &SecretStore) -> Result<bool> {
         let target = self.target;
         let object = self.lease().is_none().then(|| self.own_lease().manifest(target, self.name));
         let creates_lease = object.is_some();
         let namespace = with_namespace.then(|| kubectl::namespace(target));
-        let reply = self.context.tools.run(&lease::create_with(target, namespace, object, secret), vault)?;
+        let reply = self.context.tools.run(&lease::create_with(target, namespace, object, secret), secrets)?;
         let created = kubectl::items(&reply);
         let of_kind = |kind: &str| created.iter().find(|object| objects::kind(object) == kind);
         if let Some(object) = of_kind("Lease") {

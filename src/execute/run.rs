@@ -77,24 +77,24 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
     match action {
         Action::WriteSecretsFile { file, generate, write } => {
             for &name in generate {
-                run.vault.insert(name, Secret::generate()?);
+                run.secrets.insert(name, Secret::generate()?);
             }
             // The profile may be in a read-only checkout. The Secret in the cluster contains all credentials.
-            if let Err(error) = secrets_file::write_secrets(file, run.vault, write) {
+            if let Err(error) = secrets_file::write_secrets(file, run.secrets, write) {
                 run.done_message = Some(format!("{error:#}; the credentials are only in the Secret in the cluster"));
             }
         }
         Action::CreateSecret { with_namespace, secret, generate } => {
             create_secret::create(run, *with_namespace, secret, generate)?;
         }
-        Action::Generate(name) => run.vault.insert(*name, Secret::generate()?),
-        Action::UseNextIfUnset(name) => run.vault.use_next_if_unset(*name),
+        Action::Generate(name) => run.secrets.insert(*name, Secret::generate()?),
+        Action::UseNextIfUnset(name) => run.secrets.use_next_if_unset(*name),
         Action::BackUpSecretsFile { file, copy } => secrets_file::back_up(file, copy)?,
-        Action::ReplaceSecrets { file, names } => secrets_file::write_secrets(file, run.vault, names)?,
+        Action::ReplaceSecrets { file, names } => secrets_file::write_secrets(file, run.secrets, names)?,
         Action::ActivateNextSecret { name, file } => {
-            run.vault.activate_next(*name);
+            run.secrets.activate_next(*name);
             if let Some(file) = file {
-                secrets_file::write_secrets(file, run.vault, &[*name])?;
+                secrets_file::write_secrets(file, run.secrets, &[*name])?;
             }
         }
         Action::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,

@@ -36,20 +36,20 @@ pub(super) fn is_proven(change: &ReleaseChange<'_>) -> bool {
     expected.pods.iter().all(|pod| {
         let answer = change.answers().find(|(name, _)| name == pod).and_then(|(_, answer)| answer.as_ref().ok());
         let answer = answer.map(|answer| BrokerStatus { alarms: None, ..answer.clone() });
-        answer.is_some_and(|answer| expected.problem(pod, &answer, &change.credentials.vault).is_none())
+        answer.is_some_and(|answer| expected.problem(pod, &answer, &change.credentials.secrets).is_none())
     })
 }
 
 impl ExpectedHealth {
     /// Returns the first reason why this broker is not healthy.
-    pub(crate) fn problem(&self, pod: &str, answer: &BrokerStatus, vault: &SecretStore) -> Option<Failure> {
+    pub(crate) fn problem(&self, pod: &str, answer: &BrokerStatus, secrets: &SecretStore) -> Option<Failure> {
         let failed = |text: String| Some(Failure::new(ExitCode::Failed, text));
         let (up, size) = (answer.up.as_ref().map_or(0, Vec::len), self.pods.len());
         let cookie = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
         if answer.running != Some(true) {
             return failed(format!("`{pod}` has not booted"));
         }
-        if cookie != vault.get(SecretKind::ErlangCookie).map(Secret::fingerprint) && !self.any_cookie {
+        if cookie != secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint) && !self.any_cookie {
             let text = format!("`{pod}` uses another Erlang cookie");
             return Some(Failure::new(ExitCode::Mismatch, text).code(ErrorCode::CredMismatch));
         }
@@ -84,14 +84,15 @@ mod tests {
     }
 
     fn words(change: impl FnOnce(&mut BrokerStatus)) -> Option<String> {
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::ErlangCookie, Secret::new("cookie-of-a-test").unwrap());
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::ErlangCookie, Secret::new("cookie-of-a-test").unwrap());
         let mut answer = healthy();
-        answer.cookie = Some(vault.get(SecretKind::ErlangCookie).unwrap().fingerprint().long().replace("sha256:", ""));
+        answer.cookie =
+            Some(secrets.get(SecretKind::ErlangCookie).unwrap().fingerprint().long().replace("sha256:", ""));
         change(&mut answer);
         let expected =
             ExpectedHealth { pods: vec!["q-0".into(), "q-1".into()], username: "user".into(), any_cookie: false };
-        expected.problem("q-0", &answer, &vault).map(|f| f.message)
+        expected.problem("q-0", &answer, &secrets).map(|f| f.message)
     }
 
     #[test]

@@ -216,7 +216,7 @@ pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<String> {
 }
 
 fn flaw(change: &ReleaseChange<'_>) -> Option<&'static str> {
-    change.release.profile.password_problem(change.credentials.vault.get(SecretKind::Password)?)
+    change.release.profile.password_problem(change.credentials.secrets.get(SecretKind::Password)?)
 }
 
 /// Refuses a change for which a lint warning predicts wrong credentials, or pods that do not restart although they have
@@ -252,7 +252,7 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
         Err(reason) => Some(format!("`{pod}` did not answer: {reason}")),
         Ok(answer) => {
             let answer = BrokerStatus { login: Some(true), ..answer.clone() };
-            expected.problem(pod, &answer, &change.credentials.vault).map(|failure| failure.message)
+            expected.problem(pod, &answer, &change.credentials.secrets).map(|failure| failure.message)
         }
     })?;
     // If pods cannot run as they are, the change is what repairs them.

@@ -85,7 +85,7 @@ impl ReleaseChange<'_> {
 
     /// Returns whether there is a new password that no broker has yet, because it was stored while none ran.
     pub(crate) fn has_pending_password(&self) -> bool {
-        self.credentials.vault.get(SecretKind::NextPassword).is_some()
+        self.credentials.secrets.get(SecretKind::NextPassword).is_some()
     }
 
     pub(crate) fn preview(&self) -> Option<&UpgradePreview> {

@@ -43,7 +43,7 @@ fn another_file_gives_way(world: &World, before: &Credentials) {
     let text = std::fs::read_to_string(&file).expect("the secrets file");
     let other = text.replace(before.password(), "another-password");
     std::fs::write(&file, &other).expect("the same file");
-    world.mqctl(&INSTALL).expect(78).says(&["mqctl credentials adopt mq", "nothing was changed"]);
+    world.mqctl(&INSTALL).expect(78).assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
     adopt(world, &ADOPT, before);
     assert_settled(world);
     assert_eq!(&world.credentials().agree(), before);
@@ -100,7 +100,7 @@ fn lose_both(world: &World) {
 #[track_caller]
 fn assert_refused(world: &World, args: &[&str]) {
     let pods = world.namespace.pods();
-    world.mqctl(args).expect(78).says(&["mqctl credentials adopt mq", "nothing was changed"]);
+    world.mqctl(args).expect(78).assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
     assert!(!world.secrets_file().exists(), "the secrets file was written");
     assert!(world.namespace.object("secret", "mq-mqctl-credentials").is_null(), "the Secret was written");
     assert_eq!(world.namespace.pods(), pods, "a pod was touched");

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::environment::{Helm, KHEPRI};
 use crate::processes::{Seen, Watcher};
 use crate::runner::Test;
-use crate::running::{Ran, Running, becomes};
+use crate::running::{RunResult, Running, becomes};
 use crate::world::{NAME, World};
 
 const COOKIE: &str = "CanaryCookieQ7xW2mZp4Kt9";
@@ -66,7 +66,11 @@ fn canary(helm: Helm, tag: &str) {
         watched(&world, &["status", NAME, "-o", "json", "-vv"]),
         watched(&world, &["credentials", "show", NAME, "-o", "json", "-vv"]),
     ];
-    assert!(answers.iter().all(|a| a.code == Some(0)), "{}", answers.iter().map(Ran::said).collect::<String>());
+    assert!(
+        answers.iter().all(|a| a.code == Some(0)),
+        "{}",
+        answers.iter().map(RunResult::summary).collect::<String>()
+    );
     the_secret_object_holds_both(&world);
     helm_keeps_none(&world);
     the_cluster_shows_none(&world);
@@ -82,7 +86,7 @@ fn write_secrets_file(world: &World) {
 }
 
 /// Runs mqctl, and checks that arguments, environment and output of all its processes contain no secret.
-fn watched(world: &World, args: &[&str]) -> Ran {
+fn watched(world: &World, args: &[&str]) -> RunResult {
     let run = world.start(args);
     let watcher = Watcher::of(run.group(), &needles());
     let ran = run.wait(Duration::from_secs(420));

@@ -50,9 +50,9 @@ fn no_place(world: &mut World) {
     let host = "kubernetes.io/hostname";
     let apart = json!({"topologyKey": host, "labelSelector": {"matchLabels": {"app.kubernetes.io/instance": NAME}}});
     let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": [apart]});
-    world.wish("/values/affinity", json!({"podAntiAffinity": required}));
-    world.wish("/values/nodeSelector", json!({&label: "yes"}));
-    install_in_vain(world, "30s").says(&["cannot be scheduled: "]);
+    world.set_field("/values/affinity", json!({"podAntiAffinity": required}));
+    world.set_field("/values/nodeSelector", json!({&label: "yes"}));
+    install_in_vain(world, "30s").assert_stderr(&["cannot be scheduled: "]);
     assert_cause(world, "UNSCHEDULABLE");
     let found = world.mqctl(&DOCTOR).expect(4).json();
     let placeless = |pod: &&Value| pod.pointer("/spec/nodeName").is_none();
@@ -147,7 +147,7 @@ fn began_anew(world: &World) {
     assert_eq!(told, subjects.iter().collect::<Vec<_>>(), "{found:#}");
     let cause = found["findings"][0]["message"].as_str().unwrap_or_default();
     assert!(cause.contains("brokers that started as an empty cluster"), "{found:#}");
-    world.mqctl(&AUTO).expect(64).says(&["this deletes data"]);
+    world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"]);
     world.mqctl(&CONFIRMED).expect(0);
     assert_members_of_the_quorum_queue(world);
     assert_back(world, &password);

@@ -97,12 +97,12 @@ impl Namespace {
     pub(crate) fn until(&self, what: &str, limit: Duration, mut condition: impl FnMut(&Self) -> bool) -> Duration {
         let begun = Instant::now();
         let came = polled(limit, PAUSE, &mut || condition(self));
-        assert!(came, "not within {} s: {what}\n{}", limit.as_secs(), self.picture());
+        assert!(came, "not within {} s: {what}\n{}", limit.as_secs(), self.describe());
         begun.elapsed()
     }
 
     /// Describes the cluster for a failed test.
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         let get = |args: &[&str]| self.command(args).output().map(|o| o.stdout).unwrap_or_default();
         let pods = get(&["get", "pods,statefulsets,persistentvolumeclaims", "--output", "wide"]);
         String::from_utf8_lossy(&pods).into_owned()
@@ -112,7 +112,7 @@ impl Namespace {
 impl Drop for Namespace {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("--- {} when the test failed\n{}", self.0, self.picture());
+            println!("--- {} when the test failed\n{}", self.0, self.describe());
         }
         let quietly = |args: &[&str]| self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
         // First the namespace, so that no controller makes new pods; then the pods without their long grace.

@@ -62,7 +62,7 @@ fn life(world: &mut World, family: Family) {
     let policy = if family.line().is_some() { "OrderedReady" } else { "Parallel" };
     assert_eq!(set["spec"]["podManagementPolicy"], policy, "{set:#}");
     let again = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    assert!(again.stdout.contains("nothing to change"), "{}", again.said());
+    assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
     upgraded(world, family);
 
     let second = rotated(world, family, &first);
@@ -84,7 +84,7 @@ fn upgraded(world: &mut World, family: Family) {
         Some(list) => list.push(json!({"name": "ROUND", "value": "2"})),
         None => variables["ROUND"] = json!("2"),
     }
-    world.wish(pointer, variables);
+    world.set_field(pointer, variables);
     world.mqctl(&["upgrade", NAME, "--yes", "-v"]).expect(0);
     assert_all_anew(&before, &world.namespace.pods());
     world.assert_healthy();
@@ -110,7 +110,7 @@ pub(crate) fn rotated(world: &World, family: Family, old: &str) -> String {
         Pods::Restart => {
             assert_all_anew(&before, &after);
             assert!(after.iter().all(|(_, _, restarts)| *restarts == 0), "no probe killed a container: {after:?}");
-            assert!(said.everything().contains("because their probes log in"), "{}", said.said());
+            assert!(said.everything().contains("because their probes log in"), "{}", said.summary());
         }
         Pods::Stay => assert_eq!(after, before, "no pod was changed"),
     }
@@ -140,7 +140,10 @@ fn settled(world: &World) {
 
 fn new_cookie(world: &World, family: Family) {
     if family == Family::Groundhog2k {
-        world.mqctl(&COOKIE).expect(64).says(&["write the Erlang cookie to a volume only once", "nothing was changed"]);
+        world
+            .mqctl(&COOKIE)
+            .expect(64)
+            .assert_stderr(&["write the Erlang cookie to a volume only once", "nothing was changed"]);
         return;
     }
     let before = world.credentials().agree();
@@ -169,9 +172,9 @@ fn killed(world: &mut World, family: Family, steps: &[&str]) {
     stay_ready(world);
     kill_after(world, &PASSWORD, steps[1]);
     world.delete();
-    world.mqctl(&["install", NAME, "--yes"]).expect(78).says(&["finish it: mqctl credentials rotate mq"]);
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["finish it: mqctl credentials rotate mq"]);
     let told = world.mqctl(&PASSWORD).expect(0);
-    assert!(told.stdout.contains("the brokers get it when they start: mqctl install mq"), "{}", told.said());
+    assert!(told.stdout.contains("the brokers get it when they start: mqctl install mq"), "{}", told.summary());
     world.install();
     settled(world);
     let now = world.credentials().agree().password().to_owned();

@@ -56,7 +56,7 @@ pub(crate) fn sized(
     let name = format!("dialects: {}: {what}", family.word());
     Test::new(name.clone(), move || {
         let mut world = World::new(&name, helm, tag, nodes);
-        family.wish(&mut world);
+        family.set_chart(&mut world);
         body(&mut world, family);
     })
 }
@@ -64,7 +64,7 @@ pub(crate) fn sized(
 /// Tests a chart of no known family that accepts no existing Secret.
 fn by_values(how: &str, helm: Helm) -> Test {
     test(how, helm, Family::Custom, |world, _| {
-        world.wish("/chart", custom_chart(&BY_VALUE));
+        world.set_field("/chart", custom_chart(&BY_VALUE));
         lives_on(world);
     })
 }
@@ -74,8 +74,8 @@ fn lives_on(world: &mut World) {
     let password = with_messages(world);
     world.assert_healthy();
     let again = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    assert!(again.stdout.contains("nothing to change"), "{}", again.said());
-    world.wish("/values/configuration", json!("vm_memory_high_watermark.relative = 0.5"));
+    assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
+    world.set_field("/values/configuration", json!("vm_memory_high_watermark.relative = 0.5"));
     world.mqctl(&["upgrade", NAME, "--yes", "-vv"]).expect(0);
     world.assert_healthy();
     world.delete();
@@ -121,13 +121,13 @@ fn assert_whole(world: &mut World, family: Family, password: &str) {
     assert!(set["metadata"]["annotations"]["mqctl/recovery"].is_null() && spec["ordinals"].is_null(), "{set:#}");
     if let Some((line, pointer, value)) = family.line() {
         let status = world.mqctl(&["status", NAME]).expect(0);
-        assert!(status.stdout.contains("the profile wants OrderedReady"), "{}", status.said());
-        world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).says(&[line]);
-        world.wish(pointer, value);
+        assert!(status.stdout.contains("the profile wants OrderedReady"), "{}", status.summary());
+        world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&[line]);
+        world.set_field(pointer, value);
     }
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     let status = world.mqctl(&["status", NAME]).expect(0);
-    assert!(!status.stdout.contains("OrderedReady"), "{}", status.said());
+    assert!(!status.stdout.contains("OrderedReady"), "{}", status.summary());
     world.assert_healthy();
     world.mqctl(&["doctor", NAME]).expect(0);
 }
@@ -145,8 +145,8 @@ fn deadlock(world: &mut World, family: Family) {
     assert_error(world, "BOOT-MNESIA");
     let ran = world.mqctl(&["recover", NAME, "--strategy", "auto", "--yes", "-v"]).expect(0);
     match family.line() {
-        Some((line, ..)) => assert!(ran.stdout.contains(&format!("    {line}")), "{}", ran.said()),
-        None => assert!(!ran.stdout.contains("    values: "), "{}", ran.said()),
+        Some((line, ..)) => assert!(ran.stdout.contains(&format!("    {line}")), "{}", ran.summary()),
+        None => assert!(!ran.stdout.contains("    values: "), "{}", ran.summary()),
     }
     assert_back(world, family, &password);
 }
@@ -156,7 +156,7 @@ fn refused(world: &mut World, family: Family) {
     world.install();
     let before = world.releases();
     let args = ["force-boot", NAME, "--node", "mq-2", "--via", "chart", "--confirm", NAME];
-    world.mqctl(&args).expect(64).says(&[family.word(), "nothing was changed", "--via live"]);
+    world.mqctl(&args).expect(64).assert_stderr(&[family.word(), "nothing was changed", "--via live"]);
     assert_eq!(world.releases(), before);
     world.assert_healthy();
 }
@@ -191,7 +191,7 @@ fn newest_first(world: &mut World, family: Family) {
     let (password, mut set) = prepared(world);
     set["spec"]["replicas"] = json!(0);
     world.namespace.apply(&[set]);
-    world.mqctl(&NEWEST_FIRST).expect(0).says(&["from ordinal 1 on"]);
+    world.mqctl(&NEWEST_FIRST).expect(0).assert_stderr(&["from ordinal 1 on"]);
     assert_back(world, family, &password);
 }
 
@@ -206,8 +206,8 @@ fn forgotten(world: &mut World, family: Family) {
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-2"]);
     set["spec"]["replicas"] = json!(0);
     world.namespace.apply(&[set]);
-    world.mqctl(&AUTO).expect(64).says(&["this deletes data", "classic queues of mq-2"]);
-    world.mqctl(&CONFIRMED).expect(0).says(&["from ordinal 1 on"]);
+    world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data", "classic queues of mq-2"]);
+    world.mqctl(&CONFIRMED).expect(0).assert_stderr(&["from ordinal 1 on"]);
     assert_members_of_the_quorum_queue(world);
     assert_whole(world, family, &password);
 }

@@ -31,7 +31,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("doctor: unresolved names", MNESIA, 3, names).long(),
         Test::new(FULL, || {
             let mut world = World::new(FULL, Helm::Four, MNESIA, 1);
-            world.wish("/storage", json!({"size": "100Mi", "class": "small"}));
+            world.set_field("/storage", json!({"size": "100Mi", "class": "small"}));
             world.install();
             full(&world);
         })
@@ -99,7 +99,7 @@ fn healthy(world: &World) {
     assert_eq!(found["notes"], json!([]), "every broker was asked: {found:#}");
     let ran = world.mqctl(&["doctor", NAME, "-v"]).expect(0);
     let children = children(&ran.stderr);
-    assert_eq!(children.len(), 6, "{}", ran.said());
+    assert_eq!(children.len(), 6, "{}", ran.summary());
     let slowest = children.iter().copied().fold(0.0, f64::max);
     assert!(ran.took.as_secs_f64() <= slowest * 1.2 + 0.05, "{} s, slowest child {slowest} s", ran.took.as_secs_f64());
 }

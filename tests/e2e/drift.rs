@@ -51,7 +51,7 @@ fn brokers() {
     };
     let definitions = json!({"vhosts": [{"name": "/"}], "policies": [policy("kept"), policy("gone"), policy("other")]});
     std::fs::write(world.work().join("profiles/d.json"), definitions.to_string()).expect("the definitions");
-    world.wish("/definitions", json!("d.json"));
+    world.set_field("/definitions", json!("d.json"));
     world.install();
     assert_told(&world, &[]);
     let user = world.profile["credentials"]["username"].as_str().unwrap_or("user").to_owned();
@@ -66,7 +66,7 @@ fn brokers() {
     assert_eq!(by_plan, ["user", "guest"], "{drift:#?}");
     paste(&world, &drift);
     let upgrade = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    assert!(upgrade.stderr.contains("definitions imported"), "{}", upgrade.said());
+    assert!(upgrade.stderr.contains("definitions imported"), "{}", upgrade.summary());
     assert_told(&world, &[]);
     world.assert_healthy();
 }
@@ -83,14 +83,14 @@ fn objects(helm: Helm) {
     assert_eq!(kinds, ["publishedAddresses", "service"], "{drift:#?}");
     let plan = world.mqctl(&["plan", NAME]).expect(0);
     for words in ["~ Service mq-headless publishes ready pods only", "~ Service mq is missing"] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.said());
+        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     assert_told(&world, &[]);
     assert_eq!(world.namespace.pods(), pods, "no pod is made anew");
     assert_eq!(world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"], json!(true));
     assert!(!world.namespace.object("service", NAME).is_null());
-    world.wish("/values/podAnnotations", json!({"e2e/changed": "yes"}));
+    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
     let (drift, kinds) = told(&world, "status");
     assert_eq!(kinds, ["values"], "{drift:#?}");
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
@@ -101,7 +101,7 @@ fn objects(helm: Helm) {
 /// After a first start without feature flags, the suggested command enables the stable ones.
 fn feature_flags() {
     let mut world = World::new("drift: flags", Helm::Four, MNESIA, 1);
-    world.wish("/values/extraEnv", json!([{"name": "RABBITMQ_FEATURE_FLAGS", "value": ""}]));
+    world.set_field("/values/extraEnv", json!([{"name": "RABBITMQ_FEATURE_FLAGS", "value": ""}]));
     world.install();
     let drift = assert_told(&world, &["featureFlags"]);
     assert_eq!(drift[0]["fix"], "mqctl upgrade mq --enable-feature-flags");

@@ -34,7 +34,7 @@ fn evidence(world: &World) -> Value {
     let secrets = world.credentials();
     let before = world.namespace.pods();
     let ran = world.mqctl(&RECOVER).expect(0);
-    assert_eq!(world.namespace.pods(), before, "it starts and stops nothing: {}", ran.said());
+    assert_eq!(world.namespace.pods(), before, "it starts and stops nothing: {}", ran.summary());
     let kept = world.namespace.object("configmap", "mq-mqctl-evidence");
     for text in [ran.everything(), kept.to_string()] {
         assert!(!text.contains(secrets.password()), "the password was shown or kept");
@@ -130,7 +130,7 @@ fn in_the_same_moment(world: &World) {
     assert_eq!(found["evidence"]["confidence"], "tie", "{found:#}");
     assert!(found["evidence"]["newest"].as_array().is_some_and(|newest| newest.len() >= 2), "{found:#}");
     let page = world.mqctl(&["recover", NAME, "--evidence-only"]).expect(0);
-    assert!(page.stdout.contains("a tie"), "{}", page.said());
+    assert!(page.stdout.contains("a tie"), "{}", page.summary());
     release(world);
     assert_nothing_lost(world, &password);
 }
@@ -149,7 +149,7 @@ fn stopped_by_delete(world: &World) {
 
     // The next stop takes the place of the one that is kept, where somebody agrees; then the winner's volume is lost.
     world.delete();
-    world.mqctl(&["recover", NAME, "--evidence-only"]).expect(3).says(&["pass --yes"]);
+    world.mqctl(&["recover", NAME, "--evidence-only"]).expect(3).assert_stderr(&["pass --yes"]);
     world.mqctl(&RECOVER).expect(0);
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-0"]);
     let found = evidence(world);

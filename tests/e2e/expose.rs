@@ -31,7 +31,7 @@ fn service(world: &World) -> Value {
 }
 
 fn node_port(world: &World) {
-    world.mqctl(&["expose", NAME, "--yes"]).expect(78).says(&["is not installed"]);
+    world.mqctl(&["expose", NAME, "--yes"]).expect(78).assert_stderr(&["is not installed"]);
     world.assert_nothing_changed();
     world.install();
     let exposed = world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"]).expect(0).json();
@@ -48,7 +48,7 @@ fn node_port(world: &World) {
 fn what_is_changed_by_hand_is_taken_back(world: &World) {
     let again = ["expose", NAME, "--type", "NodePort"];
     let nothing = world.mqctl(&again).expect(0);
-    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.said());
+    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
     let (before, port) = (service(world), json!({"name": "management", "port": 15672, "targetPort": 15672}));
     let patch = json!([
         {"op": "add", "path": "/spec/ports/-", "value": port},
@@ -62,13 +62,13 @@ fn what_is_changed_by_hand_is_taken_back(world: &World) {
     }
     assert_ne!(after.pointer("/spec/publishNotReadyAddresses"), Some(&json!(true)));
     let nothing = world.mqctl(&again).expect(0);
-    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.said());
+    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
 }
 
 fn it_outlives_the_release(world: &World, port: u64) {
     let uid = service(world)["metadata"]["uid"].clone();
     let deleted = world.delete();
-    assert!(deleted.stdout.contains(", Service mq-external, profile"), "{}", deleted.said());
+    assert!(deleted.stdout.contains(", Service mq-external, profile"), "{}", deleted.summary());
     world.install();
     let after = service(world);
     assert_eq!((&after["metadata"]["uid"], &after["spec"]["ports"][0]["nodePort"]), (&uid, &json!(port)));
@@ -82,10 +82,10 @@ fn it_outlives_the_release(world: &World, port: u64) {
 /// If the cluster has no load balancer controller, the test sets the address.
 fn load_balancer(world: &mut World) {
     world.install();
-    world.wish("/expose", json!({"sourceRanges": ["10.0.0.0/8"], "annotations": {"e2e/kept": "yes"}}));
+    world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"], "annotations": {"e2e/kept": "yes"}}));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     let mut running = world.start(&["install", NAME, "--yes", "--timeout", "60s"]);
-    running.until_said("Service mq-external written", LIMIT);
+    running.wait_for_stderr("Service mq-external written", LIMIT);
     let mut given = || !service(world)["status"]["loadBalancer"]["ingress"].is_null();
     if !polled(Duration::from_secs(30), Duration::from_millis(200), &mut given) {
         let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}).to_string();
@@ -94,13 +94,13 @@ fn load_balancer(world: &mut World) {
     }
     let ran = running.wait(Duration::from_secs(120)).expect(0);
     let address = service(world)["status"]["loadBalancer"]["ingress"][0]["ip"].as_str().expect("an address").to_owned();
-    assert!(ran.stdout.contains(&format!("external address: amqp://user@{address}:5672")), "{}", ran.said());
+    assert!(ran.stdout.contains(&format!("external address: amqp://user@{address}:5672")), "{}", ran.summary());
     let page = world.mqctl(&["status", NAME]).expect(0).stdout;
     assert!(page.contains(&format!("exposed       LoadBalancer {address}:5672  (10.0.0.0/8)")), "{page}");
     let nothing = world.mqctl(&["install", NAME]).expect(0);
-    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.said());
+    assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
     // An annotation that is no longer wished goes.
-    world.wish("/expose", json!({"sourceRanges": ["10.0.0.0/8"]}));
+    world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"]}));
     world.mqctl(&["expose", NAME, "--yes"]).expect(0);
     assert!(service(world).pointer("/metadata/annotations/e2e~1kept").is_none(), "{:#}", service(world));
     world.purge();

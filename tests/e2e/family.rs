@@ -36,13 +36,13 @@ impl Family {
     }
 
     /// Sets the chart in the profile.
-    pub(crate) fn wish(self, world: &mut World) {
+    pub(crate) fn set_chart(self, world: &mut World) {
         let chart = match self {
             Self::Custom => custom_chart(&BY_SECRET),
             known => json!({"ref": known.chart(world)}),
         };
-        world.wish("/chart", chart);
-        world.wish("/values", self.values());
+        world.set_field("/chart", chart);
+        world.set_field("/values", self.values());
     }
 
     /// Returns the folder of the chart. For an older version, only the version number differs.

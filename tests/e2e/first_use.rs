@@ -26,11 +26,11 @@ fn test(name: &'static str, tag: &'static str, body: fn(&World)) -> Test {
 
 fn everyday_tasks(world: &World) {
     let check = world.mqctl(&["check", NAME]).expect(0);
-    assert!(check.stdout.contains("passed · next:"), "{}", check.said());
+    assert!(check.stdout.contains("passed · next:"), "{}", check.summary());
     world.assert_nothing_changed();
     task(world, "install", 2, install);
     let list = world.mqctl(&["list", "-n", &world.namespace.0]).expect(0);
-    assert!(list.stdout.contains("4.3.6") && list.stdout.contains("1/1"), "{}", list.said());
+    assert!(list.stdout.contains("4.3.6") && list.stdout.contains("1/1"), "{}", list.summary());
     task(world, "connect a client", 1, connect_across_a_restart);
     task(world, "open the management page", 1, open_management_page);
     task(world, "set memory, MQTT and TLS", 1, change_settings);
@@ -64,7 +64,7 @@ fn install(world: &World) {
     world.mqctl(&["init", NAME, "-n", namespace, "--replicas", "1", "--image-repository", &image, "--yes"]).expect(0);
     add_to_profile(world, &format!("values: {{erlangArguments: {}}}", world.profile["values"]["erlangArguments"]));
     let installed = world.mqctl(&["install", "--yes"]).expect(0);
-    assert!(installed.stdout.contains("mqctl connect mq"), "{}", installed.said());
+    assert!(installed.stdout.contains("mqctl connect mq"), "{}", installed.summary());
 }
 
 fn connect(world: &World) -> Broker {
@@ -88,11 +88,11 @@ fn connect_across_a_restart(world: &World) {
 
 fn open_management_page(world: &World) {
     let mut forward = Running::start(world.mqctl_command(&["connect", NAME, "--ui"]).env("BROWSER", "true"));
-    forward.until_said("opened http://", BOOT);
+    forward.wait_for_stderr("opened http://", BOOT);
     let messages = forward.stderr();
     let url = messages.split([' ', '\n', ';', ',']).find(|word| word.starts_with("http://")).expect("the address");
     let page = World::run(world.command("curl").args(["--silent", "--noproxy", "*", url])).expect(0);
-    assert!(page.stdout.contains("RabbitMQ Management"), "{}", page.said());
+    assert!(page.stdout.contains("RabbitMQ Management"), "{}", page.summary());
     forward.signal("INT");
     // This waits for every child process that still has the output open.
     forward.wait(Duration::from_secs(30)).expect(0);
@@ -116,7 +116,7 @@ fn use_mqtt_and_tls(world: &World) {
         get "$MQTT_URL/greetings" --data hello
         openssl s_client -brief -verify_return_error -CAfile tls.crt -connect "${AMQPS_URL##*@}""#;
     let ran = world.mqctl(&["connect", NAME, "--exec", "--", "sh", "-c", clients]).expect(0);
-    assert!(ran.stdout.contains("administrator") && ran.stderr.contains("Verification: OK"), "{}", ran.said());
+    assert!(ran.stdout.contains("administrator") && ran.stderr.contains("Verification: OK"), "{}", ran.summary());
 }
 
 fn restore_definitions(world: &World) {
@@ -135,7 +135,7 @@ fn problems(world: &World) {
         profile["image"]["tag"] = json!(KHEPRI);
         let path = world.work().join("profiles/mq.yaml");
         std::fs::write(&path, profile.to_string()).expect("the profile");
-        world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).says(&["upgrade to 4.2 first"]);
+        world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&["upgrade to 4.2 first"]);
         std::fs::write(&path, world.profile.to_string()).expect("the profile");
     });
     eval(world, "mq-0", "rabbit_disk_monitor:set_disk_free_limit(\"900TB\").");
@@ -144,7 +144,7 @@ fn problems(world: &World) {
     world.namespace.until("no pod exists", BOOT, |namespace| namespace.pods().is_empty());
     task(world, "find out that no broker runs", 1, |world| {
         let found = world.mqctl(&["doctor", NAME]).expect(4);
-        assert!(found.stdout.contains("SCALED-TO-ZERO"), "{}", found.said());
+        assert!(found.stdout.contains("SCALED-TO-ZERO"), "{}", found.summary());
     });
     world.namespace.kubectl(&["set", "image", "statefulset/mq", "*=127.0.0.1:1/rabbitmq:4.0.99"]);
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "1"]);
@@ -157,5 +157,5 @@ fn example_clients(world: &World) {
     let home = format!("HOME={}", std::env::var("HOME").expect("HOME"));
     let clients = format!("{}/tests/examples/clients", program::REPOSITORY);
     let ran = world.mqctl(&["connect", NAME, "--exec", "--", "env", &home, &clients, "python", "go", "java"]).expect(0);
-    assert_eq!(ran.stdout.matches("received: hello from").count(), 3, "{}", ran.said());
+    assert_eq!(ran.stdout.matches("received: hello from").count(), 3, "{}", ran.summary());
 }

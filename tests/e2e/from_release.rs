@@ -160,10 +160,10 @@ fn taken_over(world: &World, family: Family, chart: &str) {
     assert_eq!(world.credentials().agree().password(), PASSWORD);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
     let again = world.mqctl(&init).expect(0);
-    assert!(again.stdout.contains("nothing to write"), "{}", again.said());
+    assert!(again.stdout.contains("nothing to write"), "{}", again.summary());
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     for words in first_plan(family) {
-        assert!(plan.stdout.contains(words), "{words}: {}", plan.said());
+        assert!(plan.stdout.contains(words), "{words}: {}", plan.summary());
     }
     assert_hidden(&plan.everything());
     assert_eq!(world.namespace.pods(), pods, "no pod was changed");
@@ -207,14 +207,19 @@ fn custom(name: &str) {
     let init = ["init", "other", "--from-release", NAME, "-n", &world.namespace.0, "--chart", &chart, "--yes"];
     let refused = world.mqctl(&init).expect(78);
     assert_hidden(&refused.everything());
-    refused.says(&["dialect: custom", "docs/other-charts.md", "mqctl credentials adopt other", "nothing was changed"]);
-    world.wish("/chart", custom_chart(&BY_SECRET));
-    world.wish("/values", family.values());
+    refused.assert_stderr(&[
+        "dialect: custom",
+        "docs/other-charts.md",
+        "mqctl credentials adopt other",
+        "nothing was changed",
+    ]);
+    world.set_field("/chart", custom_chart(&BY_SECRET));
+    world.set_field("/values", family.values());
     assert_hidden(&world.mqctl(&["credentials", "adopt", NAME, "--yes", "-vv"]).expect(0).everything());
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     for words in first_plan(family) {
-        assert!(plan.stdout.contains(words), "{words}: {}", plan.said());
+        assert!(plan.stdout.contains(words), "{words}: {}", plan.summary());
     }
     assert_eq!(world.namespace.pods(), pods, "no pod was changed");
     handed_over(&world, "broker");

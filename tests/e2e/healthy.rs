@@ -199,10 +199,10 @@ fn restarts(world: &mut World, alarms: &mut Alarms) {
     alarms.look(world, "a new password");
     world.mqctl(&["credentials", "rotate", NAME, "--cookie", "--yes"]).expect(0);
     alarms.look(world, "a new Erlang cookie");
-    world.wish("/values/resources/requests/cpu", json!("60m"));
-    world.wish("/image/tag", json!(SAME_SERIES));
+    world.set_field("/values/resources/requests/cpu", json!("60m"));
+    world.set_field("/image/tag", json!(SAME_SERIES));
     let mut upgrade = world.start(&["upgrade", NAME, "--yes"]);
-    upgrade.until_said("helm release upgraded", BOOT);
+    upgrade.wait_for_stderr("helm release upgraded", BOOT);
     alarms.look_while(world, "an upgrade to another image", || upgrade.status().is_some());
     upgrade.wait(BOOT).expect(0);
 
@@ -244,7 +244,7 @@ fn one_pod_anew(world: &World, alarms: &mut Alarms) {
 fn scaled(world: &mut World, alarms: &mut Alarms) {
     with_messages(world);
     alarms.look(world, "one node");
-    world.wish("/replicas", json!(3));
+    world.set_field("/replicas", json!(3));
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     alarms.look(world, "one node that became three");
     let status: Value = world.assert_healthy();
@@ -253,7 +253,7 @@ fn scaled(world: &mut World, alarms: &mut Alarms) {
 
 fn first_boot(world: &mut World, alarms: &mut Alarms) {
     let mut install = world.start(&INSTALL);
-    install.until_said("helm release installed", BOOT);
+    install.wait_for_stderr("helm release installed", BOOT);
     alarms.look_while(world, "the first boot", || install.status().is_some());
     install.wait(BOOT).expect(0);
     let password = world.credentials().agree().password().to_owned();

@@ -47,11 +47,11 @@ fn init(world: &World) {
     let arguments = arguments(world);
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let dry = world.mqctl(&[&words[..], &["--dry-run"]].concat()).expect(0);
-    assert!(dry.stdout.contains(&format!("namespace {}", world.namespace.0)), "{}", dry.said());
+    assert!(dry.stdout.contains(&format!("namespace {}", world.namespace.0)), "{}", dry.summary());
     world.assert_nothing_changed();
     let ran = world.mqctl(&words).expect(0);
-    assert!(!ran.stderr.contains("warning: "), "this cluster lacks nothing: {}", ran.said());
-    assert!(world.namespace.exists(), "{}", ran.said());
+    assert!(!ran.stderr.contains("warning: "), "this cluster lacks nothing: {}", ran.summary());
+    assert!(world.namespace.exists(), "{}", ran.summary());
     let mode = std::fs::metadata(world.secrets_file()).expect("the secrets file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 }
@@ -62,7 +62,7 @@ fn again(world: &World) {
     let before = files();
     let arguments = arguments(world);
     let ran = world.mqctl(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).expect(0);
-    assert!(ran.stdout.contains("nothing to write"), "{}", ran.said());
+    assert!(ran.stdout.contains("nothing to write"), "{}", ran.summary());
     assert!(files() == before, "the same answers changed a file");
 }
 

@@ -66,7 +66,7 @@ fn with_definitions(world: &mut World) {
             "routing_key": "eu.#", "arguments": {}}],
     });
     std::fs::write(world.root().join("work/profiles/shop.json"), definitions.to_string()).expect("a file");
-    world.wish("/definitions", json!("shop.json"));
+    world.set_field("/definitions", json!("shop.json"));
 }
 
 /// Checks the definitions. The user has the password of the profile, because the install logged in with it.
@@ -97,7 +97,7 @@ fn assert_every_message_is_there(world: &World, password: &str) {
 fn a_second_install_changes_nothing(world: &World) {
     let (pods, releases) = (world.namespace.pods(), world.releases());
     let again = world.mqctl(&["install", NAME, "--no-input"]).expect(0);
-    assert!(again.stdout.contains("nothing to change"), "{}", again.said());
+    assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert_eq!((world.namespace.pods(), world.releases()), (pods, releases), "pods and revision");
 }
@@ -125,7 +125,7 @@ fn assert_data_alone_is_kept(world: &World) {
     assert_eq!(world.releases(), [], "helm has no release");
     assert!(world.secrets_file().exists() && world.work().join("profiles/mq.yaml").exists());
     let status = world.mqctl(&["status", NAME]).expect(1);
-    assert!(status.stdout.contains("not installed") && status.stdout.contains("data-mq-2"), "{}", status.said());
+    assert!(status.stdout.contains("not installed") && status.stdout.contains("data-mq-2"), "{}", status.summary());
 }
 
 fn assert_nothing_is_kept(world: &World) {

@@ -75,11 +75,11 @@ fn after_install_step(words: &'static str, helm: Helm, tag: &'static str, replic
 #[track_caller]
 pub(crate) fn kill_after(world: &World, args: &[&str], words: &str) {
     let mut run = world.start(args);
-    run.until_said(words, STEP);
+    run.wait_for_stderr(words, STEP);
     run.signal("KILL");
     let ran = run.wait(Duration::from_secs(20));
     // After the last step's words the program may be quicker than the signal.
-    assert!(ran.signal == Some(9) || ran.code == Some(0), "{}", ran.said());
+    assert!(ran.signal == Some(9) || ran.code == Some(0), "{}", ran.summary());
 }
 
 /// Repeats the install, and checks that the result is that of an uninterrupted install.
@@ -170,7 +170,7 @@ fn in_helm(helm: Helm, tag: &'static str) -> Test {
         kill_in_helm(&world, &INSTALL, &Point { verb: "upgrade", revision: 1, times: 1, status: "pending-install" });
         finish_install(&world);
 
-        world.wish("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
+        world.set_field("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
         kill_in_helm(&world, &INSTALL, &Point { verb: "upgrade", revision: 2, times: 1, status: "pending-upgrade" });
         finish_install(&world);
         let annotation = world.namespace.object("pod", "mq-0").pointer("/metadata/annotations/e2e~1changed").cloned();
@@ -210,7 +210,7 @@ fn upgrade(replicas: u32, steps: &[&'static str]) {
     let mut world = World::new("killed: upgrade", Helm::Four, KHEPRI, replicas);
     let password = with_messages(&world);
     for words in steps {
-        world.wish("/values/podAnnotations", serde_json::json!({"e2e/round": words.trim()}));
+        world.set_field("/values/podAnnotations", serde_json::json!({"e2e/round": words.trim()}));
         kill_after(&world, &["upgrade", NAME, "--yes"], words);
         world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
         let annotation = world.namespace.object("pod", "mq-0").pointer("/metadata/annotations/e2e~1round").cloned();
@@ -239,7 +239,7 @@ fn expose() {
             kill_after(&world, args, words);
             world.mqctl(args).expect(0);
             let again = world.mqctl(args).expect(0);
-            assert!(again.stdout.contains("nothing to "), "{}", again.said());
+            assert!(again.stdout.contains("nothing to "), "{}", again.summary());
         }
     }
     assert!(world.namespace.object("service", "mq-external").is_null());

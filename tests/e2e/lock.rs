@@ -7,7 +7,7 @@ use crate::environment::{Helm, KHEPRI};
 use crate::killed::{INSTALL, finish_install, kill_after};
 use crate::program;
 use crate::runner::Test;
-use crate::running::{Ran, Running};
+use crate::running::{RunResult, Running};
 use crate::world::{NAME, World};
 
 const LEASE: &str = "mq-mqctl";
@@ -30,11 +30,11 @@ fn two_at_once() {
     let start = |folder: &Path| Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(folder));
     let both = [start(&world.work()), start(&elsewhere)];
     let ended = both.map(|running| running.wait(LIMIT));
-    let said: Vec<String> = ended.iter().map(Ran::said).collect();
+    let said: Vec<String> = ended.iter().map(RunResult::summary).collect();
     assert!(ended.iter().any(|ran| ran.code == Some(0)), "nobody came to an end: {said:?}");
     for ran in &ended {
         let outrun = ran.code == Some(75) && ran.stderr.contains("another mqctl ");
-        assert!(ran.code == Some(0) || outrun, "{}", ran.said());
+        assert!(ran.code == Some(0) || outrun, "{}", ran.summary());
     }
     // Whoever was second goes on with what is there.
     start(&elsewhere).wait(LIMIT).expect(0);
@@ -53,7 +53,7 @@ fn killed() {
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default().to_owned();
     assert!(holder.contains(" pid ") && holder.ends_with(" install"), "{lease:#}");
     let again = world.install();
-    assert!(!again.stderr.contains("is locked by"), "it waited: {}", again.said());
+    assert!(!again.stderr.contains("is locked by"), "it waited: {}", again.summary());
     finish_install(&world);
     // An install that finds its pods on their way changes nothing, and leaves the Lease to one that does.
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
@@ -67,16 +67,16 @@ fn unlock() {
     world.mqctl(&["unlock", NAME]).expect(0);
     world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
     let mut run = world.start(&INSTALL);
-    run.until_said("at the start gate", LIMIT);
+    run.wait_for_stderr("at the start gate", LIMIT);
     world
         .mqctl(&["install", NAME, "--yes"])
         .expect(75)
-        .says(&["another mqctl process is changing `mq`", "mqctl unlock mq"]);
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(0).says(&["Lease mq-mqctl removed"]);
+        .assert_stderr(&["another mqctl process is changing `mq`", "mqctl unlock mq"]);
+    world.mqctl(&["unlock", NAME, "--yes"]).expect(0).assert_stderr(&["Lease mq-mqctl removed"]);
     assert!(world.namespace.object("lease", LEASE).is_null());
     // The holder renews it every 15 s.
     std::thread::sleep(Duration::from_secs(20));
     world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
-    run.wait(LIMIT).expect(75).says(&["lost the lock on `mq`", "steps not run: login as user"]);
+    run.wait(LIMIT).expect(75).assert_stderr(&["lost the lock on `mq`", "steps not run: login as user"]);
     finish_install(&world);
 }

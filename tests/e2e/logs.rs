@@ -44,7 +44,7 @@ fn the_container_before_is_shown(world: &World) {
     assert_eq!(lines.len(), count, "a line was repeated: {followed}");
     running.signal("INT");
     let ran = running.wait(LIMIT).expect(130);
-    assert!(!ran.stderr.contains("error:"), "{}", ran.said());
+    assert!(!ran.stderr.contains("error:"), "{}", ran.summary());
     world.mqctl(&["logs", NAME, "--pod", "0", "--previous", "--tail", "5"]).expect(0);
 }
 

@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 
 use crate::amqp::Kind;
+use crate::classic_queues::{Homes, Stated, stated};
+use crate::endpoints::Served;
 use crate::environment::{KHEPRI, MNESIA, OLD};
 use crate::evidence::{cut, hold};
-use crate::homes::{Homes, Stated, stated};
 use crate::killed::{MESSAGES, with_messages};
 use crate::objects;
 use crate::recover::{AUTO, BOOT, CONFIRMED, PODS, assert_settled, drain, migrated, test, users};
 use crate::runner::Test;
-use crate::served::Served;
 use crate::world::{NAME, World};
 
 /// How the brokers stop, which volumes are lost, and the result.
@@ -104,11 +104,11 @@ fn shown_beforehand(world: &World, loss: &Loss) -> Stated {
     let refused = if loss.rung == "together" {
         world.mqctl(&["recover", NAME]).expect(64)
     } else {
-        world.mqctl(&AUTO).expect(64).says(&["this deletes data"])
+        world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"])
     };
     let stated = stated(&refused.stderr);
-    assert_eq!(stated.homes, pods(loss.volumes).into_iter().collect(), "{}", refused.said());
-    assert!(stated.more || !loss.late_is_lost, "that there is more is said: {}", refused.said());
+    assert_eq!(stated.homes, pods(loss.volumes).into_iter().collect(), "{}", refused.summary());
+    assert!(stated.more || !loss.late_is_lost, "that there is more is said: {}", refused.summary());
     stated
 }
 
@@ -124,13 +124,13 @@ fn recovered(world: &World, loss: &Loss) {
         _ => vec!["clients are served by".to_owned()],
     };
     for words in &until_then_alone {
-        run.until_said(words, BOOT);
+        run.wait_for_stderr(words, BOOT);
         served.assert_never(&blank);
     }
     let first = served.until_first(BOOT);
     let known = world.namespace.shell(&first, "rabbitmqctl -q list_users");
     assert!(known.contains("clerk"), "{first} is a broker of its own behind the same Service: {known}");
-    run.wait(BOOT).expect(0).says(&[&format!("recover ({})", loss.rung), "a leader"]);
+    run.wait(BOOT).expect(0).assert_stderr(&[&format!("recover ({})", loss.rung), "a leader"]);
     served.until_all(&PODS);
     served.assert_others_first(&blank);
 }
@@ -150,11 +150,11 @@ fn beside_running_nodes(world: &World) {
         let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
         found["findings"].as_array().is_some_and(|all| all.iter().any(|finding| finding["code"] == "EMPTY-BROKER"))
     });
-    let stated = stated(&world.mqctl(&AUTO).expect(64).says(&["this deletes data"]).stderr);
+    let stated = stated(&world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"]).stderr);
     assert_eq!(stated.homes, pods(&[2]).into_iter().collect());
-    let ran = world.mqctl(&[&CONFIRMED[..], &["-o", "json"]].concat()).expect(0).says(&["recover (forget)"]);
+    let ran = world.mqctl(&[&CONFIRMED[..], &["-o", "json"]].concat()).expect(0).assert_stderr(&["recover (forget)"]);
     let left = homes.messages_without("mq-2") + MESSAGES;
-    assert_eq!(ran.json()["counted"]["before"]["messages"], json!(left), "{}", ran.said());
+    assert_eq!(ran.json()["counted"]["before"]["messages"], json!(left), "{}", ran.summary());
     homes.assert_lost(world, &password, &stated.homes);
     assert_members_of_the_quorum_queue(world);
     drain(world, &password, &[Kind::Quorum]);

@@ -50,8 +50,8 @@ pub(crate) fn tests() -> Vec<Test> {
 /// password.
 pub(crate) fn left_behind(name: &str, helm: Helm, family: Family, count: usize) -> (World, String) {
     let mut world = World::new(name, helm, MNESIA, 3);
-    world.wish("/chart", json!({"ref": format!("{CHARTS}/{}-like", family.word())}));
-    world.wish("/values", family.values());
+    world.set_field("/chart", json!({"ref": format!("{CHARTS}/{}-like", family.word())}));
+    world.set_field("/values", family.values());
     world.install();
     let password = world.credentials().agree().password().to_owned();
     let broker = Broker::of(&world.namespace, "mq-0", &password);
@@ -108,7 +108,7 @@ fn moved() {
     let (world, password) = left_behind("migrate: bitnami", Helm::Four, Family::Bitnami, HALF);
     let plan = world.mqctl(&["migrate", NAME, "--to-chart", "builtin", "--dry-run"]).expect(0);
     for words in ["user id 1001 would become 999", "10000 messages", "2 shovels"] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.said());
+        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     let ran = world.mqctl(&[&MOVE[..], &["-o", "json"]].concat()).expect(0);
     assert!(!ran.everything().contains(&password), "the password is shown");
@@ -149,17 +149,17 @@ fn assert_harmless(world: &World, password: &str) {
 fn held_by_a_client(world: &World, password: &str) {
     let broker = Broker::of(&world.namespace, "mq-1", password);
     broker.held_while(|| {
-        world.mqctl(&MOVE).expect(75).says(&[
+        world.mqctl(&MOVE).expect(75).assert_stderr(&[
             "1 client is still connected",
             "127.0.0.1",
             "mq-next",
             "mqctl explain MIGRATION",
         ]);
-        world.mqctl(&RETIRE).expect(78).says(&["1 client is still connected", "nothing was changed"]);
+        world.mqctl(&RETIRE).expect(78).assert_stderr(&["1 client is still connected", "nothing was changed"]);
     });
     assert_harmless(world, password);
     broker.fill("e2e.late", Kind::Quorum, 7, None);
-    world.mqctl(&["delete", NAME, "--yes"]).expect(78).says(&["still has 7 messages"]);
+    world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["still has 7 messages"]);
     drop(broker);
     world.namespace.until("the client is forgotten", FORGOTTEN, |namespace| {
         namespace
@@ -167,13 +167,16 @@ fn held_by_a_client(world: &World, password: &str) {
             .lines()
             .all(|l| l.contains("mqctl-migrate"))
     });
-    world.mqctl(&["delete", NAME, "--purge", "--confirm", NAME]).expect(78).says(&["mqctl migrate mq --retire"]);
+    world
+        .mqctl(&["delete", NAME, "--purge", "--confirm", NAME])
+        .expect(78)
+        .assert_stderr(&["mqctl migrate mq --retire"]);
     let again = world.mqctl(&GO_ON).expect(0);
-    assert!(again.stderr.contains("1 shovel created"), "{}", again.said());
+    assert!(again.stderr.contains("1 shovel created"), "{}", again.summary());
     assert_nothing_of_a_move(world, "mq-next-0");
     assert_eq!(Broker::of(&world.namespace, "mq-next-0", password).empty("e2e.late").len(), 7);
     let done = world.mqctl(&MOVE).expect(0);
-    assert!(done.stdout.contains("nothing to move"), "{}", done.said());
+    assert!(done.stdout.contains("nothing to move"), "{}", done.summary());
 }
 
 /// Checks that the old release is deleted and its volumes remain.
@@ -187,7 +190,7 @@ pub(crate) fn retired(world: &World) {
     assert!(!world.namespace.object("secret", "mq-mqctl-credentials").is_null());
     assert!(world.work().join("profiles/mq.yaml").is_file() && world.secrets_file().is_file());
     let again = world.mqctl(&RETIRE).expect(0);
-    assert!(again.stdout.contains("nothing to delete"), "{}", again.said());
+    assert!(again.stdout.contains("nothing to delete"), "{}", again.summary());
 }
 
 /// Kills mqctl at the first of these texts. A run may complete one more step before the signal arrives.
@@ -201,7 +204,7 @@ fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     });
     run.signal("KILL");
     let ran = run.wait(Duration::from_secs(20));
-    assert!(ran.code == Some(0) || (said && ran.signal == Some(9)), "none of {words:?}: {}", ran.said());
+    assert!(ran.code == Some(0) || (said && ran.signal == Some(9)), "none of {words:?}: {}", ran.summary());
 }
 
 /// Each run gets at least one step further than the previous one.
@@ -212,7 +215,7 @@ fn killed() {
     }
     world.mqctl(&MOVE).expect(0);
     let done = world.mqctl(&MOVE).expect(0);
-    assert!(done.stdout.contains("nothing to move"), "{}", done.said());
+    assert!(done.stdout.contains("nothing to move"), "{}", done.summary());
     assert_nothing_of_a_move(&world, "mq-next-0");
     assert_empty(&world);
     for n in 0..RETIRE_STEPS.len() {

@@ -59,7 +59,7 @@ fn to_cloudpirates() {
     let mut run = world.start(&["migrate", NAME, "--to-chart", &like(Family::CloudPirates), "--yes", "-v"]);
     becomes(BOOT, || run.stderr().contains("helm release installed") || run.status().is_some());
     let refused = world.mqctl(&["delete", NAME, "--yes"]).expect(75);
-    refused.says(&["another mqctl process is changing `mq`", "migrate"]);
+    refused.assert_stderr(&["another mqctl process is changing `mq`", "migrate"]);
     let ran = run.wait(BOOT).expect(0);
     assert!(!ran.everything().contains(&password), "the password is shown");
     assert!(world.namespace.object("lease", "mq-mqctl").is_null(), "both are given back");
@@ -105,12 +105,12 @@ fn uncounted(world: &World) {
     world.namespace.until("the old nodes are gone", BOOT, |namespace| {
         !namespace.names("pods").iter().any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
     });
-    world.mqctl(&RETIRE).expect(78).says(&["no broker of `mq` is ready"]);
+    world.mqctl(&RETIRE).expect(78).assert_stderr(&["no broker of `mq` is ready"]);
     for args in [&["delete", NAME, "--yes"][..], &["delete", NAME, "--purge", "--confirm", NAME]] {
         world
             .mqctl(args)
             .expect(78)
-            .says(&["its remaining messages cannot be counted", "mqctl delete mq --confirm mq"]);
+            .assert_stderr(&["its remaining messages cannot be counted", "mqctl delete mq --confirm mq"]);
     }
     world.mqctl(&["delete", NAME, "--confirm", NAME]).expect(0);
     assert!(world.namespace.object("statefulset", NAME).is_null());
@@ -122,8 +122,8 @@ fn uncounted(world: &World) {
 /// Follows the documentation: delete, two changes in the profile, install. Then returns to the built-in chart.
 fn in_place() {
     let mut world = World::new("migrate: in place", Helm::Three, crate::environment::MNESIA, 3);
-    world.wish("/chart", json!({"ref": like(Family::CloudPirates)}));
-    world.wish("/values", Family::CloudPirates.values());
+    world.set_field("/chart", json!({"ref": like(Family::CloudPirates)}));
+    world.set_field("/values", Family::CloudPirates.values());
     let password = with_messages(&world);
     let volumes = volumes(&world);
     over(&mut world, "builtin", "mqctl-rabbitmq-1");
@@ -156,8 +156,8 @@ fn over(world: &mut World, to: &str, chart: &str) {
         let words: Vec<&str> = words.iter().map(String::as_str).chain(["--yes"]).collect();
         world.mqctl(&words).expect(0);
         if let Some([chart, values]) = then {
-            world.wish("/chart", chart);
-            world.wish("/values", values);
+            world.set_field("/chart", chart);
+            world.set_field("/values", values);
         }
     }
     assert_settled(world, NAME, chart);

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use crate::environment::{Helm, KHEPRI};
 use crate::runner::Test;
-use crate::running::Ran;
+use crate::running::RunResult;
 use crate::scripts::{EXAMPLES, script};
 use crate::world::{NAME, World};
 
@@ -15,7 +15,7 @@ pub(crate) fn tests() -> Vec<Test> {
 /// The first example installs the release, and the others change nothing.
 fn all() {
     let mut world = World::new("pipelines", Helm::Four, KHEPRI, 1);
-    world.wish(
+    world.set_field(
         "/credentials",
         serde_json::json!({
             "password": {"env": "RABBITMQ_PASSWORD"}, "erlangCookie": {"env": "RABBITMQ_COOKIE"},
@@ -24,16 +24,16 @@ fn all() {
     world.link_mqctl();
     for name in EXAMPLES {
         let ran = run(&world, name).expect(0);
-        assert!(ran.stdout.contains("healthy"), "{name}: {}", ran.said());
+        assert!(ran.stdout.contains("healthy"), "{name}: {}", ran.summary());
         assert_eq!(world.releases(), [("deployed".to_owned(), "1".to_owned())], "{name}");
     }
     // A change is brought to the cluster by the one that looks for a difference.
-    world.wish("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
+    world.set_field("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
     run(&world, "pipeline.sh").expect(0);
     assert_eq!(world.releases(), [("deployed".to_owned(), "2".to_owned())]);
 }
 
-fn run(world: &World, name: &str) -> Ran {
+fn run(world: &World, name: &str) -> RunResult {
     let mut shell: Command = world.command("sh");
     // The examples' release is called `prodmq`, this world's `mq`.
     shell.args(["-c", &script(name).replace("prodmq", NAME)]);

@@ -53,7 +53,7 @@ fn scaling_to_zero_is_quick(namespace: &Namespace) {
 
 fn growing_restarts_nobody(world: &mut World) {
     let before = world.namespace.pods();
-    world.wish("/replicas", 4.into());
+    world.set_field("/replicas", 4.into());
     finish_install(world);
     let after = world.namespace.pods();
     assert_eq!((&after[..3], after.len()), (&before[..], 4), "no pod is restarted by a change of replicas");
@@ -68,7 +68,7 @@ fn delete_of_a_waiting_node_is_quick(world: &World) {
     let runs = |pod: &Value| pod.pointer("/status/containerStatuses/0/state/running").is_some();
     namespace.until("mq-0 runs", Duration::from_secs(120), |n| runs(&n.object("pod", "mq-0")));
     let deleted = world.delete();
-    assert!(deleted.took < Duration::from_secs(60), "{}", deleted.said());
+    assert!(deleted.took < Duration::from_secs(60), "{}", deleted.summary());
     assert_stopped(world);
 }
 
@@ -77,7 +77,7 @@ fn upgrade() {
     let mut world = World::new("promises: upgrade", Helm::Four, KHEPRI, 3);
     world.install();
     let before = world.namespace.pods();
-    world.wish("/values/podAnnotations", json!({"e2e/changed": "yes"}));
+    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
     finish_install(&world);
     let after = world.namespace.pods();
     for (old, new) in before.iter().zip(&after) {
@@ -90,7 +90,7 @@ fn changed_value() {
     let mut world = World::new("upgrade: value", Helm::Three, MNESIA, 1);
     world.install();
     let pods = world.namespace.pods();
-    world.wish("/values/service", json!({"annotations": {"e2e/changed": "yes"}}));
+    world.set_field("/values/service", json!({"annotations": {"e2e/changed": "yes"}}));
     // There is something to change.
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     finish_install(&world);

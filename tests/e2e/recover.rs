@@ -112,7 +112,7 @@ fn deadlock(world: &World) {
     objects::make(world, "mq-0", &password);
     deadlocked(world, &[&[0, 1, 2]]);
     assert_cause(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
-    world.mqctl(&AUTO).expect(0).says(&["recover (together)"]);
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["recover (together)"]);
     assert_back(world, &password);
 }
 
@@ -141,8 +141,8 @@ pub(crate) fn users(world: &World) -> String {
 fn trap(world: &World) {
     let password = prepared(world);
     let page = world.mqctl(&["recover", NAME]).expect(64);
-    assert!(page.stderr.contains("recovery strategies"), "{}", page.said());
-    world.mqctl(&AUTO).expect(0).says(&["recover (newest-first)", "a leader"]);
+    assert!(page.stderr.contains("recovery strategies"), "{}", page.summary());
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["recover (newest-first)", "a leader"]);
     assert!(users(world).contains("late"), "the user that mq-0 did not know");
     assert_back(world, &password);
 }
@@ -152,8 +152,8 @@ fn no_trap(world: &World) {
     let password = prepared(world);
     let page = world.mqctl(&["recover", NAME]).expect(64);
     let row = page.stderr.lines().find(|line| line.trim_end().ends_with("recommended")).unwrap_or_default();
-    assert!(row.contains("start all together") && row.contains("loses nothing"), "{}", page.said());
-    world.mqctl(&AUTO).expect(0).says(&["recover (together)", "a leader"]);
+    assert!(row.contains("start all together") && row.contains("loses nothing"), "{}", page.summary());
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["recover (together)", "a leader"]);
     assert!(users(world).contains("late"), "the user that mq-0 did not know");
     assert_back(world, &password);
 }
@@ -185,7 +185,7 @@ fn trap_alone(world: &World) {
 }
 
 fn late_trap(world: &World, password: &str) {
-    world.mqctl(&AUTO).expect(0).says(&["recover (newest-first)", "a leader"]);
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["recover (newest-first)", "a leader"]);
     assert!(users(world).contains("late"), "the user that mq-0 did not know");
     assert_back(world, password);
 }
@@ -208,7 +208,7 @@ fn trap_without(world: &World) {
 fn forced(world: &World, via: &str) {
     let password = prepared(world);
     // With consent it would start the newest brokers first, which loses nothing.
-    world.mqctl(&["force-boot", NAME]).expect(78).says(&["mq-1 and mq-2 tie"]);
+    world.mqctl(&["force-boot", NAME]).expect(78).assert_stderr(&["mq-1 and mq-2 tie"]);
     let args = ["force-boot", NAME, "--node", "mq-2", "--via", via, "--confirm", NAME, "-v"];
     world.mqctl(&args).expect(0);
     for pod in PODS {
@@ -221,5 +221,5 @@ fn forced(world: &World, via: &str) {
     assert_eq!(set["spec"]["updateStrategy"]["type"], "RollingUpdate");
     assert!(users(world).contains("late"), "the user that mq-0 did not know");
     assert_back(world, &password);
-    world.mqctl(&["force-boot", NAME, "--confirm", NAME]).expect(78).says(&["nothing to recover"]);
+    world.mqctl(&["force-boot", NAME, "--confirm", NAME]).expect(78).assert_stderr(&["nothing to recover"]);
 }

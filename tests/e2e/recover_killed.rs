@@ -17,7 +17,7 @@ use crate::recover::{
 };
 use crate::repair::{assert_repaired, refused};
 use crate::runner::{Test, figure};
-use crate::running::{Ran, polled};
+use crate::running::{RunResult, polled};
 use crate::world::{NAME, World};
 
 /// The time limit for one step. The longest one waits for starting pods.
@@ -199,9 +199,9 @@ impl Runs {
 
     /// If nothing is left to do, `force-boot` reports an error, and other commands succeed.
     #[track_caller]
-    fn assert_ended(&self, ran: Ran) {
+    fn assert_ended(&self, ran: RunResult) {
         if self.is_over() && ran.code == Some(78) {
-            ran.says(&["nothing to recover"])
+            ran.assert_stderr(&["nothing to recover"])
         } else {
             ran.expect(0)
         };
@@ -218,7 +218,7 @@ impl Runs {
         assert!(!evidence["data"]["recovery.json"].is_null(), "after {:?}: {evidence:#}", self.killed_after);
         for page in ["doctor", "status"] {
             let ran = world.mqctl(&[page, NAME]);
-            assert!(ran.stdout.contains("mqctl recover"), "after {:?}: {}", self.killed_after, ran.said());
+            assert!(ran.stdout.contains("mqctl recover"), "after {:?}: {}", self.killed_after, ran.summary());
         }
     }
 }

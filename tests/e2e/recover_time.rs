@@ -130,7 +130,7 @@ fn recovered(world: &World) -> f64 {
         failed || all_ready(namespace)
     });
     let seconds = begun.elapsed().as_secs_f64();
-    let ran = run.wait(BOOT).expect(0).says(&["StatefulSet mq is Parallel"]);
+    let ran = run.wait(BOOT).expect(0).assert_stderr(&["StatefulSet mq is Parallel"]);
     println!("       recover: ready after {seconds:.1} s, and verified after {:.1} s", ran.took.as_secs_f64());
     let account =
         ran.stderr.lines().filter(|line| line.starts_with("+ ") || line.trim_start().starts_with(char::is_numeric));

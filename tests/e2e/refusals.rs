@@ -25,19 +25,20 @@ fn refusals(helm: Helm) {
 fn storage_class(helm: Helm) {
     let mut world = World::new("refused: class", helm, KHEPRI, 1);
     let listed = world.namespace.kubectl(&["get", "storageclasses", "--output", "jsonpath={.items[*].metadata.name}"]);
-    world.wish("/storage/class", "no-such-class".into());
-    let ran = world.mqctl(&["install", NAME, "--yes"]).expect(78).says(&["`no-such-class`", "nothing was changed"]);
+    world.set_field("/storage/class", "no-such-class".into());
+    let ran =
+        world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["`no-such-class`", "nothing was changed"]);
     for class in listed.split_whitespace() {
-        assert!(ran.stderr.contains(class), "StorageClass {class} is not listed: {}", ran.said());
+        assert!(ran.stderr.contains(class), "StorageClass {class} is not listed: {}", ran.summary());
     }
     world.assert_nothing_changed();
 }
 
 fn other_context(helm: Helm) {
     let mut world = World::new("refused: context", helm, KHEPRI, 1);
-    world.wish("/context", "no-such-context".into());
+    world.set_field("/context", "no-such-context".into());
     for args in [&["install", NAME, "--yes"][..], &["status", NAME], &["delete", NAME, "--yes"]] {
-        world.mqctl(args).expect(78).says(&["no-such-context", "hint: "]);
+        world.mqctl(args).expect(78).assert_stderr(&["no-such-context", "hint: "]);
     }
     world.assert_nothing_changed();
 }
@@ -55,8 +56,8 @@ fn unreachable(helm: Helm) {
     std::fs::write(&file, config.to_string()).expect("a kubeconfig");
     world.kubeconfig = Some(file);
     for args in [&["install", NAME, "--yes"][..], &["status", NAME], &["delete", NAME, "--yes"]] {
-        let ran = world.mqctl(args).expect(69).says(&["127.0.0.1:1", "hint: "]);
-        assert!(ran.took.as_secs() < 30, "{}", ran.said());
+        let ran = world.mqctl(args).expect(69).assert_stderr(&["127.0.0.1:1", "hint: "]);
+        assert!(ran.took.as_secs() < 30, "{}", ran.summary());
     }
     world.assert_nothing_changed();
 }

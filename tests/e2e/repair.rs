@@ -41,7 +41,7 @@ pub(crate) fn refused(world: &World) -> String {
     set_image(world, KHEPRI);
     assert_cause(world, "METADATA-LOST");
     let page = world.mqctl(&["recover", NAME, "--yes"]).expect(64);
-    assert!(page.stderr.contains("use `repair`"), "{}", page.said());
+    assert!(page.stderr.contains("use `repair`"), "{}", page.summary());
     password
 }
 

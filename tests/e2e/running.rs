@@ -29,7 +29,7 @@ pub(crate) fn polled(limit: Duration, pause: Duration, condition: &mut dyn FnMut
 
 /// The result of a program.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct RunResult {
     /// `None` if a signal ended the program.
     pub(crate) code: Option<i32>,
     pub(crate) signal: Option<i32>,
@@ -38,9 +38,9 @@ pub(crate) struct Ran {
     pub(crate) took: Duration,
 }
 
-impl Ran {
+impl RunResult {
     /// Returns a short form of both outputs for assertion messages.
-    pub(crate) fn said(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let end = self.code.map_or_else(|| format!("signal {:?}", self.signal), |c| format!("exit {c}"));
         let (stdout, stderr) = (excerpt(&self.stdout), excerpt(&self.stderr));
         format!("{end} after {:.1} s\n--- stdout\n{stdout}--- stderr\n{stderr}", self.took.as_secs_f64())
@@ -53,22 +53,22 @@ impl Ran {
 
     #[track_caller]
     pub(crate) fn expect(self, code: i32) -> Self {
-        assert_eq!(self.code, Some(code), "{}", self.said());
+        assert_eq!(self.code, Some(code), "{}", self.summary());
         self
     }
 
     /// Checks that the error output contains these texts.
     #[track_caller]
-    pub(crate) fn says(self, words: &[&str]) -> Self {
+    pub(crate) fn assert_stderr(self, words: &[&str]) -> Self {
         for word in words {
-            assert!(self.stderr.contains(word), "`{word}` is not in what it said: {}", self.said());
+            assert!(self.stderr.contains(word), "`{word}` is not in what it said: {}", self.summary());
         }
         self
     }
 
     #[track_caller]
     pub(crate) fn json(&self) -> serde_json::Value {
-        serde_json::from_str(&self.stdout).unwrap_or_else(|e| panic!("the answer is no JSON ({e}): {}", self.said()))
+        serde_json::from_str(&self.stdout).unwrap_or_else(|e| panic!("the answer is no JSON ({e}): {}", self.summary()))
     }
 }
 
@@ -117,7 +117,7 @@ impl Running {
 
     /// Waits until the error output contains this text. Fails if the program ends before.
     #[track_caller]
-    pub(crate) fn until_said(&mut self, words: &str, limit: Duration) {
+    pub(crate) fn wait_for_stderr(&mut self, words: &str, limit: Duration) {
         becomes(limit, || self.stderr().contains(words) || self.status().is_some());
         // The last line may be on its way here when the program has ended.
         let said = becomes(Duration::from_secs(1), || self.stderr().contains(words));
@@ -142,7 +142,7 @@ impl Running {
 
     /// Waits for the end of the program. After the time limit, kills the group and fails the test.
     #[track_caller]
-    pub(crate) fn wait(mut self, limit: Duration) -> Ran {
+    pub(crate) fn wait(mut self, limit: Duration) -> RunResult {
         let mut status = None;
         let ended = becomes(limit, || {
             status = self.status();
@@ -154,7 +154,7 @@ impl Running {
         }
         let (took, status) = (self.begun.elapsed(), status.expect("it ended"));
         self.readers.drain(..).for_each(|reader| reader.join().expect("readers do not die"));
-        Ran { code: status.code(), signal: status.signal(), stdout: self.stdout(), stderr: self.stderr(), took }
+        RunResult { code: status.code(), signal: status.signal(), stdout: self.stdout(), stderr: self.stderr(), took }
     }
 }
 

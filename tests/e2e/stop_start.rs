@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
         }),
         Test::new("stop and start: ordered pods", || {
             let mut world = World::new("stop_start: in order", Helm::Three, MNESIA, 3);
-            Family::Stable.wish(&mut world);
+            Family::Stable.set_chart(&mut world);
             night(&world, "OrderedReady");
         })
         .long(),
@@ -55,6 +55,6 @@ fn night(world: &World, policy: &str) {
 fn shows(world: &World, args: &[&str], code: i32, words: &[&str]) {
     let ran = world.mqctl(args).expect(code);
     for word in words {
-        assert!(ran.everything().contains(word), "`{word}` is not in what it said: {}", ran.said());
+        assert!(ran.everything().contains(word), "`{word}` is not in what it said: {}", ran.summary());
     }
 }

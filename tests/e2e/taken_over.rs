@@ -64,8 +64,8 @@ fn stop(world: &World, brokers: u32) {
 
 fn take_over(world: &mut World, family: Family, chart: &str) {
     if family == Family::Custom {
-        world.wish("/chart", custom_chart(&BY_SECRET));
-        world.wish("/values", family.values());
+        world.set_field("/chart", custom_chart(&BY_SECRET));
+        world.set_field("/values", family.values());
         world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
         return;
     }
@@ -99,7 +99,7 @@ fn every_command(world: &World) {
         let ran = world.mqctl(args);
         let text = ran.everything();
         assert!(![COOKIE, PASSWORD].iter().any(|secret| text.contains(secret)), "{args:?} shows a secret");
-        assert!(ran.code == Some(0) || text.contains("mqctl "), "{args:?} names no way out: {}", ran.said());
+        assert!(ran.code == Some(0) || text.contains("mqctl "), "{args:?} names no way out: {}", ran.summary());
     }
     world.mqctl(&AUTO).expect(0);
 }

@@ -17,7 +17,7 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 fn test(helm: Helm) -> Test {
-    let name = format!("tour of the README {}", helm.word());
+    let name = format!("tour of the documentation {}", helm.word());
     Test::new(name.clone(), move || tour(&World::new(&name, helm, KHEPRI, 3)))
 }
 

@@ -58,8 +58,8 @@ fn refused_with(helm: Helm, rules: &Value, words: &[&str]) {
     let mut world = World::new("not permitted", helm, KHEPRI, 1);
     become_limited(&mut world, rules);
     let before = world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
-    world.mqctl(&["install", NAME, "--yes"]).expect(77).says(words).says(&["hint: "]);
-    world.mqctl(&["delete", NAME, "--yes"]).expect(77).says(&["hint: "]);
+    world.mqctl(&["install", NAME, "--yes"]).expect(77).assert_stderr(words).assert_stderr(&["hint: "]);
+    world.mqctl(&["delete", NAME, "--yes"]).expect(77).assert_stderr(&["hint: "]);
     let after = world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
     assert_eq!(before, after);
     assert!(!world.secrets_file().exists(), "the secrets file was written");

@@ -19,22 +19,25 @@ pub(crate) fn tests() -> Vec<Test> {
 /// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all pods stay ready.
 fn refusals() {
     let mut world = World::new("upgrade: refused", Helm::Three, MNESIA, 1);
-    world.mqctl(&UPGRADE).expect(78).says(&["release `mq` not found", "mqctl install mq"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["release `mq` not found", "mqctl install mq"]);
     world.install();
     let (pods, releases, objects) = (world.namespace.pods(), world.releases(), versions_of(&world));
-    world.wish("/image/tag", KHEPRI.into());
+    world.set_field("/image/tag", KHEPRI.into());
     for verb in ["upgrade", "install"] {
-        world.mqctl(&[verb, NAME, "--yes", "--confirm", NAME]).expect(78).says(&["nothing was changed"]);
+        world.mqctl(&[verb, NAME, "--yes", "--confirm", NAME]).expect(78).assert_stderr(&["nothing was changed"]);
     }
-    world.mqctl(&UPGRADE).expect(78).says(&["stores its metadata in Mnesia", "mqctl upgrade mq --to 4.3"]);
-    world.wish("/image/tag", "3.13.7-management".into());
-    world.mqctl(&UPGRADE).expect(78).says(&["does not support downgrades"]);
-    world.wish("/image/tag", MNESIA.into());
-    world.wish("/storage/size", "2Gi".into());
-    world.mqctl(&UPGRADE).expect(78).says(&["volumeClaimTemplates", "1Gi to 2Gi", "nothing was changed"]);
-    world.wish("/storage/size", "1Gi".into());
-    world.wish("/values/resources/requests/memory", "900Mi".into());
-    world.mqctl(&UPGRADE).expect(65).says(&["must be less than or equal to memory limit", "nothing was changed"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["stores its metadata in Mnesia", "mqctl upgrade mq --to 4.3"]);
+    world.set_field("/image/tag", "3.13.7-management".into());
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
+    world.set_field("/image/tag", MNESIA.into());
+    world.set_field("/storage/size", "2Gi".into());
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["volumeClaimTemplates", "1Gi to 2Gi", "nothing was changed"]);
+    world.set_field("/storage/size", "1Gi".into());
+    world.set_field("/values/resources/requests/memory", "900Mi".into());
+    world
+        .mqctl(&UPGRADE)
+        .expect(65)
+        .assert_stderr(&["must be less than or equal to memory limit", "nothing was changed"]);
     assert_eq!((world.namespace.pods(), world.releases(), versions_of(&world)), (pods, releases, objects));
     assert_eq!(tables(&world), "22", "the metadata of a healthy 4.0 on Mnesia");
 }
@@ -57,10 +60,10 @@ fn changed_beside(helm: Helm) {
     world.install();
     let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
     world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
-    world.wish("/values/podAnnotations", json!({"e2e/changed": "yes"}));
+    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
     let plan = world.mqctl(&["plan", NAME]).expect(0);
     for words in ["reset 1 field", "app.kubernetes.io/version  (changed by kubectl-patch)"] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.said());
+        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();

@@ -49,7 +49,7 @@ pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
     run.signal("KILL");
     let ran = run.wait(Duration::from_secs(20));
     let left = world.releases();
-    assert!(left.iter().any(|(status, _)| status == point.status), "helm left {left:?}: {}", ran.said());
+    assert!(left.iter().any(|(status, _)| status == point.status), "helm left {left:?}: {}", ran.summary());
 }
 
 /// Pauses Helm most of the time, because events arrive later than Helm continues.

@@ -127,7 +127,7 @@ impl Life {
         let left = self.world.namespace.names("pods,statefulsets,services,persistentvolumeclaims");
         assert_eq!(left, [""; 0], "after delete --purge");
         let again = self.world.mqctl(&["delete", NAME, "--purge"]).expect(0);
-        assert!(again.stdout.contains("nothing to delete"), "{}", again.said());
+        assert!(again.stdout.contains("nothing to delete"), "{}", again.summary());
     }
 
     /// Checks that a second run of the command changes nothing and asks nothing.
@@ -136,7 +136,7 @@ impl Life {
         let (pods, releases) = (self.world.namespace.pods(), self.world.releases());
         let again = self.world.mqctl(&[verb, NAME]).expect(0);
         let words = if verb == "delete" { "nothing to delete" } else { "nothing to change" };
-        assert!(again.stdout.contains(words), "{}", again.said());
+        assert!(again.stdout.contains(words), "{}", again.summary());
         if verb != "delete" {
             self.world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
         }
@@ -152,7 +152,7 @@ impl Life {
         let expose = ["expose", NAME, "--type", "NodePort"];
         self.changes(&expose);
         let again = self.world.mqctl(&expose).expect(0);
-        assert!(again.stdout.contains("nothing to change"), "{}", again.said());
+        assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
         self.all_messages_are_counted();
     }
 
@@ -169,10 +169,10 @@ impl Life {
     /// Makes one change. Checks the plan and the messages, and that a second run changes nothing.
     #[track_caller]
     fn upgraded(&mut self, pointer: &str, value: Value, planned: &[&str]) {
-        self.world.wish(pointer, value);
+        self.world.set_field(pointer, value);
         let plan = self.world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
         for words in planned {
-            assert!(plan.stdout.contains(words), "`{words}` is not in the plan: {}", plan.said());
+            assert!(plan.stdout.contains(words), "`{words}` is not in the plan: {}", plan.summary());
         }
         self.changes(&["upgrade", NAME]);
         self.all_messages_are_counted();

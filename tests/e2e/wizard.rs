@@ -30,7 +30,7 @@ fn by_the_script(world: &World) {
     let file = world.work().join("recover.sh");
     std::fs::write(&file, &script).expect("a file");
     let ran = World::run(world.command("sh").arg(&file));
-    assert_eq!(ran.code, Some(0), "{}\n--- the script\n{script}", ran.said());
+    assert_eq!(ran.code, Some(0), "{}\n--- the script\n{script}", ran.summary());
     assert_whole(world, &password);
 }
 

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::cluster::Namespace;
 use crate::environment::{Helm, KHEPRI, image};
 use crate::program;
-use crate::running::{Ran, Running};
+use crate::running::{RunResult, Running};
 
 /// The time limit for each command on a small, busy cluster.
 const LIMIT: Duration = Duration::from_secs(420);
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Changes the profile on disk.
-    pub(crate) fn wish(&mut self, pointer: &str, value: Value) {
+    pub(crate) fn set_field(&mut self, pointer: &str, value: Value) {
         let (parent, key) = pointer.rsplit_once('/').expect("a JSON pointer");
         self.profile.pointer_mut(parent).expect("a section of the profile")[key] = value;
         self.write_profile();
@@ -109,7 +109,7 @@ impl World {
 
     /// Runs a program until it ends.
     #[track_caller]
-    pub(crate) fn run(command: &mut Command) -> Ran {
+    pub(crate) fn run(command: &mut Command) -> RunResult {
         Running::start(command).wait(LIMIT)
     }
 
@@ -128,7 +128,7 @@ impl World {
 
     /// Runs mqctl until it ends.
     #[track_caller]
-    pub(crate) fn mqctl(&self, args: &[&str]) -> Ran {
+    pub(crate) fn mqctl(&self, args: &[&str]) -> RunResult {
         let ran = self.start(args).wait(LIMIT);
         self.took.borrow_mut().push(format!("{} {:.1}", args[0], ran.took.as_secs_f64()));
         ran
@@ -140,7 +140,7 @@ impl World {
     }
 
     #[track_caller]
-    pub(crate) fn install(&self) -> Ran {
+    pub(crate) fn install(&self) -> RunResult {
         let ran = self.mqctl(&["install", NAME, "--yes", "-vv"]).expect(0);
         if self.migrates {
             self.namespace.shell("mq-0", "rabbitmqctl enable_feature_flag --experimental khepri_db");
@@ -151,17 +151,17 @@ impl World {
     }
 
     #[track_caller]
-    pub(crate) fn delete(&self) -> Ran {
+    pub(crate) fn delete(&self) -> RunResult {
         self.mqctl(&["delete", NAME, "--yes", "-vv"]).expect(0)
     }
 
     #[track_caller]
-    pub(crate) fn purge(&self) -> Ran {
+    pub(crate) fn purge(&self) -> RunResult {
         self.mqctl(&["delete", NAME, "--purge", "--confirm", NAME, "-vv"]).expect(0)
     }
 
     /// Runs Helm in the namespace. It may fail.
-    pub(crate) fn helm(&self, args: &[&str]) -> Ran {
+    pub(crate) fn helm(&self, args: &[&str]) -> RunResult {
         let program = self.folder.path().join("bin/helm");
         Running::start(self.command(program).args(args).args(["--namespace", &self.namespace.0])).wait(LIMIT)
     }

@@ -92,7 +92,7 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
     if let Some(password) = state.secret.unwrap_or_default().remove(SecretKind::Password) {
         return Ok(password);
     }
-    credentials::local(context, profile)?.vault.remove(SecretKind::Password).ok_or_else(|| {
+    credentials::local(context, profile)?.secrets.remove(SecretKind::Password).ok_or_else(|| {
         Failure::new(ExitCode::Mismatch, "neither the profile nor mqctl's Secret has the password")
             .hint(format!("mqctl credentials adopt {}", profile.name))
             .into()

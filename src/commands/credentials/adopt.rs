@@ -30,9 +30,9 @@ pub(crate) fn run(args: &Adopt, context: &Context) -> Result<ExitCode> {
     let mut state = read_to_rotate(context, &release, &[&INSTALL_PERMISSIONS, restart].concat())?;
     let others = secret_of_chart(context, &release, &state)?;
     let request = AdoptionRequest { release: &release, new_password: args.new_password, written: true };
-    let (plan, mut vault) = request.plan(context, found, &mut state, others)?;
+    let (plan, mut secrets) = request.plan(context, found, &mut state, others)?;
     require_permissions_for(plan.calls(), &state, &release.target)?;
-    context.run_plan(&plan, &mut vault)
+    context.run_plan(&plan, &mut secrets)
 }
 
 /// Reads the release before its credentials change, and checks that this is possible.
@@ -73,20 +73,20 @@ impl AdoptionRequest<'_> {
         let Self { release, new_password, written } = *self;
         let Release { profile, target, .. } = release;
         self.require_something_to_adopt(state, &found, !others.is_empty())?;
-        let cluster = state.secret.take().map(|vault| Candidate { holder: Holder::Cluster, vault });
-        let local = Candidate { holder: Holder::Local, vault: std::mem::take(&mut found.vault) };
+        let cluster = state.secret.take().map(|secrets| Candidate { holder: Holder::Cluster, secrets });
+        let local = Candidate { holder: Holder::Local, secrets: std::mem::take(&mut found.secrets) };
         // If no broker can check, the first one counts: the pods start with the chart's Secret, not with a local file.
         let candidates = cluster.into_iter().chain(others).chain([local]).collect();
         let checked = check_candidates(context, target, &profile.credentials.username, state, candidates)?;
         let stopped_pod = stopped_pod_with_cookie(state);
         let input = adoption::AdoptionInput { profile, found: &found, new_password, stopped_pod, written };
-        let (adopted, vault) = decide(&input, checked)?;
-        require_writable(&vault, &found)?;
+        let (adopted, secrets) = decide(&input, checked)?;
+        require_writable(&secrets, &found)?;
         let backup = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
         let timeout = context.timeout_or(profile.timeouts.boot);
         let file = &found.file;
         let plan = adopt(&AdoptionInput { release, state, adopted: &adopted, file, backup, timeout });
-        Ok((plan, vault))
+        Ok((plan, secrets))
     }
 
     /// Fails if neither a Secret nor a volume exists, or if a rotation was interrupted.
@@ -116,9 +116,9 @@ impl AdoptionRequest<'_> {
 }
 
 /// Refuses a secret that would make the secrets file unreadable.
-fn require_writable(vault: &SecretStore, found: &ResolvedCredentials) -> Result<()> {
+fn require_writable(secrets: &SecretStore, found: &ResolvedCredentials) -> Result<()> {
     for name in SecretKind::BOTH {
-        if let Some(problem) = vault.get(name).and_then(|secret| secret.validation_error(name)) {
+        if let Some(problem) = secrets.get(name).and_then(|secret| secret.validation_error(name)) {
             let text = format!("cannot write the {name} to {}: {problem}", found.file_name());
             return Err(Failure::before_changes(ExitCode::Mismatch, text).into());
         }

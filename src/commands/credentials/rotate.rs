@@ -49,7 +49,7 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     let timeout = context.timeout_or(profile.timeouts.boot);
     let plan = rotate(&RotationInput { release: &release, state: &state, what, next, file, backup, timeout });
     require_permissions_for(plan.calls(), &state, target)?;
-    context.run_plan(&plan, &mut found.vault)
+    context.run_plan(&plan, &mut found.secrets)
 }
 
 /// Refuses a new Erlang cookie if the chart never passes it to the brokers.
@@ -102,7 +102,7 @@ fn runs(release: &Release, state: &ClusterState) -> bool {
 
 /// Refuses a new password that the chart would change at the next start of a pod.
 fn require_accepted_by_chart(profile: &Profile, found: &ResolvedCredentials) -> Result<()> {
-    let next = found.vault.get(SecretKind::NextPassword);
+    let next = found.secrets.get(SecretKind::NextPassword);
     let Some(problem) = next.and_then(|password| profile.password_problem(password)) else { return Ok(()) };
     Err(Failure::before_changes(ExitCode::InvalidProfile, format!("`credentials.password`: {problem}")).into())
 }

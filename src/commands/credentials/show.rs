@@ -58,18 +58,18 @@ pub(crate) fn require_terminal() -> Result<()> {
 }
 
 fn to_text(found: &ResolvedCredentials, cluster: &ClusterSecret, profile: &Profile, reveal: bool) -> String {
-    let cell = |vault: Option<&SecretStore>, name| match vault.and_then(|vault| vault.get(name)) {
+    let cell = |secrets: Option<&SecretStore>, name| match secrets.and_then(|secrets| secrets.get(name)) {
         None => "-".to_owned(),
         Some(secret) if reveal => secret.reveal().to_owned(),
         Some(secret) => secret.fingerprint().short(),
     };
-    let row = |title: &str, vault: Option<&SecretStore>| {
-        vec![title.to_owned(), cell(vault, SecretKind::ErlangCookie), cell(vault, SecretKind::Password)]
+    let row = |title: &str, secrets: Option<&SecretStore>| {
+        vec![title.to_owned(), cell(secrets, SecretKind::ErlangCookie), cell(secrets, SecretKind::Password)]
     };
     let in_cluster = "Secret in the cluster";
     let rows = [
         vec![format!("user {}", profile.credentials.username), "Erlang cookie".to_owned(), "password".to_owned()],
-        row("profile and secrets file", Some(&found.vault)),
+        row("profile and secrets file", Some(&found.secrets)),
         match cluster {
             Ok(secret) => row(in_cluster, secret.as_ref()),
             Err(_) => [in_cluster, "unknown", "unknown"].map(str::to_owned).to_vec(),
@@ -79,17 +79,17 @@ fn to_text(found: &ResolvedCredentials, cluster: &ClusterSecret, profile: &Profi
 }
 
 fn to_json(found: &ResolvedCredentials, cluster: &ClusterSecret, target: &Target, reveal: bool) -> Value {
-    let secret = |vault: Option<&SecretStore>, name| match vault.and_then(|vault| vault.get(name)) {
+    let secret = |secrets: Option<&SecretStore>, name| match secrets.and_then(|secrets| secrets.get(name)) {
         Some(secret) if reveal => json!({"fingerprint": secret.fingerprint().long(), "value": secret.reveal()}),
         Some(secret) => json!({"fingerprint": secret.fingerprint().long()}),
         None => Value::Null,
     };
-    let both = |vault: Option<&SecretStore>| {
-        let (cookie, password) = (secret(vault, SecretKind::ErlangCookie), secret(vault, SecretKind::Password));
+    let both = |secrets: Option<&SecretStore>| {
+        let (cookie, password) = (secret(secrets, SecretKind::ErlangCookie), secret(secrets, SecretKind::Password));
         json!({"erlangCookie": cookie, "password": password})
     };
     let mut page = json!({
-        "apiVersion": "mqctl/v1", "kind": "Credentials", "target": target, "profile": both(Some(&found.vault)),
+        "apiVersion": "mqctl/v1", "kind": "Credentials", "target": target, "profile": both(Some(&found.secrets)),
     });
     match cluster {
         Ok(secret) => page["cluster"] = both(secret.as_ref()),

@@ -19,7 +19,7 @@ pub(crate) fn run(args: &Verify, context: &Context) -> Result<ExitCode> {
     let found = credentials::local(context, profile)?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let user = &profile.credentials.username;
-    let answers = broker_check::ask(context, target, user, state.running(), &found.vault)?;
+    let answers = broker_check::ask(context, target, user, state.running(), &found.secrets)?;
 
     let mut views = vec![compare::local(&found, profile)];
     views.extend(state.secret.as_ref().map(compare::cluster));

@@ -60,11 +60,11 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
         })
     };
     let chart = Chart { reference: &reference, look: &look, profile: path };
-    let known: Vec<&SecretStore> = own_secret.iter().map(|candidate| &candidate.vault).collect();
+    let known: Vec<&SecretStore> = own_secret.iter().map(|candidate| &candidate.secrets).collect();
     let imported = release::to_profile(&reading, answers, &chart, &known);
-    let ImportedProfile { draft, vault, warnings } =
+    let ImportedProfile { draft, secrets, warnings } =
         imported.map_err(|failure| refused.take().unwrap_or_else(|| failure.into()))?;
-    let candidates = own_secret.into_iter().chain([Candidate { holder: Holder::Values, vault }]).collect();
+    let candidates = own_secret.into_iter().chain([Candidate { holder: Holder::Values, secrets }]).collect();
     import(args, context, &draft, candidates, warnings)
 }
 
@@ -83,10 +83,10 @@ fn import(
     require_same_user(draft, &release.target, &state)?;
     warnings.extend(resized_volume(draft, &state));
     let request = adopt::AdoptionRequest { release, new_password: false, written: false };
-    let (adoption, mut vault) = request.plan(context, found, &mut state, candidates)?;
+    let (adoption, mut secrets) = request.plan(context, found, &mut state, candidates)?;
     let files = read_files(draft, may_replace(args, context))?;
     let plan = take_over(ImportInput { files, adoption, state: &state, warnings })?;
-    context.run_plan(&plan, &mut vault)
+    context.run_plan(&plan, &mut secrets)
 }
 
 fn release_name(name: &str) -> Result<String> {

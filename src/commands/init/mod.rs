@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
         files_only: args.files_only,
         namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
     };
-    context.run_plan(&init::init(&input)?, &mut found.vault)
+    context.run_plan(&init::init(&input)?, &mut found.secrets)
 }
 
 /// Reads what exists at the path of a new profile, and the `.gitignore` beside it.

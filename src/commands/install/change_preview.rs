@@ -58,7 +58,7 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
     }
     extract_chart(change)?;
     let call = helm::dry_run(&change.release.target, &change.chart, without_secrets(change));
-    Ok(yaml::parse_documents(&helm::read_rendered(&context.tools.run(&call, &change.credentials.vault)?)?))
+    Ok(yaml::parse_documents(&helm::read_rendered(&context.tools.run(&call, &change.credentials.secrets)?)?))
 }
 
 /// Renders all objects of the chart without the cluster, if Helm refuses to compare them with the existing ones.
@@ -68,7 +68,7 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
 pub(super) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
     extract_chart(change)?;
     let call = helm::template(&change.release.target, &change.chart, without_secrets(change));
-    let reply = context.tools.run(&call, &change.credentials.vault)?;
+    let reply = context.tools.run(&call, &change.credentials.secrets)?;
     Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
 }
 
@@ -111,17 +111,20 @@ fn next_revision(
         return Ok(None);
     }
     let changes = install::might_change(change);
-    let (vault, user) = (&change.credentials.vault, &change.release.profile.credentials.username);
+    let (secrets, user) = (&change.credentials.secrets, &change.release.profile.credentials.username);
     let asked: Vec<&str> = change.state.running().collect();
     let more = format!("{}{}", drift::questions(definitions), version_check::question(change));
-    let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, vault, &more);
+    let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     let cannot_grow = preview.as_ref().map(|preview| growth(context, change, preview)).transpose()?.flatten();
     let named = |(&pod, reply): (&&str, &CommandOutput)| (pod.to_owned(), rabbitmq::read(reply));
     let answers: Vec<_> = asked.iter().zip(&replies).map(named).collect();
     // The plan sets a new password, which the brokers do not have yet.
-    let known =
-        if vault.get(SecretKind::NextPassword).is_some() { &[SecretKind::ErlangCookie][..] } else { &SecretKind::BOTH };
+    let known = if secrets.get(SecretKind::NextPassword).is_some() {
+        &[SecretKind::ErlangCookie][..]
+    } else {
+        &SecretKind::BOTH
+    };
     credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
     let backup = backup::file(&context.state_folder()?, change.release.name(), context.now());
     Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
@@ -130,7 +133,7 @@ fn next_revision(
 /// Returns the API server's error if the volumes have to grow but cannot.
 fn growth(context: &Context, change: &ReleaseChange<'_>, preview: &UpgradePreview) -> Result<Option<String>> {
     let Some(call) = recreate_statefulset::dry_run_resize(change, &preview.changes) else { return Ok(None) };
-    let reply = context.tools.run(&call, &change.credentials.vault)?;
+    let reply = context.tools.run(&call, &change.credentials.secrets)?;
     Ok((!reply.success()).then_some(reply.stderr))
 }
 
@@ -141,16 +144,16 @@ fn compare_revisions(
     comparable: bool,
     brokers: Vec<CommandSpec>,
 ) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
-    let vault = &change.credentials.vault;
+    let secrets = &change.credentials.secrets;
     // A chart that takes a secret as a value renders the same objects as before only with that secret.
-    let renders = change.release.profile.chart.plain_secrets().iter().all(|name| vault.get(*name).is_some());
+    let renders = change.release.profile.chart.plain_secrets().iter().all(|name| secrets.get(*name).is_some());
     if !(comparable && renders) {
-        let replies = context.tools.run_all(&brokers, vault);
+        let replies = context.tools.run_all(&brokers, secrets);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
     // Unlike external charts, the built-in chart generates no passwords or certificates.
     let render = (render(change)?, !change.release.profile.uses_embedded_chart());
     let (preview, replies) =
-        preview(&context.tools, &change.release.target, change.state.stateful_set.as_ref(), render, brokers, vault)?;
+        preview(&context.tools, &change.release.target, change.state.stateful_set.as_ref(), render, brokers, secrets)?;
     Ok((Some(preview), replies))
 }

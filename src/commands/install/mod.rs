@@ -49,13 +49,13 @@ pub(super) fn carry_out(context: &Context, prepare: impl Fn() -> Result<Prepared
         if !next.is_prerequisite || context.globals.dry_run {
             break;
         }
-        let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.vault)?;
+        let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
         if exit_code != ExitCode::Success {
             return Ok(exit_code);
         }
         next = prepare()?;
     }
-    context.run_plan(&next.plan, &mut next.found.vault)
+    context.run_plan(&next.plan, &mut next.found.secrets)
 }
 
 /// A plan, and the secrets that it needs.

@@ -130,7 +130,7 @@ impl LogFilter {
     }
 
     fn line(&self, pod: &str, line: &Line, severity: Severity) -> String {
-        let text = self.secrets.iter().fold(line.text.clone(), |text, vault| vault.redact(&text));
+        let text = self.secrets.iter().fold(line.text.clone(), |text, secrets| secrets.redact(&text));
         self.object(json!({"kind": "LogLine", "pod": pod, "time": line.time, "level": severity.word(), "line": text}))
             .unwrap_or_else(|| format!("{pod} | {text}"))
     }

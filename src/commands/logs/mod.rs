@@ -28,7 +28,7 @@ pub(crate) fn run(args: &Logs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
     let pods = selected_pods(args, &release.names.pods)?;
-    let local = credentials::local_to_compare(context, &release.profile)?.vault;
+    let local = credentials::local_to_compare(context, &release.profile)?.secrets;
     let secrets = [Some(local), secret_in_cluster(&context.tools, &release.target, &release.names.secret)?]
         .into_iter()
         .flatten()

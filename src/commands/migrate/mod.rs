@@ -104,7 +104,7 @@ fn side_by_side(
         timeout: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
     plan.warnings.extend(warning);
-    context.run_plan(&plan, &mut installation.found.vault)
+    context.run_plan(&plan, &mut installation.found.secrets)
 }
 
 /// Returns the definitions that the old release exports and the new one lacks.

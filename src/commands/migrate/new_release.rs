@@ -68,8 +68,8 @@ impl NewRelease {
     pub(super) fn credentials(&self, context: &Context, mut old: ResolvedCredentials) -> Result<ResolvedCredentials> {
         let mut found = credentials::local(context, &self.release.profile)?;
         for name in SecretKind::BOTH {
-            let Some(secret) = old.vault.remove(name) else { continue };
-            match found.vault.get(name) {
+            let Some(secret) = old.secrets.remove(name) else { continue };
+            match found.secrets.get(name) {
                 None => found.insert(name, secret, CredentialOrigin::Cluster),
                 Some(own) if own.fingerprint() == secret.fingerprint() => {}
                 Some(_) => {

@@ -43,7 +43,7 @@ impl<'a> OldRelease<'a> {
         let endpoint = ready_endpoint(release, &state)?;
         // The shovels log in with the password.
         let user = &profile.credentials.username;
-        let answers = broker_check::ask(context, target, user, state.running(), &credentials.vault)?;
+        let answers = broker_check::ask(context, target, user, state.running(), &credentials.secrets)?;
         credentials::check_against_brokers(&credentials, release, &answers, &SecretKind::BOTH)?;
         let inventory = fetch_inventory(context, &endpoint)?;
         Ok(Self { release, state, credentials, endpoint, inventory })

@@ -30,7 +30,7 @@ pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     let found = credentials::to_compare(context, &release)?;
-    let read = || read_page(context, &release, &found.vault).map_err(|error| with_next_command(error, &release));
+    let read = || read_page(context, &release, &found.secrets).map_err(|error| with_next_command(error, &release));
     if args.watch {
         return watch(context, &|| Ok(render(context, &read()?)));
     }
@@ -63,23 +63,23 @@ fn with_next_command(mut error: anyhow::Error, release: &Release) -> anyhow::Err
 fn fetch(
     context: &Context,
     query: &StateQuery<'_>,
-    vault: &SecretStore,
+    secrets: &SecretStore,
     extra_query: &str,
 ) -> Result<Vec<CommandOutput>> {
     let Release { profile, target, names } = query.release;
     let (pods, user) = (names.pods.iter().map(String::as_str), &profile.credentials.username);
     let mut calls = query.calls();
-    calls.extend(rabbitmq::status_commands_with(target, pods, user, vault, extra_query));
+    calls.extend(rabbitmq::status_commands_with(target, pods, user, secrets, extra_query));
     calls.extend(helm_records::call(query.release));
-    context.tools.run_all(&calls, vault).into_iter().collect()
+    context.tools.run_all(&calls, secrets).into_iter().collect()
 }
 
 /// Reads the release, and notes each read that failed.
-fn read_page<'a>(context: &Context, release: &'a Release, vault: &'a SecretStore) -> Result<Page<'a>> {
+fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretStore) -> Result<Page<'a>> {
     let Release { profile, target, names } = release;
     let query = StateQuery::new(release, &[]);
     let definitions = DefinitionsFile::readable(profile);
-    let replies = fetch(context, &query, vault, drift::questions(definitions.as_ref()))?;
+    let replies = fetch(context, &query, secrets, drift::questions(definitions.as_ref()))?;
     let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());
 
@@ -112,7 +112,7 @@ fn read_page<'a>(context: &Context, release: &'a Release, vault: &'a SecretStore
     let answered =
         names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
     let drift = DriftInput { release, state: &state, answers: answered.collect(), definitions }.differences();
-    Ok(Page { release, state, records: unusable_records, answers, vault, drift, scaled_to_zero, failed })
+    Ok(Page { release, state, records: unusable_records, answers, secrets, drift, scaled_to_zero, failed })
 }
 
 /// Returns who scaled the release to zero. A recovery does that too, but it has its own line on the page.

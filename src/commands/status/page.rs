@@ -48,7 +48,7 @@ pub(crate) struct Page<'a> {
     pub(crate) state: ClusterState,
     pub(crate) records: HelmRecords,
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
-    pub(crate) vault: &'a SecretStore,
+    pub(crate) secrets: &'a SecretStore,
     pub(crate) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
     pub(crate) scaled_to_zero: Option<ScaledToZero>,
@@ -100,12 +100,12 @@ impl Page<'_> {
         let mut results: Vec<bool> = Vec::new();
         for kind in SecretKind::BOTH {
             let in_cluster = self.state.secret.as_ref().and_then(|secret| secret.get(kind));
-            if let Some((ours, theirs)) = self.vault.get(kind).zip(in_cluster) {
+            if let Some((ours, theirs)) = self.secrets.get(kind).zip(in_cluster) {
                 results.push(ours.fingerprint() == theirs.fingerprint());
             }
         }
         let is_cookie_known = !self.release.profile.is_kept_by_broker(SecretKind::ErlangCookie);
-        let cookie = self.vault.get(SecretKind::ErlangCookie).filter(|_| is_cookie_known).map(Secret::fingerprint);
+        let cookie = self.secrets.get(SecretKind::ErlangCookie).filter(|_| is_cookie_known).map(Secret::fingerprint);
         for answer in self.running() {
             let running = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
             results.extend(cookie.as_ref().zip(running).map(|(ours, theirs)| *ours == theirs));

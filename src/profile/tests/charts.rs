@@ -200,7 +200,7 @@ fn creates_pods_in_parallel_if_safe() {
         (values["podManagementPolicy"].as_str().unwrap_or("-").to_owned(), profile.is_parallel())
     };
     let parallel = ("Parallel".to_owned(), true);
-    let left = |wished| ("-".to_owned(), wished);
+    let left = |desired| ("-".to_owned(), desired);
     assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.18", None), parallel);
     assert_eq!(policy(ChartFamily::Bitnami, "8.24.3", "3.8.18", None), left(false), "pods that wait have no names");
     assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None), left(false), "they may form two clusters");

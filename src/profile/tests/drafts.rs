@@ -60,8 +60,8 @@ proptest! {
         let ProfileDraft { profile, text } =
             draft.draft(Path::new(PATH), &nobody).map_err(|error| TestCaseError::fail(error.to_string()))?;
         for field in InitField::ALL {
-            let wished = draft.get(field).or(field.default()).map(str::to_owned);
-            prop_assert_eq!(said(&profile, field), wished, "{}\n{}", field.path(), text);
+            let desired = draft.get(field).or(field.default()).map(str::to_owned);
+            prop_assert_eq!(said(&profile, field), desired, "{}\n{}", field.path(), text);
         }
         let all = switched_on(&text);
         prop_assert!(read(&all, Path::new(PATH)).is_ok(), "{}", all);
@@ -92,7 +92,7 @@ fn invalid_answers_get_the_error_of_the_parser() {
 #[test]
 fn difference_ignores_formatting() {
     let there = "# mine\nreplicas: 5   # many\nnamespace: rabbitmq\nformat: 1\n";
-    let wished = InitAnswers::default().with(InitField::Class, "fast").draft(Path::new(PATH), &nobody).unwrap().text;
+    let desired = InitAnswers::default().with(InitField::Class, "fast").draft(Path::new(PATH), &nobody).unwrap().text;
     let expected = "--- prodmq.yaml\n+++ these answers\n@@ -2,2 +2,3 @@\n namespace: rabbitmq\n-replicas: 5\n+storage:\n+  class: fast";
-    assert_eq!(difference(Path::new("prodmq.yaml"), there, &wished), expected);
+    assert_eq!(difference(Path::new("prodmq.yaml"), there, &desired), expected);
 }

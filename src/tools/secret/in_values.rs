@@ -132,7 +132,7 @@ impl Search<'_> {
 
     fn is_secret(&self, text: &str) -> bool {
         let mut known =
-            SecretKind::ALL.into_iter().flat_map(|name| self.known.iter().filter_map(move |vault| vault.get(name)));
+            SecretKind::ALL.into_iter().flat_map(|name| self.known.iter().filter_map(move |secrets| secrets.get(name)));
         known.any(|secret| contains_known(text, secret)) || contains_secret(text)
     }
 }
@@ -160,7 +160,7 @@ pub(crate) fn is_conf(text: &str) -> bool {
 #[derive(Default)]
 pub(crate) struct ExtractedSecrets {
     /// The Erlang cookie and the password that the chart received.
-    pub(crate) vault: SecretStore,
+    pub(crate) secrets: SecretStore,
     /// The paths of the other values that look like secrets.
     pub(crate) others: Vec<String>,
 }
@@ -176,10 +176,10 @@ pub(crate) fn extract_secrets(
     let mut extracted = ExtractedSecrets::default();
     for holder in holders {
         if let Some(map) = mapping_at(values, holder) {
-            credentials(map, &mut extracted.vault);
+            credentials(map, &mut extracted.secrets);
         }
     }
-    let known: Vec<&SecretStore> = known.iter().copied().chain([&extracted.vault]).collect();
+    let known: Vec<&SecretStore> = known.iter().copied().chain([&extracted.secrets]).collect();
     let mut tree = Value::Object(std::mem::take(values));
     let spots = spots_with_known(&tree, &known);
     extracted.others = spots.iter().map(|spot| spot.shown(&tree)).collect();
@@ -236,9 +236,9 @@ fn mapping_at<'a>(map: &'a mut Map<String, Value>, path: &Path<'_>) -> Option<&'
     path.iter().try_fold(map, |map, key| map.get_mut(*key)?.as_object_mut())
 }
 
-/// Moves the password and the Erlang cookie to `vault`, and removes the keys that refer to a Secret. Boolean options
+/// Moves the password and the Erlang cookie to `secrets`, and removes the keys that refer to a Secret. Boolean options
 /// stay.
-fn credentials(map: &mut Map<String, Value>, vault: &mut SecretStore) {
+fn credentials(map: &mut Map<String, Value>, secrets: &mut SecretStore) {
     map.retain(|key, value| {
         let key = key.to_lowercase();
         let existing = key.starts_with("existing");
@@ -248,8 +248,8 @@ fn credentials(map: &mut Map<String, Value>, vault: &mut SecretStore) {
             _ => return true,
         };
         let secret = text_of(value).filter(|_| !existing).as_deref().and_then(Secret::new);
-        if let Some(secret) = secret.filter(|_| vault.get(what).is_none()) {
-            vault.insert(what, secret);
+        if let Some(secret) = secret.filter(|_| secrets.get(what).is_none()) {
+            secrets.insert(what, secret);
         }
         value.is_boolean()
     });
@@ -275,7 +275,7 @@ mod tests {
     fn extracted(values: Value, holders: &[&Path<'_>]) -> (Value, [Option<String>; 2], Vec<String>) {
         let Value::Object(mut map) = values else { panic!("a mapping") };
         let extracted = extract_secrets(&mut map, holders, &[]);
-        let secret = |name| extracted.vault.get(name).map(|secret| secret.reveal().to_owned());
+        let secret = |name| extracted.secrets.get(name).map(|secret| secret.reveal().to_owned());
         (map.into(), [secret(SecretKind::ErlangCookie), secret(SecretKind::Password)], extracted.others)
     }
 
@@ -382,14 +382,14 @@ mod tests {
 
     #[test]
     fn finds_known_secrets_in_all_values() {
-        let mut vault = SecretStore::default();
-        vault.insert(SecretKind::Password, Secret::new("canary-password").unwrap());
-        vault.insert(SecretKind::ErlangCookie, Secret::new("abc").unwrap());
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("canary-password").unwrap());
+        secrets.insert(SecretKind::ErlangCookie, Secret::new("abc").unwrap());
         let Value::Object(mut map) = json!({"note": "it is canary-password now", "word": "abc", "alphabet": "abcdef"})
         else {
             panic!("a mapping")
         };
-        let extracted = extract_secrets(&mut map, &[], &[&vault]);
+        let extracted = extract_secrets(&mut map, &[], &[&secrets]);
         assert_eq!((Value::from(map), extracted.others.len()), (json!({"alphabet": "abcdef"}), 2));
     }
 }

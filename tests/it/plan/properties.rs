@@ -68,7 +68,7 @@ impl Made {
             stateful_set: self.set.map(|(replicas, ready)| set(replicas, ready, None)),
             claims: (0..self.claims).map(claim).collect(),
             namespace: if self.namespace { Existence::Present } else { Existence::Missing },
-            secret: self.in_cluster.then(vault),
+            secret: self.in_cluster.then(secrets),
             ..ClusterState::default()
         }
     }
@@ -82,7 +82,7 @@ impl Made {
         };
         let origins = SecretKind::BOTH.into_iter().zip(self.origins.map(origin)).collect();
         ResolvedCredentials {
-            vault: vault(),
+            secrets: secrets(),
             origins,
             file: PathBuf::from("profiles/prodmq.secrets.yaml"),
             in_cluster: self.in_cluster,
@@ -130,7 +130,7 @@ fn release(status: &str) -> HelmRelease {
 }
 
 /// Returns the test secrets, parsed by mqctl.
-fn vault() -> SecretStore {
+fn secrets() -> SecretStore {
     use std::io::Write as _;
     let mut file = tempfile::NamedTempFile::new().unwrap();
     write!(file, "erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n").unwrap();

@@ -176,9 +176,9 @@ fn uses_the_secret_of_each_source() {
     for source in ["{env: RABBITMQ_PASSWORD}", "{file: password.txt}", &command, "{secret: {name: vault, key: pass}}"] {
         let world = sourced(source);
         world.write("work/profiles/password.txt", &format!("{PASSWORD}\n"));
-        let vault =
+        let secrets =
             serde_json::json!({"kind": "Secret", "metadata": {"name": "vault"}, "data": {"pass": base64(PASSWORD)}});
-        world.object("secret.vault", &vault);
+        world.object("secret.vault", &secrets);
         world.write(SECRETS_FILE, &format!("erlangCookie: {COOKIE}\n"));
         std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(0o600)).unwrap();
         let run = world

@@ -287,6 +287,7 @@ fn completes_a_partial_upgrade_before_the_next() {
     assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: `image.tag`: to 4.3.6-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
     hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
     see: mqctl explain VERSION-STEP
     ");

@@ -130,7 +130,7 @@ pub(crate) fn secret_of_chart(
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }
     let held = pod_secrets::find_credentials(template, &kubectl::items(&reply));
-    Ok(held.map(|(name, vault)| Candidate { holder: Holder::Chart(name), vault }))
+    Ok(held.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))
 }
 
 #[cfg(test)]

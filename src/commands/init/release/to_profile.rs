@@ -29,7 +29,7 @@ pub(crate) struct Chart<'a> {
 pub(crate) struct ImportedProfile {
     pub(crate) draft: ProfileDraft,
     /// The Erlang cookie and the password, if the values contained them.
-    pub(crate) vault: SecretStore,
+    pub(crate) secrets: SecretStore,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn to_profile(
     let draft = answers.draft(chart.profile, chart.look).map_err(|error| invalid_profile(reading, &error))?;
     require_same_chart(reading, &draft.profile)?;
     let warnings = warnings(reading, &taken).into_iter().chain(unread).collect();
-    Ok(ImportedProfile { warnings, vault: taken.vault, draft })
+    Ok(ImportedProfile { warnings, secrets: taken.secrets, draft })
 }
 
 /// Takes the fields from the live StatefulSet. Its claim template, which is immutable, contains the storage class.

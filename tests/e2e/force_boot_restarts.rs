@@ -63,7 +63,7 @@ fn ended(namespace: &Namespace) -> bool {
 
 /// Pauses mqctl when it sees `mq-2` wait, until two containers have ended and Kubernetes delays the next one.
 fn outrun(world: &World, run: &mut Running) {
-    run.until_said("mq-2 waiting for tables", BOOT);
+    run.wait_for_stderr("mq-2 waiting for tables", BOOT);
     run.signal("STOP");
     let container = |namespace: &Namespace| namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].clone();
     for restarts in 0..2 {

@@ -14,14 +14,14 @@ use crate::cluster::Namespace;
 /// The pause between two checks for new connections.
 const PAUSE: Duration = Duration::from_millis(5);
 
-pub(crate) struct Door {
+pub(crate) struct ApiProxy {
     /// The kubeconfig for mqctl.
     pub(crate) kubeconfig: PathBuf,
     shut: Arc<AtomicBool>,
     over: Arc<AtomicBool>,
 }
 
-impl Door {
+impl ApiProxy {
     /// Opens a local port that forwards to the API server.
     pub(crate) fn open(namespace: &Namespace, folder: &Path) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -36,13 +36,13 @@ impl Door {
             cluster["tls-server-name"] = server.rsplit_once(':').map_or(server, |(host, _)| host).into();
         }
         cluster["server"] = format!("https://{own}/{path}").trim_end_matches('/').into();
-        let kubeconfig = folder.join("kubeconfig-through-a-door");
+        let kubeconfig = folder.join("kubeconfig-through-a-proxy");
         std::fs::write(&kubeconfig, config.to_string()).expect("a kubeconfig");
-        let door = Self { kubeconfig, shut: Arc::default(), over: Arc::default() };
-        let (shut, over) = (Arc::clone(&door.shut), Arc::clone(&door.over));
+        let proxy = Self { kubeconfig, shut: Arc::default(), over: Arc::default() };
+        let (shut, over) = (Arc::clone(&proxy.shut), Arc::clone(&proxy.over));
         let server = if server.contains(':') { server.to_owned() } else { format!("{server}:443") };
         std::thread::spawn(move || keep(listener, own, &server, &shut, &over));
-        door
+        proxy
     }
 
     /// Ends all connections and rejects new ones for this time.
@@ -53,7 +53,7 @@ impl Door {
     }
 }
 
-impl Drop for Door {
+impl Drop for ApiProxy {
     fn drop(&mut self) {
         self.over.store(true, Ordering::SeqCst);
     }

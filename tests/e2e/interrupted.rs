@@ -47,16 +47,20 @@ fn mqctl_alone_is_killed(world: &World) {
 fn delete_before_the_boot(world: &World) {
     kill_after(world, &INSTALL, "helm release installed");
     let deleted = world.delete();
-    assert!(deleted.took < Duration::from_secs(90), "{}", deleted.said());
+    assert!(deleted.took < Duration::from_secs(90), "{}", deleted.summary());
     assert_stopped(world);
     finish_install(world);
 }
 
 fn ctrl_c(world: &World) {
     let mut run = world.start(&["install", NAME, "--yes"]);
-    run.until_said("helm release installed", Duration::from_secs(60));
+    run.wait_for_stderr("helm release installed", Duration::from_secs(60));
     run.signal("INT");
-    let ran = run.wait(Duration::from_secs(30)).expect(130).says(&["interrupted", "steps not run:", "login as user"]);
-    assert!(ran.stderr.contains("helm release installed"), "the account says what was done: {}", ran.said());
+    let ran = run.wait(Duration::from_secs(30)).expect(130).assert_stderr(&[
+        "interrupted",
+        "steps not run:",
+        "login as user",
+    ]);
+    assert!(ran.stderr.contains("helm release installed"), "the account says what was done: {}", ran.summary());
     finish_install(world);
 }

@@ -45,7 +45,7 @@ pub(crate) fn tests() -> Vec<Test> {
 /// Installs a chart with ordered pods.
 fn on_other_chart(what: &str, helm: Helm, replicas: u32) -> World {
     let mut world = World::new(&format!("offers: {what} {}", helm.word()), helm, MNESIA, replicas);
-    world.wish("/chart", json!({"ref": CHART}));
+    world.set_field("/chart", json!({"ref": CHART}));
     let env = [
         ("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"),
         ("RABBITMQ_CTL_ERL_ARGS", "+S 1:1 +sbwt none"),
@@ -55,18 +55,18 @@ fn on_other_chart(what: &str, helm: Helm, replicas: u32) -> World {
         "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "512Mi"}},
         "extraEnvVars": env.map(|(name, value)| json!({"name": name, "value": value})),
     });
-    world.wish("/values", values);
+    world.set_field("/values", values);
     world
 }
 
 /// mqctl needs the flag, and then restarts no pod. With Helm 3, the run is killed while the StatefulSet is deleted.
 fn policy(helm: Helm) {
     let mut world = on_other_chart("policy", helm, 3);
-    world.wish("/values/podManagementPolicy", json!("OrderedReady"));
+    world.set_field("/values/podManagementPolicy", json!("OrderedReady"));
     let password = with_messages(&world);
     let pods = world.namespace.pods();
-    world.wish("/values/podManagementPolicy", json!("Parallel"));
-    world.mqctl(&UPGRADE).expect(78).says(&["podManagementPolicy", "mqctl upgrade mq --recreate-statefulset"]);
+    world.set_field("/values/podManagementPolicy", json!("Parallel"));
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["podManagementPolicy", "mqctl upgrade mq --recreate-statefulset"]);
     assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], "OrderedReady");
     if helm == Helm::Three {
         kill_after(&world, &RECREATE, "deleted without its pods");
@@ -99,12 +99,12 @@ fn grows(world: &World) -> bool {
 fn growth() {
     let mut world = World::new("offers: growth", Helm::Four, KHEPRI, 3);
     let password = with_messages(&world);
-    world.wish("/storage/size", json!("2Gi"));
+    world.set_field("/storage/size", json!("2Gi"));
     if !grows(&world) {
-        world.mqctl(&RECREATE).expect(78).says(&["lacks allowVolumeExpansion", "nothing was changed"]);
+        world.mqctl(&RECREATE).expect(78).assert_stderr(&["lacks allowVolumeExpansion", "nothing was changed"]);
         return;
     }
-    world.mqctl(&UPGRADE).expect(78).says(&["--recreate-statefulset"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
     assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["1Gi", "1Gi", "1Gi"]);
     kill_after(&world, &RECREATE, "enlarged to 2Gi");
     world.mqctl(&RECREATE).expect(0);
@@ -116,9 +116,9 @@ fn growth() {
     let template = set.pointer("/spec/volumeClaimTemplates/0/spec/resources/requests/storage");
     assert_eq!(template, Some(&json!("2Gi")), "{set:#}");
     world.assert_healthy();
-    world.wish("/storage/size", json!("1Gi"));
-    world.mqctl(&RECREATE).expect(78).says(&["volumes cannot shrink", "nothing was changed"]);
-    world.wish("/storage/size", json!("2Gi"));
+    world.set_field("/storage/size", json!("1Gi"));
+    world.mqctl(&RECREATE).expect(78).assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
+    world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(&world, &password, &Kind::BOTH);
 }
@@ -133,12 +133,12 @@ fn no_growth() {
     let mut class = default.expect("a default class").clone();
     (class["metadata"], class["allowVolumeExpansion"]) = (json!({"name": name}), json!(false));
     world.namespace.apply(&[class]);
-    world.wish("/storage/class", json!(name));
+    world.set_field("/storage/class", json!(name));
     world.install();
-    world.wish("/storage/size", json!("2Gi"));
+    world.set_field("/storage/size", json!("2Gi"));
     let refused = world.mqctl(&RECREATE);
     world.namespace.kubectl(&["delete", "storageclass", &name]);
-    refused.expect(78).says(&[name.as_str(), "lacks allowVolumeExpansion", "nothing was changed"]);
+    refused.expect(78).assert_stderr(&[name.as_str(), "lacks allowVolumeExpansion", "nothing was changed"]);
     assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["1Gi"]);
 }
 
@@ -152,7 +152,7 @@ fn taken_over(helm: Helm) {
     })]);
     let before = world.namespace.object("service", NAME);
     let refused = world.mqctl(&["install", NAME, "--yes"]).expect(78);
-    refused.says(&["`Service/mq` already exists", "mqctl install mq --adopt-objects", "nothing was changed"]);
+    refused.assert_stderr(&["`Service/mq` already exists", "mqctl install mq --adopt-objects", "nothing was changed"]);
     assert_eq!(world.namespace.object("service", NAME), before);
     world.mqctl(&["install", NAME, "--adopt-objects", "--yes"]).expect(0);
     world.assert_healthy();
@@ -204,15 +204,18 @@ fn record(helm: Helm) {
     let mut broken = break_record(&world, BUDGET);
     let pods = world.namespace.pods();
     for verb in ["upgrade", "install", "plan", "delete"] {
-        world.mqctl(&[verb, NAME, "--no-input"]).expect(78).says(&["PodDisruptionBudget/mq-old of policy/v1beta1"]);
+        world
+            .mqctl(&[verb, NAME, "--no-input"])
+            .expect(78)
+            .assert_stderr(&["PodDisruptionBudget/mq-old of policy/v1beta1"]);
     }
     assert_ne!(world.helm(&["uninstall", NAME]).code, Some(0), "helm cannot uninstall");
     assert_eq!(world.releases()[0].0, "uninstalling");
     for page in [world.mqctl(&["status", NAME]).expect(0), world.mqctl(&["doctor", NAME]).expect(4)] {
-        assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.said());
+        assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.summary());
     }
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(78).says(&["RECORD-API"]);
-    world.wish("/values/terminationGracePeriodSeconds", json!(90));
+    world.mqctl(&["unlock", NAME, "--yes"]).expect(78).assert_stderr(&["RECORD-API"]);
+    world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&[&REPAIR[..], &["-vv"]].concat()).expect(0);
     // The same but for the version; an upgrade has superseded it since.
     let manifest = broken["manifest"].as_str().expect("a manifest").replace("policy/v1beta1", "policy/v1");
@@ -243,10 +246,10 @@ fn record_of_a_custom_resource() {
     for verb in ["status", "doctor"] {
         let page = world.mqctl(&[verb, NAME]).expect(0);
         for words in ["Gone/mq-old of gone.mqctl.example/v1", "mqctl upgrade mq --repair-record"] {
-            assert!(page.stdout.contains(words), "`{words}`: {}", page.said());
+            assert!(page.stdout.contains(words), "`{words}`: {}", page.summary());
         }
     }
-    world.mqctl(&["delete", NAME, "--yes"]).expect(78).says(&["Gone/mq-old", "--repair-record"]);
+    world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["Gone/mq-old", "--repair-record"]);
     world.mqctl(&REPAIR).expect(0);
     let manifest = unpacked(&world.namespace.object("secret", RECORD))["manifest"].to_string();
     assert!(!manifest.contains("gone.mqctl.example") && manifest.contains("StatefulSet"), "{manifest}");
@@ -271,12 +274,12 @@ fn fields_of_others() {
     world.namespace.kubectl(&["patch", "service", "mq-headless", "--patch", &hidden]);
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "2"]);
     let refused = plain_upgrade(&world, &[]).wait(BY_HAND);
-    assert!(refused.code != Some(0) && refused.stderr.contains("conflict"), "{}", refused.said());
+    assert!(refused.code != Some(0) && refused.stderr.contains("conflict"), "{}", refused.summary());
     assert_eq!(world.releases(), [("failed".to_owned(), "2".to_owned())]);
-    world.wish("/values/terminationGracePeriodSeconds", json!(90));
+    world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     let plan = world.mqctl(&["plan", NAME]).expect(0);
     for words in ["reset 2 fields", ".data.rabbitmq.conf  (changed by kubectl-patch)", ".spec.replicas  (changed by"] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.said());
+        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
@@ -294,9 +297,13 @@ fn died(helm: Helm) {
     world.namespace.until("helm is at work", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
     run.signal("KILL");
     assert_eq!(run.wait(BY_HAND).signal, Some(9));
-    world.mqctl(&UPGRADE).expect(75).says(&["`mq` is pending-upgrade since", "mqctl unlock mq", "HELM-PENDING"]);
+    world.mqctl(&UPGRADE).expect(75).assert_stderr(&[
+        "`mq` is pending-upgrade since",
+        "mqctl unlock mq",
+        "HELM-PENDING",
+    ]);
     let init = ["init", "other", "--from-release", NAME, "-n", &world.namespace.0, "--chart", CHART, "--yes"];
-    world.mqctl(&init).expect(75).says(&[" rollback mq", "nothing was changed"]);
+    world.mqctl(&init).expect(75).assert_stderr(&[" rollback mq", "nothing was changed"]);
     assert_eq!(world.releases(), [("pending-upgrade".to_owned(), "2".to_owned())]);
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
     assert_eq!(world.releases()[0].0, "deployed");
@@ -316,12 +323,12 @@ fn looks_for_its_secret() {
     let mut world = on_other_chart("passwords", Helm::Four, 1);
     let password = with_messages(&world);
     let blind = plain_upgrade(&world, &["--dry-run=client"]).wait(BY_HAND);
-    assert!(blind.code != Some(0) && blind.stderr.contains("PASSWORDS ERROR"), "{}", blind.said());
-    world.wish("/values/terminationGracePeriodSeconds", json!(90));
+    assert!(blind.code != Some(0) && blind.stderr.contains("PASSWORDS ERROR"), "{}", blind.summary());
+    world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&UPGRADE).expect(0);
     world.namespace.kubectl(&["delete", "secret", "mq-mqctl-credentials"]);
-    world.wish("/values/terminationGracePeriodSeconds", json!(91));
-    world.mqctl(&UPGRADE).expect(78).says(&["PASSWORDS ERROR", "nothing was changed", "HELM-PASSWORDS"]);
+    world.set_field("/values/terminationGracePeriodSeconds", json!(91));
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["PASSWORDS ERROR", "nothing was changed", "HELM-PASSWORDS"]);
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::door::Door;
+use crate::api_proxy::ApiProxy;
 use crate::environment::{Helm, KHEPRI};
 use crate::runner::Test;
 use crate::world::{NAME, World};
@@ -20,14 +20,15 @@ pub(crate) fn tests() -> Vec<Test> {
 
 fn away() {
     let mut world = World::new("bad luck: away", Helm::Four, KHEPRI, 3);
-    let door = Door::open(&world.namespace, &world.root());
-    world.kubeconfig = Some(door.kubeconfig.clone());
+    let proxy = ApiProxy::open(&world.namespace, &world.root());
+    world.kubeconfig = Some(proxy.kubeconfig.clone());
     let mut install = world.start(&["install", NAME, "--yes"]);
-    install.until_said("helm release installed", Duration::from_secs(120));
-    door.shut_for(Duration::from_secs(20));
+    install.wait_for_stderr("helm release installed", Duration::from_secs(120));
+    proxy.shut_for(Duration::from_secs(20));
     let ran = install.wait(Duration::from_secs(400)).expect(0);
-    let ran = ran.says(&["the API server does not answer; mqctl keeps waiting", "the API server answers again"]);
-    assert_eq!(ran.stderr.matches("does not answer; mqctl keeps waiting").count(), 1, "told once: {}", ran.said());
+    let ran =
+        ran.assert_stderr(&["the API server does not answer; mqctl keeps waiting", "the API server answers again"]);
+    assert_eq!(ran.stderr.matches("does not answer; mqctl keeps waiting").count(), 1, "told once: {}", ran.summary());
     world.assert_healthy();
 }
 
@@ -53,7 +54,7 @@ fn ending() {
         "--patch",
         r#"{"metadata":{"finalizers":null}}"#,
     ]);
-    refused.expect(75).says(&[
+    refused.expect(75).assert_stderr(&[
         "is being deleted",
         "mqctl.example/hold",
         "nothing was changed",
@@ -71,12 +72,12 @@ fn resized() {
     world.delete();
     let claims = world.namespace.names("persistentvolumeclaims");
     for (size, words) in [("2Gi", "hint: kubectl "), ("512Mi", "volumes cannot shrink")] {
-        world.wish("/storage/size", size.into());
+        world.set_field("/storage/size", size.into());
         let said = ["has 1Gi, the profile wants ", "nothing was changed", words];
-        world.mqctl(&["install", NAME, "--yes"]).expect(78).says(&said);
+        world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&said);
         assert!(world.releases().is_empty() && world.namespace.names("statefulsets,pods").is_empty(), "{size}");
     }
-    world.wish("/storage/size", "1024Mi".into());
+    world.set_field("/storage/size", "1024Mi".into());
     world.install();
     world.assert_healthy();
     assert_eq!(world.namespace.names("persistentvolumeclaims"), claims);
