@@ -133,8 +133,9 @@ fn schema_and_parser_agree_on_limits() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the examples are files")]
 fn accepts_all_examples() {
-    let examples = fs_err::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/examples")).unwrap();
-    let texts = examples.map(|file| fs_err::read_to_string(file.unwrap().path()).unwrap());
+    let folders = ["examples", "profiles"].map(|name| format!("{}/{name}", env!("CARGO_MANIFEST_DIR")));
+    let paths = folders.iter().flat_map(|folder| fs_err::read_dir(folder).unwrap()).map(|entry| entry.unwrap().path());
+    let texts = paths.filter(|path| path.is_file()).map(|path| fs_err::read_to_string(path).unwrap());
     let profiles: Vec<String> = texts.filter(|text| text.contains("\nformat:")).collect();
     assert!(profiles.len() > 1, "no profile among the examples");
     for text in profiles {
