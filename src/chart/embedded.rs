@@ -3,6 +3,7 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use anyhow::Result;
 use include_dir::{Dir, File, include_dir};
@@ -22,7 +23,11 @@ pub(crate) fn builtin_values() -> &'static str {
 
 /// Returns the built-in chart's default values, and the schema for its values.
 pub(crate) fn builtin_contents() -> Contents {
-    Contents { defaults: first_document(builtin_values()), schema: first_document(file_text("values.schema.json")) }
+    static CONTENTS: LazyLock<Contents> = LazyLock::new(|| Contents {
+        defaults: first_document(builtin_values()),
+        schema: serde_json::from_str(file_text("values.schema.json")).unwrap_or_default(),
+    });
+    CONTENTS.clone()
 }
 
 /// Returns the environment variables that the built-in chart refuses under `extraEnv`, because it sets them itself.
@@ -37,9 +42,13 @@ fn file_text(path: &str) -> &'static str {
 
 /// Returns the first twelve hexadecimal digits of a hash of the built-in chart's files.
 pub fn builtin_digest() -> String {
-    let pieces =
-        files_in(&BUILTIN).into_iter().flat_map(|file| [file.path().as_os_str().as_encoded_bytes(), file.contents()]);
-    digest::sha256_prefix(pieces, 12)
+    static DIGEST: LazyLock<String> = LazyLock::new(|| {
+        let pieces = files_in(&BUILTIN)
+            .into_iter()
+            .flat_map(|file| [file.path().as_os_str().as_encoded_bytes(), file.contents()]);
+        digest::sha256_prefix(pieces, 12)
+    });
+    DIGEST.clone()
 }
 
 fn files_in(folder: &Dir<'static>) -> Vec<&'static File<'static>> {
