@@ -105,7 +105,9 @@ fn recovery_folds_refused_strategies_until_asked() {
     let mut session = start(&world, 60, "", &["recover", "prodmq", "--yes"]);
     let page = rows(&emulate(&session.exp_string("Choose a recovery").unwrap(), 60));
     assert!(!page.contains('↩'), "{page}");
-    assert_snapshot!("strategies", page.split_once("recovery strategies").unwrap().1);
+    // The lines of completed steps contain durations.
+    let (table, _) = page.split_once("✓ evidence saved").unwrap();
+    assert_snapshot!("strategies", table.split_once("recovery strategies").unwrap().1);
     session.exp_string("quit").unwrap();
     session.send_line("j").unwrap();
     session.exp_string("refused:").unwrap();
