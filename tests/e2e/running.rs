@@ -18,13 +18,17 @@ pub(crate) fn becomes(limit: Duration, mut condition: impl FnMut() -> bool) -> b
 /// Repeats the check until it succeeds or the time limit is reached.
 pub(crate) fn polled(limit: Duration, pause: Duration, condition: &mut dyn FnMut() -> bool) -> bool {
     let end = Instant::now() + limit;
-    while !condition() {
+    loop {
+        let begun = Instant::now();
+        if condition() {
+            return true;
+        }
         if Instant::now() >= end {
             return false;
         }
-        std::thread::sleep(pause);
+        // A slow check shows that the computer is busy, and the brokers need the CPU time more.
+        std::thread::sleep((begun.elapsed() * 4).clamp(pause, pause * 5));
     }
-    true
 }
 
 /// The result of a program.
