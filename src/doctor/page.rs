@@ -113,7 +113,15 @@ impl<'a> Page<'a> {
             lines.push(format!("{status}: {} ({reason})", layers.join(", ")));
         }
         lines.extend(self.notes());
+        if self.verdict == Verdict::Unhealthy && self.worst() != Some(Severity::Error) && self.is_starting() {
+            let name = &self.snapshot.profile.name;
+            lines.push(format!("next: mqctl doctor {name} --wait --timeout 2m   # shows whether the brokers come up"));
+        }
         lines.join("\n")
+    }
+
+    fn is_starting(&self) -> bool {
+        self.snapshot.brokers.iter().any(|broker| !broker.runs() && broker.pod.state != PodState::Missing)
     }
 
     fn summary(&self) -> String {
