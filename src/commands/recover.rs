@@ -285,6 +285,7 @@ fn make_plan(
         noted: noted.as_ref(),
         missing_secrets: &outage.missing_secrets,
         outgoing,
+        is_rotating: outage.is_rotating,
         timeout: context.timeout_or(outage.release.profile.timeouts.boot),
     };
     Ok(if chosen.abandons { abandon::abandon(&input) } else { recover(&input) }?)
@@ -326,13 +327,20 @@ pub(super) fn carry_out(
     chosen: &SelectedStrategy,
     verb: &'static str,
 ) -> Result<ExitCode> {
-    let local = credentials::local(context, &outage.release.profile)?;
+    let mut local = credentials::local(context, &outage.release.profile)?;
+    outage.is_rotating = credentials::postpone_password_rotation(&mut local, &mut outage.state);
     let mut found = credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?;
     let by_chart =
         chosen.via == ForceBootMethod::Chart || outage.recovery_in_progress().is_some_and(|noted| noted.by_chart);
     let outgoing = if by_chart { fetch_release(context, outage, &found.secrets)? } else { Vec::new() };
     let mut plan = make_plan(context, outage, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;
+    if outage.is_rotating {
+        let finish = format!("mqctl credentials rotate {}", outage.release.profile.name);
+        plan.warnings
+            .push(format!("a rotation of the password is unfinished; once a broker has booted, run: {finish}"));
+        plan.next_steps.push(format!("finish the rotation of the password: {finish}"));
+    }
     let keep = outage.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
         plan.steps.splice(0..0, keep.steps);

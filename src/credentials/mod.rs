@@ -208,6 +208,18 @@ pub(crate) fn check_against_cluster(
     Ok(found)
 }
 
+/// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a running broker.
+/// The password in mqctl's Secret counts meanwhile. Returns whether there is such a rotation. Changes only the arguments.
+pub(crate) fn postpone_password_rotation(local: &mut ResolvedCredentials, state: &mut ClusterState) -> bool {
+    if state.secret.as_mut().and_then(|secret| secret.remove(SecretKind::NextPassword)).is_none() {
+        return false;
+    }
+    state.secret_annotations.rotating = None;
+    local.secrets.remove(SecretKind::Password);
+    local.origins.retain(|(kind, _)| *kind != SecretKind::Password);
+    true
+}
+
 /// Returns the secret whose rotation was interrupted. Profile, Secret and brokers may each have the old or the new one.
 ///
 /// If the new password is already the current one in mqctl's Secret, the rotation does not count as interrupted,

@@ -37,6 +37,8 @@ pub(crate) struct Outage {
     pub(crate) helper_pods: bool,
     /// Secrets that the pods cannot start without, and that do not exist.
     pub(crate) missing_secrets: Vec<String>,
+    /// A rotation of the password is unfinished, so the brokers may have the old or the new one.
+    pub(crate) is_rotating: bool,
     saved: SavedReadings,
 }
 
@@ -73,7 +75,7 @@ impl Outage {
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
         let readings = read_nodes(context, &request)?;
         let missing_secrets = missing_secrets(context, &release, &state)?;
-        Ok(Self { release, state, readings, helper_pods, missing_secrets, saved })
+        Ok(Self { release, state, readings, helper_pods, missing_secrets, is_rotating: false, saved })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If `is_optional` and

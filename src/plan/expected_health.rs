@@ -16,6 +16,8 @@ pub struct ExpectedHealth {
     pub username: String,
     /// The chart does not give the brokers the Erlang cookie of mqctl's Secret, so any cookie is accepted.
     pub any_cookie: bool,
+    /// The login is not checked.
+    pub any_password: bool,
 }
 
 impl ExpectedHealth {
@@ -24,6 +26,7 @@ impl ExpectedHealth {
             pods: release.names.pods.clone(),
             username: release.profile.credentials.username.clone(),
             any_cookie: release.profile.is_kept_by_broker(SecretKind::ErlangCookie),
+            any_password: false,
         }
     }
 }
@@ -59,7 +62,7 @@ impl ExpectedHealth {
         if let Some(alarm) = answer.alarms.as_ref().and_then(|a| a.first()) {
             return failed(format!("`{pod}` has an alarm: {}", alarm::describe(alarm)));
         }
-        if answer.login != Some(true) && answer.external_login().is_none() {
+        if answer.login != Some(true) && answer.external_login().is_none() && !self.any_password {
             let user = &self.username;
             let text = format!("`{pod}` refuses the login of `{user}`: its volume was created with another password");
             let failure = Failure::new(ExitCode::Mismatch, text).code(ErrorCode::CredMismatch);
@@ -90,8 +93,12 @@ mod tests {
         answer.cookie =
             Some(secrets.get(SecretKind::ErlangCookie).unwrap().fingerprint().long().replace("sha256:", ""));
         change(&mut answer);
-        let expected =
-            ExpectedHealth { pods: vec!["q-0".into(), "q-1".into()], username: "user".into(), any_cookie: false };
+        let expected = ExpectedHealth {
+            pods: vec!["q-0".into(), "q-1".into()],
+            username: "user".into(),
+            any_cookie: false,
+            any_password: false,
+        };
         expected.problem("q-0", &answer, &secrets).map(|f| f.message)
     }
 

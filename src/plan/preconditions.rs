@@ -14,7 +14,6 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::profile::Profile;
 use crate::tools::kubectl;
-use crate::tools::rabbitmq::BrokerStatus;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
 
@@ -245,15 +244,11 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// broker at a time, and a second missing one is too many.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let size = change.state.stateful_set.as_ref()?.replicas as usize;
-    let mut expected = ExpectedHealth::of(change.release);
-    expected.any_cookie = true;
+    let mut expected = ExpectedHealth { any_cookie: true, any_password: true, ..ExpectedHealth::of(change.release) };
     expected.pods.truncate(size);
     let problem = change.answers().find_map(|(pod, answer)| match answer {
         Err(reason) => Some(format!("`{pod}` did not answer: {reason}")),
-        Ok(answer) => {
-            let answer = BrokerStatus { login: Some(true), ..answer.clone() };
-            expected.problem(pod, &answer, &change.credentials.secrets).map(|failure| failure.message)
-        }
+        Ok(answer) => expected.problem(pod, answer, &change.credentials.secrets).map(|failure| failure.message),
     })?;
     // If pods cannot run as they are, the change is what repairs them.
     // A pod that a quota or a policy rejects does not exist. Kubernetes restarts no other pod before it is ready.

@@ -17,8 +17,8 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::preconditions;
 use crate::plan::rotate::{RotationInput, probe_login, rotate};
 use crate::profile::{Profile, Release};
-use crate::tools::secret::SecretKind;
-use crate::tools::secrets_file;
+use crate::tools::secret::{SecretKind, SecretStore};
+use crate::tools::{rabbitmq, secrets_file};
 
 pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
@@ -42,6 +42,9 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
         require_running(&release, &state, what)?;
         if what == SecretKind::Password {
             require_restartable(&release, &state, next)?;
+            if next != NewSecretSource::Resumed {
+                require_booted_broker(context, &release, &state)?;
+            }
         }
     }
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
@@ -122,6 +125,24 @@ fn require_running(release: &Release, state: &ClusterState, what: SecretKind) ->
     let text = format!("no broker of `{}` is ready to change the {what}", profile.release);
     let command = if state.stateful_set.is_some() { "doctor" } else { "install" };
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(format!("mqctl {command} {}", profile.name)).into())
+}
+
+/// Refuses to begin a rotation during an outage, because it could not finish. A pod that is not ready proves no outage
+/// if its probes log in, so mqctl asks the brokers.
+fn require_booted_broker(context: &Context, release: &Release, state: &ClusterState) -> Result<()> {
+    if state.ready().next().is_some() {
+        return Ok(());
+    }
+    let Release { profile, target, .. } = release;
+    let no_secrets = SecretStore::default();
+    let calls = rabbitmq::status_commands(target, state.running(), &profile.credentials.username, &no_secrets);
+    for reply in context.tools.run_all(&calls, &no_secrets) {
+        if rabbitmq::read(&reply?).is_ok_and(|status| status.running == Some(true)) {
+            return Ok(());
+        }
+    }
+    let text = format!("no broker of `{}` is ready to change the password", profile.release);
+    Err(Failure::before_changes(ExitCode::Mismatch, text).hint(format!("mqctl doctor {}", profile.name)).into())
 }
 
 /// Checks that the pods can restart one after the other, if their probes log in with the password. They must get the

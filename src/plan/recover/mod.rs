@@ -50,6 +50,8 @@ pub struct RecoveryInput<'a> {
     pub missing_secrets: &'a [String],
     /// Secrets that the pods refer to and that a Helm revision within this recovery would delete.
     pub outgoing: &'a [String],
+    /// A rotation of the password is unfinished, so the brokers may have the old or the new one.
+    pub is_rotating: bool,
     /// The time limit for each wait.
     pub timeout: Duration,
 }
@@ -241,11 +243,15 @@ impl<'a> Recovery<'a> {
 
     /// Returns the steps that ask the brokers and the queues whether the recovery has worked.
     fn verify(&self) -> [Step; 2] {
-        let desired = ExpectedHealth::of(self.input.release);
-        let login =
-            Step::reads(format!("login as {}", desired.username), "asks each broker for members, alarms and cookie")
+        let desired = ExpectedHealth { any_password: self.input.is_rotating, ..ExpectedHealth::of(self.input.release) };
+        let detail = "asks each broker for members, alarms and cookie";
+        let login = if desired.any_password {
+            Step::reads("all brokers agree", detail)
+        } else {
+            Step::reads(format!("login as {}", desired.username), detail)
                 .done(format!("all brokers agree, logged in as {}", desired.username))
-                .action(Action::VerifyHealth(desired));
+        };
+        let login = login.action(Action::VerifyHealth(desired));
         let through = self.input.way.first.first().unwrap_or(&self.names.pods[0]).clone();
         let queues = Step::reads("a leader for every queue", "asks every queue")
             .done("all queues checked")

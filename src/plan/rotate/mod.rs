@@ -146,7 +146,8 @@ fn write_secret(input: &RotationInput<'_>, detail: &str, with_next: bool, ahead:
 /// Returns the command that changes the password in the broker, and the step for it. Open connections stay open,
 /// because RabbitMQ only checks the password when a connection starts.
 pub(super) fn change_password_call(target: &Target, state: &ClusterState, user: &str) -> (CommandSpec, Step) {
-    let pod = state.ready().next().map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
+    let pod =
+        state.ready().chain(state.running()).next().map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
     let call = kubectl::eval_erlang(target, &pod, rabbitmq::change_password(user));
     let detail = format!("changed through {pod}; open connections stay open");
     let step = Step::changes(format!("password of {user}"), detail);

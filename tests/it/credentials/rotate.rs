@@ -238,6 +238,20 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     }
 }
 
+/// `recover` and `rotate` must not wait for each other.
+#[test]
+fn recovers_during_an_interrupted_rotation() {
+    let rotating = World::installed();
+    rotating.write("kill/after", "kubectl * exec *change_password*\n");
+    rotating.run_with_children(&ROTATE);
+    let world = crate::recover::trap();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&rotating));
+    let run = world.run(&crate::recover::AUTO).assert_exit(0);
+    assert!(run.stdout.contains("finish the rotation of the password: mqctl credentials rotate prodmq"), "{run}");
+    assert!(!run.stderr.contains("logged in"), "{run}");
+    assert_eq!(secret_in_cluster(&world), secret_in_cluster(&rotating), "both passwords stay");
+}
+
 #[test]
 fn rejects_secrets_that_cannot_be_rotated() {
     let refused = |world: &World, args: &[&str]| {

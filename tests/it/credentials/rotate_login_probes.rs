@@ -274,6 +274,18 @@ fn changes_the_broker_first_if_no_pod_is_ready() {
 }
 
 #[test]
+fn does_not_begin_while_no_broker_has_booted() {
+    let world = stable();
+    for pod in PODS {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+        world.object(&format!("answer.{pod}"), &json!({"running": false}));
+    }
+    let run = world.run(&ROTATE).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: mqctl doctor prodmq"), "{run}");
+}
+
+#[test]
 fn does_not_restart_brokers_while_one_is_down() {
     let world = stable();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
