@@ -145,9 +145,37 @@ fn field_conflicts(tools: &CommandRunner, target: &Target, objects: &str, checke
     let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
     let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     match replies.iter().find_map(refused) {
+        Some(reason) if is_caused_by_old_field(tools, target, checked, &reason)? => {
+            require_client_side_apply(tools, target, &reason).map(|()| Vec::new())
+        }
         Some(reason) => Err(rejected(&reason).into()),
         None => Ok(parse_conflicts(&replies[0].stderr)),
     }
+}
+
+/// Returns whether the new StatefulSet is invalid only together with a field of the old one, such as a `value` that a
+/// `valueFrom` replaces. Server-side apply keeps such a field if Helm 3 or another program has written it.
+fn is_caused_by_old_field(tools: &CommandRunner, target: &Target, objects: &str, reason: &str) -> Result<bool> {
+    let are_exclusive =
+        ["may not be specified when", "may not specify more than"].iter().any(|text| reason.contains(text));
+    if !are_exclusive || !reason.contains("StatefulSet") {
+        return Ok(false);
+    }
+    let reply = tools.run(&kubectl::dry_run_replace(target, objects), &SecretStore::default())?;
+    Ok(reply.stdout.lines().any(|line| line.strip_prefix("statefulset.apps/") == Some(&target.stateful_set)))
+}
+
+/// Checks that Helm would remove the old field. Helm 4 does so only in releases that Helm 3 has installed.
+fn require_client_side_apply(tools: &CommandRunner, target: &Target, reason: &str) -> Result<()> {
+    // Helm before 3.13 does not know this command.
+    let reply = tools.run(&helm::metadata(target), &SecretStore::default())?;
+    if serde_json::from_str::<Value>(&reply.stdout).unwrap_or_default()["applyMethod"] != "ssa" {
+        return Ok(());
+    }
+    let text = format!("Helm cannot remove a field that another program manages too: {reason}");
+    let delete = target.kubectl(&format!("delete statefulset {} --cascade=orphan", target.stateful_set));
+    let hint = format!("{delete}   # only while all brokers run; keeps the pods; then run mqctl upgrade again");
+    Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
 }
 
 /// Checks that the API server accepts the objects of a first installation, and a pod of their StatefulSet: quotas and

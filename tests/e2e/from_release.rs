@@ -22,7 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test(Helm::Four, Family::Stable),
         test(Helm::Three, Family::Bitnami8).long(),
         test(Helm::Four, Family::CloudPirates).long(),
-        test(Helm::Four, Family::Groundhog2k).long(),
+        test(Helm::Three, Family::Groundhog2k).long(),
         Test::new("from release: custom helm4", || custom("from release: custom")).long(),
     ]
 }

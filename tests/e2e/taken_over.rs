@@ -116,8 +116,12 @@ fn assert_whole(world: &World) {
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["ordinals"], json!(null), "{set:#}");
     let plan = world.mqctl(&["plan", NAME]);
-    if plan.code == Some(0) {
-        world.mqctl(&["upgrade", NAME, "--yes", "-v"]).expect(0);
-        world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    // `stop` has recreated the StatefulSet with kubectl, as a runbook would.
+    if plan.stderr.contains("delete statefulset mq --cascade=orphan") {
+        world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);
+    } else {
+        plan.expect(0);
     }
+    world.mqctl(&["upgrade", NAME, "--yes", "-v"]).expect(0);
+    world.mqctl(&["credentials", "verify", NAME]).expect(0);
 }

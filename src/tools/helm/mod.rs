@@ -253,6 +253,11 @@ pub fn manifest(target: &Target) -> CommandSpec {
     call(target, &["get", "manifest", &target.release])
 }
 
+/// Reads the metadata of the release as JSON.
+pub fn metadata(target: &Target) -> CommandSpec {
+    call(target, &["get", "metadata", &target.release, "--output", "json"])
+}
+
 /// Reads the manifest of one revision.
 pub fn manifest_of(target: &Target, revision: u64) -> CommandSpec {
     call(target, &["get", "manifest", &target.release, "--revision", &revision.to_string()])

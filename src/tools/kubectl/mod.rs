@@ -124,6 +124,12 @@ pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> 
     call(target, &args).with_stdin(objects)
 }
 
+/// Prints the name of each object that the API server would accept in place of the existing one. It changes nothing.
+pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
+    call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", "name"])
+        .with_stdin(vec![StdinPart::Text(objects.to_owned())])
+}
+
 /// Makes Helm the manager of every field in these objects, so that the next `helm upgrade` meets no conflict.
 pub fn reclaim_fields(target: &Target, objects: Vec<StdinPart>) -> CommandSpec {
     let args = ["apply", "--server-side", "--force-conflicts", "--field-manager", "helm", "--filename", "-"];

@@ -159,6 +159,20 @@ fn rejects_immutable_changes_before_running_helm() {
 }
 
 #[test]
+fn replaces_a_field_unless_helm_would_keep_the_old_one() {
+    let accepted = "statefulset.apps/prodmq\n";
+    for (replaced, metadata, code) in [(accepted, "{}", 0), (accepted, r#"{"applyMethod":"ssa"}"#, 78), ("", "{}", 65)]
+    {
+        let world = more_memory();
+        world.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
+        world.respond("kubectl * replace --dry-run*", 0, replaced, "");
+        world.respond("helm get metadata *", 0, metadata, "");
+        let run = world.run(&UPGRADE).assert_exit(code);
+        assert_eq!(run.stderr.contains("--cascade=orphan"), code == 78, "{run}");
+    }
+}
+
+#[test]
 fn quotes_the_chart_if_it_does_not_render() {
     let world = more_memory();
     world.respond(
