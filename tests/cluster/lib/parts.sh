@@ -2,13 +2,18 @@
 # The parts that a cluster is made of. Each lies in the cache under a hash of what it was made from, so a changed version or source
 # file gives a new folder, and a folder that is there is whole (it is built as FOLDER.new and renamed at its end).
 
+SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=tests/cluster/lib/conda-packages.sh
+. "$SOURCES/lib/conda-packages.sh"
+
 if [ "${MQCTL_E2E_MINIMAL:-}" = 1 ]; then # only what the demo needs
   RABBITMQ_PARTS=(rabbitmq-sid) TEST_TOOLS=()
+elif can_download; then
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
 else
   RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
 fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
@@ -24,6 +29,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
 
 part_needs() { # PART : the parts that it takes something out of
   case $1 in
+    rabbitmq-conda) echo debian rabbitmq-trixie ;;
     rabbitmq-*) echo debian ;;
     images) echo debian pause "${RABBITMQ_PARTS[@]}" ;;
   esac
