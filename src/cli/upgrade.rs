@@ -9,8 +9,8 @@ use clap::Args;
 /// login.
 ///
 /// Before any change, mqctl asks Helm, the API server and all brokers whether the upgrade can succeed. It refuses
-/// version steps that RabbitMQ does not support, and changes of immutable fields without --recreate-statefulset. All
-/// stable feature flags must be enabled before a version step. If pods must restart, all brokers have to run without an
+/// downgrades, and changes of immutable fields without --recreate-statefulset. If RabbitMQ needs intermediate versions
+/// or feature flags, one plan contains them all. If pods must restart, all brokers have to run without an
 /// alarm. Exit code 78 means that the upgrade was refused.
 ///
 /// The same command resumes an interrupted upgrade. Unlike `mqctl install`, it never creates a release. `mqctl install`
@@ -27,9 +27,15 @@ pub struct Upgrade {
     /// Show the upgrade path to this version without changing anything
     #[arg(long, value_name = "VERSION")]
     pub to: Option<String>,
-    /// Enable all stable feature flags at the end; cannot be undone
+    /// Enable all stable feature flags; cannot be undone
+    ///
+    /// mqctl enables them before each version step and at the end. At a terminal, the plan enables those that a version
+    /// step needs without this flag, unless you pass --yes.
     #[arg(long)]
     pub enable_feature_flags: bool,
+    /// Image tag of an intermediate version; can be repeated
+    #[arg(long, value_name = "TAG", conflicts_with = "to")]
+    pub via: Vec<String>,
     /// Recreate the StatefulSet to change immutable fields; pods keep running
     ///
     /// This can change the pod management policy and enlarge the volumes, if their StorageClass allows it. At a

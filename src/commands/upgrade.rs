@@ -22,6 +22,8 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),
+        feature_flags: context.allows(args.enable_feature_flags),
+        via: &args.via,
     };
     install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), opt_ins, context))
 }
@@ -63,11 +65,11 @@ fn to_text(from: Series, path: &[Series], profile: &str) -> String {
     }
     let mut lines = vec![format!("now RabbitMQ {from}")];
     for step in path {
-        let khepri = if *step >= Series(4, 3) { " and khepri_db" } else { "" };
+        let khepri = if *step > versions::LAST_WITH_MNESIA { " and khepri_db" } else { "" };
         lines.push(format!("  -> {step}   first enable all stable feature flags{khepri}"));
     }
     lines.push(format!(
-        "for each step, change `version` or `image.tag` in the profile, then run: mqctl upgrade {profile} --enable-feature-flags"
+        "set `version` or `image.tag` in the profile to the last one, then run: mqctl upgrade {profile} --enable-feature-flags"
     ));
     lines.join("\n")
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, drift, expected_health, expose, notes, object_changes,
     pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials, upgrade,
+    upgrade_path,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -46,6 +47,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
         steps.push(log_in(change.release));
     }
     steps.extend(replaced_secrets::delete(change));
+    steps.extend(upgrade_path::later_steps(change));
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
     steps.extend(exposing.as_ref().and_then(expose::reach));
     Ok(Plan { notes, ..plan(change, steps) })
@@ -83,7 +85,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         warnings.push(format!("`{release}` has zero replicas: this plan starts its brokers"));
     }
     Plan {
-        summary: about(profile),
+        summary: about(change.final_profile()),
         changes: change.preview().map_or_else(Vec::new, |p| p.changes.objects.clone()),
         warnings,
         no_change_message: format!(

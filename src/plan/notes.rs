@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::drift::{self, Difference, DriftKind};
 use super::lint::{self, LintWarning};
-use super::recreate_statefulset;
 use super::summary::summarize;
+use super::{recreate_statefulset, upgrade_path};
 use crate::plan::release_change::ReleaseChange;
 use crate::tools::rabbitmq::alarm;
 
@@ -31,7 +31,7 @@ impl PlanNotes {
         let is_fixed = |one: &Difference| match one.kind {
             // The external Service has its own step.
             DriftKind::Exposure => true,
-            DriftKind::FeatureFlags => change.verb.enables_flags(),
+            DriftKind::FeatureFlags => change.verb.enables_flags() || upgrade_path::series_to_prepare(change).is_some(),
             DriftKind::Definitions => change.import.is_some(),
             DriftKind::PodManagementPolicy | DriftKind::Storage => recreate_statefulset::recreates(change),
             _ => by_helm && one.is_fixed_by_upgrade(),

@@ -11,8 +11,8 @@ use crate::cluster::preview::UpgradePreview;
 use crate::credentials::ResolvedCredentials;
 use crate::plan::drift::{Difference, exposure};
 use crate::plan::lint::LintWarning;
-use crate::profile::Release;
 use crate::profile::definitions::Import;
+use crate::profile::{Profile, Release};
 use crate::tools::helm::ChartSource;
 use crate::tools::rabbitmq::BrokerStatus;
 use crate::tools::secret::SecretKind;
@@ -20,6 +20,8 @@ use crate::tools::secret::SecretKind;
 /// The input of the planners.
 pub struct ReleaseChange<'a> {
     pub release: &'a Release,
+    /// The following version steps, if `release` has an intermediate version of RabbitMQ.
+    pub later: &'a [Release],
     pub state: &'a ClusterState,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
@@ -38,7 +40,7 @@ pub struct ReleaseChange<'a> {
     /// Differences between the release and the profile.
     pub drift: &'a [Difference],
     pub verb: Operation,
-    pub opt_ins: OptIns,
+    pub opt_ins: OptIns<'a>,
 }
 
 /// The command that the plan is for.
@@ -76,6 +78,11 @@ pub struct NextRevision {
 }
 
 impl ReleaseChange<'_> {
+    /// Returns the profile with the version that runs after the last step.
+    pub(crate) fn final_profile(&self) -> &Profile {
+        &self.later.last().unwrap_or(self.release).profile
+    }
+
     /// Returns whether mqctl's Secret has all credentials under all keys, and notes the image tag of the profile.
     pub(crate) fn has_complete_secret(&self) -> bool {
         let (noted, keys) = (&self.state.secret_annotations, self.release.profile.secret_keys());
@@ -133,11 +140,16 @@ impl ReleaseChange<'_> {
 
 /// Actions that mqctl refuses unless the user allows them by a flag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OptIns {
+#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
+pub struct OptIns<'a> {
     /// Repair a Helm release record that names a removed Kubernetes API.
     pub repair_record: bool,
     /// Recreate the StatefulSet to change immutable fields. Its pods keep running.
     pub recreate: bool,
     /// Adopt existing objects that Helm does not manage yet.
     pub adopt: bool,
+    /// Enable the feature flags that a version step needs. This also allows intermediate versions.
+    pub feature_flags: bool,
+    /// The image tags of intermediate versions.
+    pub via: &'a [String],
 }

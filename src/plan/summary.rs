@@ -37,7 +37,11 @@ pub(super) fn summarize(change: &ReleaseChange<'_>) -> Option<String> {
     } else if !others.is_empty() {
         parts.push(count(others.len(), "other change"));
     }
-    Some(format!("{}; {}", parts.join(", "), rollout::summarize(change)))
+    let mut summary = format!("{}; {}", parts.join(", "), rollout::summarize(change));
+    for release in change.later {
+        summary += &format!("; then {} with {}", release.profile.image.tag, count(release.names.pods.len(), "restart"));
+    }
+    Some(summary)
 }
 
 fn describe(field: &FieldChange) -> Option<String> {

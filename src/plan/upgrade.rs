@@ -3,14 +3,14 @@
 
 use std::path::PathBuf;
 
-use super::{Action, Step, object_changes};
+use super::{Action, Step, object_changes, upgrade_path};
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::target::Target;
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
-    back_up(change).into_iter().chain(reset_fields(change)).collect()
+    back_up(change).into_iter().chain(upgrade_path::prepare_first_step(change)).chain(reset_fields(change)).collect()
 }
 
 /// Returns the step that saves the definitions (users, queues, policies) as JSON on this computer. They are enough to
@@ -47,8 +47,7 @@ pub(super) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool)
     if !change.verb.enables_flags() || !(is_changed || disabled.any(|flags| !flags.is_empty())) {
         return None;
     }
-    let pod = format!("{}-0", change.release.target.stateful_set);
-    let call = kubectl::exec(&change.release.target, &pod, &["rabbitmqctl", "-q", "enable_feature_flag", "all"]);
+    let call = kubectl::enable_feature_flag(&change.release.target, "all", change.timeout);
     let step = Step::changes("enable feature flags", "all stable ones; prevents a later downgrade");
     Some(step.run(call).done("stable feature flags enabled"))
 }

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use serde_json::Value;
 
 use super::preconditions::refusal;
+use super::upgrade_path;
 use crate::chart::ChartRef;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -56,8 +57,11 @@ fn brokers<'a>(change: &'a ReleaseChange<'_>) -> Vec<Broker<'a>> {
 
 fn no_install(change: &ReleaseChange<'_>, existing: &str) -> Failure {
     let (name, desired) = (&change.release.profile.name, &change.release.profile.image.tag);
-    let text =
-        format!("`image.tag`: the volumes of `{}` were written by {existing}, not {desired}", change.release.name());
+    let text = format!(
+        "`{}`: the volumes of `{}` were written by {existing}, not {desired}",
+        field(change),
+        change.release.name()
+    );
     let line = change.release.profile.line_for_tag(existing);
     let refusal =
         refusal(ErrorCode::VersionStep, &text).hint(format!("{line}   # in the profile; or run mqctl upgrade {name}"));
@@ -76,7 +80,10 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
         let hint = format!("mqctl status {}", change.release.profile.name);
         return Some(refuse(change, brokers, reason).hint(hint).code(ErrorCode::NotWhole));
     }
-    let nodes: Vec<BrokerVersion<'_>> = brokers.iter().map(Broker::node).collect();
+    let nodes: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(change) {
+        Some(_) => brokers.iter().map(|broker| broker.node().with_all_flags()).collect(),
+        None => brokers.iter().map(Broker::node).collect(),
+    };
     match versions::check_upgrade(&nodes, to) {
         Err(error) => Some(unsupported(change, brokers, &error)),
         Ok(()) => transient_queues(change, brokers),
@@ -84,7 +91,7 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
 }
 
 fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Display) -> Failure {
-    refusal(ErrorCode::VersionStep, &format!("`image.tag`: {}: {reason}", from_to(change, brokers)))
+    refusal(ErrorCode::VersionStep, &format!("`{}`: {}: {reason}", field(change), from_to(change, brokers)))
 }
 
 /// The first series that refuses to boot while a queue is neither durable nor exclusive, unless its configuration
@@ -96,7 +103,7 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 /// Returns the additional query for the brokers, which is needed before this upgrade.
 pub(crate) fn question(change: &ReleaseChange<'_>) -> &'static str {
     let from = change.state.volume_image().and_then(Series::parse);
-    let to = Series::parse(&change.release.profile.image.tag);
+    let to = Series::parse(&change.final_profile().image.tag);
     let crosses = from.zip(to).is_some_and(|(from, to)| from < DENIES_TRANSIENT && to >= DENIES_TRANSIENT);
     if crosses { queues::TRANSIENT } else { "" }
 }
@@ -120,34 +127,29 @@ fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Optio
 }
 
 fn unsupported(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], error: &UpgradeError) -> Failure {
-    let (name, target) = (&change.release.profile.name, &change.release.target);
-    let to = Series::parse(&change.release.profile.image.tag);
-    let mut failure = refuse(change, brokers, error);
-    if matches!(error, UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri)
-        && let Some((from, to)) = brokers.iter().map(|broker| broker.series).min().zip(to)
-        && let [next, _, ..] = versions::upgrade_path(from, to)[..]
-    {
-        failure = failure.hint(format!("upgrade to {next} first: set `version` or `image.tag` to the newest {next}.x"));
-    }
-    failure.hint(match error {
-        UpgradeError::FlagsDisabled(_) => target.kubectl(&format!(
-            "exec {}-0 --container {} -- rabbitmqctl enable_feature_flag all",
-            target.stateful_set, target.container
-        )),
-        UpgradeError::Downgrade | UpgradeError::ExperimentalKhepri => {
-            format!("{}   # in the profile", change.release.profile.line_for_tag(tag_of_newest(change, brokers)))
-        }
-        UpgradeError::NotInOneStep(_) | UpgradeError::MnesiaToKhepri => {
-            let to = to.map_or_else(String::new, |to| to.to_string());
-            format!("mqctl upgrade {name} --to {to}   # shows the upgrade path")
-        }
+    let profile = &change.release.profile;
+    let is_impossible = match error {
+        UpgradeError::Downgrade | UpgradeError::ExperimentalKhepri => true,
+        UpgradeError::NotInOneStep(path) => path.is_empty(),
+        UpgradeError::FlagsDisabled(_) | UpgradeError::MnesiaToKhepri => false,
+    };
+    // If the flags were allowed, the brokers run different series and must finish that version step first.
+    refuse(change, brokers, error).hint(if is_impossible || change.opt_ins.feature_flags {
+        format!("{}   # in the profile", profile.line_for_tag(tag_of_newest(change, brokers)))
+    } else {
+        format!("mqctl upgrade {} --enable-feature-flags   # plans all necessary steps", profile.name)
     })
+}
+
+/// Returns the field of the profile that sets the version.
+fn field(change: &ReleaseChange<'_>) -> &'static str {
+    if change.release.profile.has_version { "version" } else { "image.tag" }
 }
 
 /// Returns `from 4.0.5-management to 4.2.1-management`. If a broker runs another series than the noted one, the text
 /// names the version of each broker instead.
 fn from_to(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
-    let desired = &change.release.profile.image.tag;
+    let desired = &change.final_profile().image.tag;
     let existing = change.state.volume_image().unwrap_or_default();
     if brokers.iter().all(|broker| Some(broker.series) == Series::parse(existing)) {
         return format!("from {existing} to {desired}");

@@ -49,6 +49,16 @@ pub(crate) fn image() -> String {
     std::env::var("MQCTL_E2E_IMAGE").unwrap_or_else(|_| "rabbitmq".to_owned())
 }
 
+/// Returns whether the cluster has an image of this version of RabbitMQ. Other clusters than the suite's can pull it.
+#[expect(clippy::print_stderr, reason = "standard output may be the list of tests")]
+pub(crate) fn has_version(version: &str) -> bool {
+    let is_missing = std::env::var("MQCTL_E2E_RABBITMQ").is_ok_and(|all| all.split(' ').all(|one| one != version));
+    if is_missing {
+        eprintln!("left out: the tests with RabbitMQ {version}, because the cluster has no such image");
+    }
+    !is_missing
+}
+
 pub(crate) fn all() -> bool {
     std::env::var("MQCTL_E2E_ALL").is_ok_and(|value| value == "1")
 }

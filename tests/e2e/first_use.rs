@@ -1,8 +1,9 @@
-//! The first tasks of a new user, each with the number of commands that it may take.
+//! The first tasks of a new user, each with the number of commands that it may take. `upgrade.rs` has the upgrade
+//! from RabbitMQ 4.0 to 4.3.
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::amqp::{self, Broker, Kind};
 use crate::doctor::{assert_error, eval};
@@ -15,7 +16,7 @@ use crate::{program, recover::BOOT};
 pub(crate) fn tests() -> Vec<Test> {
     vec![
         test("first use: install, connect, change, restore", KHEPRI, everyday_tasks),
-        test("first use: problems and a version step", MNESIA, problems).long(),
+        test("first use: find problems", MNESIA, problems).long(),
         test("first use: example clients", KHEPRI, example_clients).long(),
     ]
 }
@@ -130,14 +131,14 @@ fn restore_definitions(world: &World) {
 
 fn problems(world: &World) {
     world.install();
-    task(world, "find the way from 4.0 to 4.3", 1, |world| {
-        let mut profile = world.profile.clone();
-        profile["image"]["tag"] = json!(KHEPRI);
-        let path = world.work().join("profiles/mq.yaml");
-        std::fs::write(&path, profile.to_string()).expect("the profile");
-        world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&["upgrade to 4.2 first"]);
-        std::fs::write(&path, world.profile.to_string()).expect("the profile");
+    task(world, "find out that a pod is gone", 1, |world| {
+        world.namespace.kubectl(&["create", "quota", "no-pods", "--hard", "pods=0"]);
+        world.namespace.kubectl(&["delete", "pod", "mq-0"]);
+        let found = world.mqctl(&["doctor", NAME]).expect(4);
+        assert!(found.stdout.contains("0 of 1 brokers run"), "{}", found.summary());
+        world.namespace.kubectl(&["delete", "quota", "no-pods"]);
     });
+    world.install();
     eval(world, "mq-0", "rabbit_disk_monitor:set_disk_free_limit(\"900TB\").");
     assert_error(world, "DISK-ALARM");
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);

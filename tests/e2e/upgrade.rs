@@ -2,18 +2,39 @@
 
 use serde_json::{Value, json};
 
-use crate::environment::{Helm, KHEPRI, MNESIA};
+use crate::environment::{Helm, KHEPRI, MNESIA, has_version};
+use crate::killed::{assert_back, kill_after, with_messages};
 use crate::runner::Test;
 use crate::world::{NAME, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(crate) fn tests() -> Vec<Test> {
-    vec![
+    let mut tests = vec![
         Test::new("upgrade: rejected before any change", refusals),
         Test::new("upgrade: field changed outside helm4", || changed_beside(Helm::Four)),
         Test::new("upgrade: field changed outside helm3", || changed_beside(Helm::Three)).long(),
-    ]
+    ];
+    if has_version("4.2.5") {
+        tests.push(Test::new("upgrade: 4.0 to 4.3 with one command", || two_versions(Helm::Four, 1, &[])));
+        let kill_points = &["definitions saved", "3 brokers ready", "feature flags of 4.2 enabled", "all brokers run"];
+        tests.push(Test::new("upgrade: 4.0 to 4.3, killed", || two_versions(Helm::Three, 3, kill_points)).long());
+    }
+    tests
+}
+
+fn two_versions(helm: Helm, brokers: u32, kill_points: &[&str]) {
+    let mut world = World::new("upgrade: 4.0 to 4.3", helm, MNESIA, brokers);
+    let password = with_messages(&world);
+    world.set_field("/image/tag", KHEPRI.into());
+    let upgrade = ["upgrade", NAME, "--yes", "--enable-feature-flags"];
+    for words in kill_points {
+        kill_after(&world, &upgrade, words);
+    }
+    world.mqctl(&upgrade).expect(0);
+    let status = world.mqctl(&["status", NAME]).expect(0);
+    assert!(status.stdout.contains("RabbitMQ 4.3.6 (Khepri)"), "{}", status.summary());
+    assert_back(&world, &password);
 }
 
 /// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all pods stay ready.
@@ -26,7 +47,10 @@ fn refusals() {
     for verb in ["upgrade", "install"] {
         world.mqctl(&[verb, NAME, "--yes", "--confirm", NAME]).expect(78).assert_stderr(&["nothing was changed"]);
     }
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["stores its metadata in Mnesia", "mqctl upgrade mq --to 4.3"]);
+    world
+        .mqctl(&UPGRADE)
+        .expect(78)
+        .assert_stderr(&["stores its metadata in Mnesia", "mqctl upgrade mq --enable-feature-flags"]);
     world.set_field("/image/tag", "3.13.7-management".into());
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
     world.set_field("/image/tag", MNESIA.into());

@@ -24,7 +24,7 @@ use crate::execute::lease;
 use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
-use crate::plan::{Plan, lint, pending_release, preconditions};
+use crate::plan::{Plan, lint, pending_release, preconditions, upgrade_path};
 use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
@@ -71,7 +71,7 @@ pub(super) struct PreparedPlan {
 pub(super) fn prepare(
     name: Option<&str>,
     verb: Option<Operation>,
-    opt_ins: OptIns,
+    opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
@@ -102,9 +102,8 @@ pub(super) fn prepare_for(
     release: &Release,
     local: ResolvedCredentials,
     verb: Option<Operation>,
-    opt_ins: OptIns,
+    opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
-    let Release { profile, target, names } = release;
     let mut state = read_to_change(context, release, verb.is_none(), opt_ins)?;
     if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
@@ -113,14 +112,31 @@ pub(super) fn prepare_for(
     if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
         state.evidence = observe::evidence(&context.tools, release)?;
     }
-    let found = credentials::check_against_cluster(local, profile, &mut state)?;
+    let found = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+    plan_change(context, release, &state, found, verb, opt_ins)
+}
+
+/// Previews the change and plans it.
+fn plan_change(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    found: ResolvedCredentials,
+    verb: Option<Operation>,
+    opt_ins: OptIns<'_>,
+) -> Result<PreparedPlan> {
+    let versions =
+        if opt_ins.feature_flags { upgrade_path::releases(release, state, opt_ins.via)? } else { Vec::new() };
+    let (release, later) = versions.split_first().unwrap_or((release, &[]));
+    let Release { profile, target, names } = release;
     let default = match state.release {
         Some(_) => Operation::Upgrade { enable_feature_flags: false },
         None => Operation::Install,
     };
     let change = ReleaseChange {
         release,
-        state: &state,
+        later,
+        state,
         credentials: &found,
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),
@@ -150,13 +166,13 @@ pub(super) fn prepare_for(
     }
     let change = ReleaseChange { next: preview.next.as_ref(), import: import.as_ref(), ..change };
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
-    let forecast = lint::beside(forecast, &state, release);
+    let forecast = lint::beside(forecast, state, release);
     let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
-    if state.stateful_set.is_some() && opens_network(profile, &state, &preview.objects) {
-        plan.warnings.extend(open_users::refuse(context, target, &state, &[])?);
+    if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
+        plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }
-    require_permissions_for(plan.calls(), &state, target)?;
+    require_permissions_for(plan.calls(), state, target)?;
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
 }
 
@@ -169,7 +185,7 @@ fn opens_network(profile: &Profile, state: &ClusterState, objects: &[Value]) -> 
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it
 /// does not wait for other mqctl processes.
-fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: OptIns) -> Result<ClusterState> {
+fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: OptIns<'_>) -> Result<ClusterState> {
     let storage_class = release.profile.storage.class.as_deref();
     let mut rights = INSTALL_PERMISSIONS.to_vec();
     if release.profile.expose.is_some() {
@@ -200,7 +216,7 @@ fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> V
 /// Returns all definitions of the profile before the first boot, and afterwards only those that the brokers lack.
 fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Import>> {
     let ReleaseChange { release, state, .. } = *change;
-    let Release { profile, target, .. } = release;
+    let (profile, target) = (change.final_profile(), &release.target);
     let Some(definitions) = DefinitionsFile::from_profile(profile) else { return Ok(None) };
     if state.secret_annotations.booted.is_none() {
         return Ok(Some(definitions.examine(profile)?.import()?));

@@ -18,7 +18,7 @@ pub(super) fn repair(
     context: &Context,
     release: &Release,
     state: &ClusterState,
-    opt_ins: OptIns,
+    opt_ins: OptIns<'_>,
 ) -> Result<Option<Plan>> {
     if state.release.is_none() {
         return Ok(None);

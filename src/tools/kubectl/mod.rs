@@ -167,8 +167,23 @@ pub fn eval_erlang_with_timeout(seconds: u32, target: &Target, pod: &str, code: 
 
 /// Runs a program in a broker's container. `timeout` ends it there if it hangs, as in `eval_erlang`.
 pub fn exec(target: &Target, pod: &str, words: &[&str]) -> CommandSpec {
-    let args = ["exec", pod, "--container", &target.container, "--", "timeout", "-k", "2", "60"];
-    call(target, &[&args, words].concat()).with_timeout(Duration::from_secs(70))
+    exec_within(target, pod, words, Duration::from_secs(60))
+}
+
+fn exec_within(target: &Target, pod: &str, words: &[&str], limit: Duration) -> CommandSpec {
+    let seconds = limit.as_secs().to_string();
+    let args = ["exec", pod, "--container", &target.container, "--", "timeout", "-k", "2", &seconds];
+    call(target, &[&args, words].concat()).with_timeout(limit + Duration::from_secs(10))
+}
+
+/// Enables a feature flag in the whole cluster, or `all` stable ones. A flag that migrates data can take minutes.
+pub fn enable_feature_flag(target: &Target, flag: &str, limit: Duration) -> CommandSpec {
+    exec_within(
+        target,
+        &format!("{}-0", target.stateful_set),
+        &["rabbitmqctl", "-q", "enable_feature_flag", flag],
+        limit,
+    )
 }
 
 /// Exports the definitions of the broker's cluster as JSON: users with password hashes, queues and policies, but no

@@ -42,6 +42,17 @@ const STEPS: [(Series, Series); 12] = [
     (Series(4, 2), Series(4, 3)),
 ];
 
+/// The last series that can store its metadata in Mnesia.
+pub const LAST_WITH_MNESIA: Series = Series(4, 2);
+
+/// Returns the version that an upgrade uses if it only passes through this series: the last community release of a
+/// series 3.x, and the release of 4.2 that the end-to-end tests run.
+pub fn intermediate_version(series: Series) -> Option<&'static str> {
+    ["3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.2.5"]
+        .into_iter()
+        .find(|version| Series::parse(version) == Some(series))
+}
+
 /// What one broker reports before an upgrade step. After an interrupted step, the brokers may differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerVersion<'a> {
@@ -50,6 +61,14 @@ pub struct BrokerVersion<'a> {
     pub khepri: bool,
     /// Stable feature flags that are not enabled.
     pub disabled: &'a [String],
+}
+
+impl BrokerVersion<'_> {
+    /// Returns what the broker reports after all stable feature flags of its series are enabled.
+    #[must_use]
+    pub fn with_all_flags(self) -> Self {
+        Self { khepri: self.khepri || self.series == LAST_WITH_MNESIA, disabled: &[], ..self }
+    }
 }
 
 /// Why an upgrade step is not possible.
@@ -99,7 +118,7 @@ pub fn check_upgrade(nodes: &[BrokerVersion<'_>], to: Series) -> Result<(), Upgr
     if from == to {
         return Ok(());
     }
-    if to >= Series(4, 3) && !khepri {
+    if to > LAST_WITH_MNESIA && !khepri {
         return Err(UpgradeError::MnesiaToKhepri);
     }
     if !STEPS.contains(&(from, to)) {

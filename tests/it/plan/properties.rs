@@ -169,6 +169,7 @@ fn planned(profile: &Profile, state: &ClusterState, found: &ResolvedCredentials)
         forecast: &[],
         drift: &[],
         verb: Operation::Install,
+        later: &[],
         opt_ins: OptIns::default(),
     };
     install(&given).map_err(|error| format!("{error:#}"))

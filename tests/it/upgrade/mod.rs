@@ -5,6 +5,7 @@ mod imported_release;
 mod pending;
 mod pod_management_policy;
 pub mod recreate_statefulset;
+mod versions;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -209,118 +210,6 @@ fn from_to(from: &str, to: &str, said: &Value) -> World {
 }
 
 #[test]
-fn rejects_unsupported_version_steps() {
-    let mnesia = json!({"version": "4.0.5", "khepri": false, "flagsOff": []});
-    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &mnesia).run(&UPGRADE), 78), @"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
-    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
-    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
-    see: mqctl explain VERSION-STEP
-    ");
-    let khepri = json!({"version": "4.0.5", "khepri": true, "flagsOff": []});
-    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &khepri).run(&UPGRADE), 78), @"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this needs several steps: 4.2, then 4.3; nothing was changed
-    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
-    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
-    see: mqctl explain VERSION-STEP
-    ");
-    let flags = json!({"version": "4.0.5", "khepri": false, "flagsOff": ["rabbitmq_4.0.0"]});
-    assert_snapshot!(refused(&from_to("4.0.5", "4.2.1", &flags).run(&UPGRADE), 78), @"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl enable_feature_flag all
-    see: mqctl explain VERSION-STEP
-    ");
-    assert_snapshot!(refused(&from_to("4.0.5", "3.13.7", &khepri).run(&UPGRADE), 78), @"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.0.5 to 3.13.7: RabbitMQ does not support downgrades to an older series; nothing was changed
-    hint: image: {tag: 4.0.5}   # in the profile
-    see: mqctl explain VERSION-STEP
-    ");
-    assert!(
-        refused(&from_to("4.0.5", "latest", &khepri).run(&UPGRADE), 78)
-            .contains("mqctl cannot tell the RabbitMQ version")
-    );
-}
-
-#[test]
-fn hint_names_version_if_the_profile_has_it() {
-    for (from, hint) in
-        [("4.0.5-management", "version: 4.0.5"), ("4.0.5", "replace `version` with image: {tag: 4.0.5}")]
-    {
-        let world = from_to(from, "3.13.7", &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
-        world.profile("prodmq", &format!("{PROFILE}version: 3.13.7\n"));
-        let text = refused(&world.run(&UPGRADE), 78);
-        assert!(text.contains(&format!("hint: {hint}   #")), "{text}");
-    }
-}
-
-/// An upgrade from 4.0 was interrupted after the pod with the highest ordinal had started with 4.1.
-fn half_way(wished: &str) -> World {
-    let world = from_to("4.0.5-management", wished, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
-    let intended = secret.replace(r#"image-tag":"4.0.5"#, r#"image-tag":"4.1.2"#);
-    world.write("cluster/secret.prodmq-mqctl-credentials", &intended);
-    broker_says(&world, "prodmq-2", &json!({"version": "4.1.2", "khepri": false, "flagsOff": ["rabbitmq_4.1.0"]}));
-    world
-}
-
-#[test]
-fn rejects_a_downgrade_after_a_partial_upgrade() {
-    let world = half_way("4.0.5-management");
-    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @r"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: to 4.0.5-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: RabbitMQ does not support downgrades to an older series; nothing was changed
-    hint: image: {tag: 4.1.2-management}   # in the profile
-    see: mqctl explain VERSION-STEP
-    ");
-    for verb in ["install", "plan"] {
-        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"), "{verb}");
-    }
-    // Helm itself was cut short in it: what the brokers run decides all the same.
-    world.object("release", &objects::release("pending-upgrade", "2"));
-    assert!(refused(&world.run(&UPGRADE), 78).contains("does not support downgrades"));
-    let page = half_way("4.1.2-management").run(&["status", "prodmq"]).assert_exit(0).stdout;
-    assert!(page.contains("RabbitMQ 4.0.5 and 4.1.2 (Mnesia)"), "{page}");
-    // The newer pod has never booted: its volume is as the older version left it.
-    let world = half_way("4.0.5-management");
-    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
-    assert_eq!(world.run(&UPGRADE).assert_exit(0).changing_verbs()[..2], ["apply", "upgrade"]);
-}
-
-#[test]
-fn completes_a_partial_upgrade_before_the_next() {
-    for status in ["deployed", "pending-upgrade"] {
-        let world = half_way("4.1.2-management");
-        world.object("release", &objects::release(status, "2"));
-        let run = world.run(&UPGRADE).assert_exit(0);
-        assert!(run.changing_verbs().contains(&"upgrade"), "{status}: {run}");
-    }
-    assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: to 4.3.6-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
-    hint: upgrade to 4.2 first: set `version` or `image.tag` to the newest 4.2.x
-    hint: mqctl upgrade prodmq --to 4.3   # shows the upgrade path
-    see: mqctl explain VERSION-STEP
-    ");
-    let world = half_way("4.3.6-management");
-    brokers_say(&world, &json!({"version": "4.2.1", "khepri": true, "flagsOff": []}));
-    broker_says(&world, "prodmq-1", &json!({"version": "4.2.1", "khepri": false}));
-    assert!(refused(&world.run(&UPGRADE), 78).contains("stores its metadata in Mnesia"));
-}
-
-#[test]
-fn accepts_a_supported_version_step() {
-    let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
-    let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["apply", "upgrade", "annotate"], "{run}");
-    let install = from_to("4.2.1", "4.3.6", &ready).run(&["install", "prodmq", "--yes"]);
-    assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
-}
-
-#[test]
 fn new_image_tag_keeps_the_credentials() {
     let ready = json!({"version": "4.3.6", "khepri": true, "flagsOff": []});
     let world = from_to("4.3.6-management", "4.3.7-management", &ready);
@@ -373,7 +262,7 @@ fn shows_the_upgrade_path() {
       -> 3.13   first enable all stable feature flags
       -> 4.2   first enable all stable feature flags
       -> 4.3   first enable all stable feature flags and khepri_db
-    for each step, change `version` or `image.tag` in the profile, then run: mqctl upgrade prodmq --enable-feature-flags
+    set `version` or `image.tag` in the profile to the last one, then run: mqctl upgrade prodmq --enable-feature-flags
     ");
     let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).assert_exit(0).json();
     assert_eq!(json["path"], json!(["3.11", "3.12", "3.13", "4.0"]));

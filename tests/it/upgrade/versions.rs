@@ -1,0 +1,166 @@
+//! Changes of the RabbitMQ version.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use super::{UPGRADE, broker_says, brokers_say, from_to, refused};
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+const WITH_FLAGS: [&str; 4] = ["upgrade", "prodmq", "--yes", "--enable-feature-flags"];
+
+#[test]
+fn rejects_unsupported_version_steps() {
+    let mnesia = json!({"version": "4.0.5", "khepri": false, "flagsOff": []});
+    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &mnesia).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    see: mqctl explain VERSION-STEP
+    ");
+    let khepri = json!({"version": "4.0.5", "khepri": true, "flagsOff": []});
+    assert_snapshot!(refused(&from_to("4.0.5-management", "4.3.6-management", &khepri).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5-management to 4.3.6-management: this needs several steps: 4.2, then 4.3; nothing was changed
+    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    see: mqctl explain VERSION-STEP
+    ");
+    let flags = json!({"version": "4.0.5", "khepri": false, "flagsOff": ["rabbitmq_4.0.0"]});
+    assert_snapshot!(refused(&from_to("4.0.5", "4.2.1", &flags).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5 to 4.2.1: stable feature flags are not enabled: rabbitmq_4.0.0; nothing was changed
+    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    see: mqctl explain VERSION-STEP
+    ");
+    assert_snapshot!(refused(&from_to("4.0.5", "3.13.7", &khepri).run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: from 4.0.5 to 3.13.7: RabbitMQ does not support downgrades to an older series; nothing was changed
+    hint: image: {tag: 4.0.5}   # in the profile
+    see: mqctl explain VERSION-STEP
+    ");
+    assert!(
+        refused(&from_to("4.0.5", "latest", &khepri).run(&UPGRADE), 78)
+            .contains("mqctl cannot tell the RabbitMQ version")
+    );
+}
+
+#[test]
+fn hint_names_version_if_the_profile_has_it() {
+    for (from, hint) in
+        [("4.0.5-management", "version: 4.0.5"), ("4.0.5", "replace `version` with image: {tag: 4.0.5}")]
+    {
+        let world = from_to(from, "3.13.7", &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+        world.profile("prodmq", &format!("{PROFILE}version: 3.13.7\n"));
+        let text = refused(&world.run(&UPGRADE), 78);
+        assert!(text.contains(&format!("hint: {hint}   #")), "{text}");
+    }
+}
+
+/// An upgrade from 4.0 was interrupted after the pod with the highest ordinal had started with 4.1.
+fn half_way(wished: &str) -> World {
+    let world = from_to("4.0.5-management", wished, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let intended = secret.replace(r#"image-tag":"4.0.5"#, r#"image-tag":"4.1.2"#);
+    world.write("cluster/secret.prodmq-mqctl-credentials", &intended);
+    broker_says(&world, "prodmq-2", &json!({"version": "4.1.2", "khepri": false, "flagsOff": ["rabbitmq_4.1.0"]}));
+    world
+}
+
+#[test]
+fn rejects_a_downgrade_after_a_partial_upgrade() {
+    let world = half_way("4.0.5-management");
+    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @r"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: to 4.0.5-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: RabbitMQ does not support downgrades to an older series; nothing was changed
+    hint: image: {tag: 4.1.2-management}   # in the profile
+    see: mqctl explain VERSION-STEP
+    ");
+    for verb in ["install", "plan"] {
+        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"), "{verb}");
+    }
+    // Helm itself was cut short in it: what the brokers run decides all the same.
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    assert!(refused(&world.run(&UPGRADE), 78).contains("does not support downgrades"));
+    let page = half_way("4.1.2-management").run(&["status", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("RabbitMQ 4.0.5 and 4.1.2 (Mnesia)"), "{page}");
+    // The newer pod has never booted: its volume is as the older version left it.
+    let world = half_way("4.0.5-management");
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
+    assert_eq!(world.run(&UPGRADE).assert_exit(0).changing_verbs()[..2], ["apply", "upgrade"]);
+}
+
+#[test]
+fn completes_a_partial_upgrade_before_the_next() {
+    for status in ["deployed", "pending-upgrade"] {
+        let world = half_way("4.1.2-management");
+        world.object("release", &objects::release(status, "2"));
+        let run = world.run(&UPGRADE).assert_exit(0);
+        assert!(run.changing_verbs().contains(&"upgrade"), "{status}: {run}");
+    }
+    assert_snapshot!(refused(&half_way("4.3.6-management").run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `image.tag`: to 4.3.6-management while `prodmq-0` runs 4.0.5, `prodmq-1` runs 4.0.5, `prodmq-2` runs 4.1.2: this cluster stores its metadata in Mnesia, and 4.3 would lose it while every pod stays Ready; nothing was changed
+    hint: mqctl upgrade prodmq --enable-feature-flags   # plans all necessary steps
+    see: mqctl explain VERSION-STEP
+    ");
+    let world = half_way("4.3.6-management");
+    brokers_say(&world, &json!({"version": "4.2.1", "khepri": true, "flagsOff": []}));
+    broker_says(&world, "prodmq-1", &json!({"version": "4.2.1", "khepri": false}));
+    assert!(refused(&world.run(&UPGRADE), 78).contains("stores its metadata in Mnesia"));
+}
+
+#[test]
+fn accepts_a_supported_version_step() {
+    let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
+    let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).assert_exit(0);
+    assert_eq!(run.changing_verbs(), ["apply", "upgrade", "annotate"], "{run}");
+    let install = from_to("4.2.1", "4.3.6", &ready).run(&["install", "prodmq", "--yes"]);
+    assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
+}
+
+fn on_mnesia(version: &str, to: &str) -> World {
+    from_to(version, to, &json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"]}))
+}
+
+/// Returns the enabled feature flags and the image tags that Helm got, in order.
+fn flags_and_tags(run: &Transcript) -> String {
+    let mut words = Vec::new();
+    for call in run.plan_changes() {
+        match call.verb() {
+            "exec" => words.push(call.args.last().unwrap().as_str()),
+            "upgrade" => words.push(call.stdin.split_once(r#""tag":""#).unwrap().1.split('"').next().unwrap()),
+            _ => {}
+        }
+    }
+    words.join(" ")
+}
+
+#[test]
+fn enables_flags_before_each_version() {
+    for (from, to, expected) in [
+        ("4.2.1", "4.3.6", "all khepri_db 4.3.6 all"),
+        ("4.0.5", "4.3.6-alpine", "all 4.2.5-alpine all khepri_db 4.3.6-alpine all"),
+        ("3.10.8", "4.3.6", "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.6 all"),
+    ] {
+        assert_eq!(flags_and_tags(&on_mnesia(from, to).run(&WITH_FLAGS).assert_exit(0)), expected);
+    }
+}
+
+#[test]
+fn stays_on_4_2_if_khepri_cannot_be_enabled() {
+    let world = on_mnesia("4.0.5", "4.3.6");
+    world.respond("kubectl * enable_feature_flag khepri_db*", 70, "", "Error: migration failed");
+    assert_eq!(flags_and_tags(&world.run(&WITH_FLAGS).assert_exit(1)), "all 4.2.5 all khepri_db");
+}
+
+#[test]
+fn needs_intermediate_tags_for_other_images() {
+    let world = on_mnesia("4.0.5", "4.3.6-ours");
+    assert!(refused(&world.run(&WITH_FLAGS), 78).contains("--via TAG with a tag that begins with 4.2"));
+    let via = |tag| world.run(&[&WITH_FLAGS[..], &["--via", tag]].concat());
+    for tag in ["4.1.3", "4.3.0", "latest"] {
+        refused(&via(tag), 64);
+    }
+    assert_eq!(flags_and_tags(&via("4.2.1-ours").assert_exit(0)), "all 4.2.1-ours all khepri_db 4.3.6-ours all");
+}
