@@ -322,7 +322,9 @@ fn next_command(run: &Execution<'_>, pods: &[Pod]) -> String {
     if pods.iter().any(is_final) {
         return format!("mqctl doctor {profile}   # explains why the brokers do not start");
     }
-    if run.plan.verb == "start" {
+    let waits = |pod: &Pod| matches!(pod.state, PodState::Booting(rabbitmq::BootPhase::WaitingForTables { .. }));
+    let is_deadlock = pods.iter().any(waits) && pods.iter().all(|pod| pod.state != PodState::Ready);
+    if run.plan.verb == "start" || (is_deadlock && !["recover", "force-boot"].contains(&run.plan.verb)) {
         return format!("mqctl recover {profile}   # if the brokers wait for each other");
     }
     CONTINUE.to_owned()

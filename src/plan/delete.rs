@@ -7,6 +7,7 @@ use super::{Condition, Plan, Step, expose};
 use crate::cluster::ClusterState;
 use crate::profile::Release;
 use crate::tools::kubectl::objects::pod::PodSpec;
+use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::target::Target;
 use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
@@ -41,6 +42,7 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
             n => format!("nothing to delete without --purge ({} kept)", super::count(n, "volume")),
         },
         next_steps: next_steps(release, state, purge, &service),
+        warnings: stop_order_warning(release, state).filter(|_| !purge).into_iter().collect(),
         timeout,
         ..Plan::new("delete", release, state, steps)
     }
@@ -56,6 +58,21 @@ pub(super) fn stop(target: &Target, state: &ClusterState) -> Vec<Step> {
     let waits = waits_for_quorum(target, set.pod_spec());
     let each = (0..set.replicas).rev().map(|n| stop_one(target, n, waits));
     std::iter::once(announce).chain(each).collect()
+}
+
+/// Returns a warning if broker 0 cannot stop last because it is down already. Only Mnesia depends on that order.
+pub(super) fn stop_order_warning(release: &Release, state: &ClusterState) -> Option<String> {
+    state.stateful_set.as_ref().filter(|set| set.replicas > 1)?;
+    let first = format!("{}-0", release.target.stateful_set);
+    let has_khepri = Series::parse(state.image_tag()?).is_some_and(|series| series > LAST_WITH_MNESIA);
+    if has_khepri || state.ready().any(|pod| pod == first) {
+        return None;
+    }
+    Some(format!(
+        "`{first}` is down and may have old metadata: the next start may hang, or lose the queues that it does not know; \
+         to prevent that, first run: mqctl recover {}",
+        release.profile.name
+    ))
 }
 
 /// Returns whether the broker's preStop hook may wait for a quorum. The hooks of external charts wait until no quorum

@@ -51,7 +51,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
     }
     // On Mnesia the broker that stopped last boots alone. Khepri needs a majority, also after an ordered stop.
     let deadlock = forecast.iter().filter(|one| one.code == ErrorCode::KhepriLeader && !steps.is_empty());
-    let warnings = deadlock.map(LintWarning::in_one_line).collect();
+    let warnings = deadlock.map(LintWarning::in_one_line).chain(delete::stop_order_warning(release, state)).collect();
     Ok(Plan {
         summary: "stop all brokers; keeps release, volumes, Secrets and Services".to_owned(),
         warnings,

@@ -105,7 +105,13 @@ fn every_command(world: &World) {
 }
 
 fn deleted(world: &World) {
-    world.delete();
+    world.delete().assert_stderr(&["`mq-0` is down", "mqctl recover mq"]);
+    let installed = world.mqctl(&["install", NAME, "--yes", "--timeout", "90s"]);
+    // A new installation does not end the deadlock of ordered pods.
+    if world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"] == "OrderedReady" {
+        installed.expect(75).assert_stderr(&["hint: mqctl recover mq"]);
+        world.mqctl(&AUTO).expect(0);
+    }
     world.install();
 }
 

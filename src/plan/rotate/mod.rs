@@ -97,12 +97,15 @@ fn plan(input: &RotationInput<'_>, steps: Vec<Step>) -> Plan {
         Some(PasswordDelivery::File(_)) => "; pods keep running, and their probes read it from a file",
         None => "",
     };
+    let stop_order =
+        delete::stop_order_warning(input.release, input.state).filter(|_| what == SecretKind::ErlangCookie);
     Plan {
         summary: format!("a new {what}{how}"),
         next_steps: vec![match input.next {
             NewSecretSource::NotYetApplied => format!("the brokers get it when they start: mqctl install {name}"),
             _ => format!("the {what} is rotated.     mqctl credentials show {name} --reveal"),
         }],
+        warnings: stop_order.into_iter().collect(),
         timeout: input.timeout,
         ..Plan::new("credentials rotate", input.release, input.state, steps)
     }

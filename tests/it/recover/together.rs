@@ -177,3 +177,15 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
     let first = without_gate("prodmq-0");
     assert!(first.stderr.contains("prodmq-0 held back") && first.to_string().contains("ordinals"), "{first}");
 }
+
+#[test]
+fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
+    let world = super::trap();
+    let file = "cluster/secret.prodmq-mqctl-credentials";
+    let secret = std::fs::read_to_string(world.path(file)).unwrap();
+    world.write(file, &secret.replace(mqctl::profile::Image::TAG, "4.0.5-management"));
+    for command in [&["delete"][..], &["credentials", "rotate", "--cookie"]] {
+        let run = world.run(&[command, &["prodmq", "--dry-run"]].concat()).assert_exit(0);
+        assert!(run.stdout.contains("first run: mqctl recover prodmq"), "{run}");
+    }
+}
