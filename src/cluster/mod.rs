@@ -12,6 +12,7 @@ use crate::tools::kubectl::annotations::{BOOTED_TAG, MIGRATION, Migration, RECOV
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::objects::stateful_set::{self, StatefulSetSpec};
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
+use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::{SecretKind, SecretStore};
 
 use crate::tools::kubectl::lease_object::Lease;
@@ -324,7 +325,17 @@ impl ClusterState {
     /// Returns the tag of the image that the volumes belong to; `None` if no broker can have written to them.
     pub fn volume_image(&self) -> Option<&str> {
         let intended = self.secret_annotations.tag.as_deref().filter(|_| !self.never_ran());
-        self.secret_annotations.booted.as_deref().or(intended)
+        // Without mqctl's notes, only the pods tell. During an upgrade their oldest version counts.
+        let oldest = |has_run: fn(&Pod) -> bool| {
+            self.pods.iter().filter(|pod| has_run(pod)).filter_map(Pod::tag).min_by_key(|tag| Series::parse(tag))
+        };
+        let booted = self.secret_annotations.booted.as_deref().or_else(|| oldest(|pod| pod.state == PodState::Ready));
+        booted.or(intended).or_else(|| oldest(|pod| pod.is_running() || pod.restarts > 0))
+    }
+
+    /// Returns whether this image tag has another series of RabbitMQ than the volumes.
+    pub(crate) fn is_other_series(&self, tag: &str) -> bool {
+        self.volume_image().is_some_and(|existing| Series::parse(existing) != Series::parse(tag))
     }
 
     /// Returns the image tag that mqctl's Secret contains, or else the tag of the pods.

@@ -332,6 +332,9 @@ pub(super) fn carry_out(
     let mut found = credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?;
     let by_chart =
         chosen.via == ForceBootMethod::Chart || outage.recovery_in_progress().is_some_and(|noted| noted.by_chart);
+    if by_chart {
+        outage.keep_running_version();
+    }
     let outgoing = if by_chart { fetch_release(context, outage, &found.secrets)? } else { Vec::new() };
     let mut plan = make_plan(context, outage, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;

@@ -10,7 +10,7 @@ use super::volume_reader::read_unread_volumes;
 use crate::chart::ChartRef;
 use crate::cluster::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
 use crate::cluster::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
-use crate::cluster::{ClusterState, chart_match};
+use crate::cluster::{ClusterState, Pod, chart_match};
 use crate::context::Context;
 use crate::execute::lease;
 use crate::execute::read_volumes::delete_helper_pods;
@@ -25,6 +25,7 @@ use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::kubectl::objects::{self, pod::PodSpec};
 use crate::tools::kubectl::{self, Permission};
 use crate::tools::process::Program;
+use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::SecretStore;
 use crate::tools::timestamp::Timestamp;
 
@@ -94,6 +95,18 @@ impl Outage {
             self.readings = read_unread_volumes(context, &request, &self.readings, is_optional)?;
         }
         Ok(())
+    }
+
+    /// Replaces the version in the loaded profile by that of the pods, so that a Helm revision of the recovery is no
+    /// version step. The profile may already have the version of the next upgrade.
+    pub(crate) fn keep_running_version(&mut self) {
+        let tags = self.state.pods.iter().filter_map(Pod::tag).chain(self.state.volume_image());
+        let desired = &mut self.release.profile.image.tag;
+        if let Some(tag) = tags.max_by_key(|tag| Series::parse(tag))
+            && Series::parse(tag) != Series::parse(desired)
+        {
+            tag.clone_into(desired);
+        }
     }
 
     pub(crate) fn page(&self) -> Page<'_> {

@@ -32,7 +32,8 @@ pub(super) fn clear(target: &Target, state: &ClusterState) -> Option<Step> {
             "release uninstalled",
         ),
         // A rollback to the old StatefulSet would change the same immutable fields for which it is being recreated.
-        _ if was_recreating(state) => (
+        // During a version step, it would start the old version on volumes that the new one has written.
+        _ if was_recreating(state) || state.image_tag().is_some_and(|tag| state.is_other_series(tag)) => (
             kubectl::delete(target, &[helm::record_name(target, revision)]),
             "delete the Helm release record",
             "keeps all other objects",

@@ -106,7 +106,10 @@ impl ReleaseChange<'_> {
 
     /// Returns whether the change replaces every pod.
     pub(crate) fn restarts(&self) -> bool {
-        self.preview().is_some_and(|p| p.changes.restarts_pods)
+        match self.preview() {
+            Some(preview) => preview.changes.restarts_pods,
+            None => self.state.is_other_series(&self.release.profile.image.tag),
+        }
     }
 
     /// Returns whether mqctl's Secret notes that this image has booted on the volumes.

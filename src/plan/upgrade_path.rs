@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::credentials_secret::CredentialsSecret;
 use super::preconditions::refusal;
 use super::release_change::ReleaseChange;
-use super::{Condition, Step, install};
+use super::{Action, Condition, Step, install};
 use crate::cluster::{ClusterState, PodState};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -85,7 +85,13 @@ pub(super) fn prepare_first_step(change: &ReleaseChange<'_>) -> Option<Step> {
         status.flags_off.as_ref().is_some_and(Vec::is_empty)
             && (from != LAST_WITH_MNESIA || status.khepri == Some(true))
     });
-    (!is_prepared).then(|| enable_flags(change, from))
+    if is_prepared {
+        return None;
+    }
+    let mut step = enable_flags(change, from);
+    // An earlier step may have rolled the release back, which restarts pods.
+    step.actions.insert(0, Action::Wait(Condition::AllReady));
+    Some(step)
 }
 
 /// Returns the steps from the first intermediate version to the version of the profile.

@@ -11,7 +11,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::tools::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError};
-use crate::tools::rabbitmq::{BrokerStatus, queues};
+use crate::tools::rabbitmq::{BrokerStatus, DEFINED, queues};
 use crate::tools::units::named;
 
 /// Refuses a RabbitMQ version that may not use the existing volumes. For example, 4.3 destroys the metadata of a 4.0
@@ -86,7 +86,7 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     };
     match versions::check_upgrade(&nodes, to) {
         Err(error) => Some(unsupported(change, brokers, &error)),
-        Ok(()) => transient_queues(change, brokers),
+        Ok(()) => mirrored_queues(change, brokers).or_else(|| transient_queues(change, brokers)),
     }
 }
 
@@ -100,12 +100,38 @@ fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Displ
 const DENIES_TRANSIENT: Series = Series(4, 3);
 const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true";
 
-/// Returns the additional query for the brokers, which is needed before this upgrade.
-pub(crate) fn question(change: &ReleaseChange<'_>) -> &'static str {
+/// The first series without mirrored classic queues. Source: RabbitMQ 4.0 release notes.
+const ENDS_MIRRORING: Series = Series(4, 0);
+
+/// Returns the additional queries for the brokers, which are needed before this upgrade.
+pub(crate) fn question(change: &ReleaseChange<'_>) -> String {
+    let queries = [(ENDS_MIRRORING, DEFINED), (DENIES_TRANSIENT, queues::TRANSIENT)];
+    queries.into_iter().filter(|(series, _)| reaches(change, *series)).map(|(_, query)| query).collect()
+}
+
+/// Returns whether the upgrade begins before this series, and ends in it or later.
+fn reaches(change: &ReleaseChange<'_>, series: Series) -> bool {
     let from = change.state.volume_image().and_then(Series::parse);
     let to = Series::parse(&change.final_profile().image.tag);
-    let crosses = from.zip(to).is_some_and(|(from, to)| from < DENIES_TRANSIENT && to >= DENIES_TRANSIENT);
-    if crosses { queues::TRANSIENT } else { "" }
+    from.zip(to).is_some_and(|(from, to)| from < series && to >= series)
+}
+
+fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    // An upgrade that has begun must be able to finish.
+    if !reaches(change, ENDS_MIRRORING) || brokers.iter().any(|broker| broker.series >= ENDS_MIRRORING) {
+        return None;
+    }
+    let policies = brokers.iter().find_map(|broker| broker.answer.defined.as_ref()?["policies"].as_array())?;
+    let mirroring = policies.iter().filter(|policy| !policy["definition"]["ha-mode"].is_null());
+    let names: Vec<String> = mirroring.filter_map(|policy| Some(format!("`{}`", policy["name"].as_str()?))).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let reason = format!("RabbitMQ 4 keeps only one copy of the queues that these policies mirror: {}", named(&names));
+    Some(
+        refuse(change, brokers, reason)
+            .hint("use quorum queues where you need copies, then remove the `ha-` keys from the policies"),
+    )
 }
 
 fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::environment::{Helm, KHEPRI, MNESIA, has_version};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD, has_version};
 use crate::killed::{assert_back, kill_after, with_messages};
 use crate::runner::Test;
 use crate::world::{NAME, World};
@@ -14,6 +14,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("upgrade: rejected before any change", refusals),
         Test::new("upgrade: field changed outside helm4", || changed_beside(Helm::Four)),
         Test::new("upgrade: field changed outside helm3", || changed_beside(Helm::Three)).long(),
+        Test::new("upgrade: mirrored queues", mirrored_queues).long(),
     ];
     if has_version("4.2.5") {
         tests.push(Test::new("upgrade: 4.0 to 4.3 with one command", || two_versions(Helm::Four, 1, &[])));
@@ -21,6 +22,18 @@ pub(crate) fn tests() -> Vec<Test> {
         tests.push(Test::new("upgrade: 4.0 to 4.3, killed", || two_versions(Helm::Three, 3, kill_points)).long());
     }
     tests
+}
+
+fn mirrored_queues() {
+    let mut world = World::new("upgrade: mirrored queues", Helm::Four, OLD, 1);
+    world.install();
+    world.namespace.shell("mq-0", r#"rabbitmqctl set_policy copies . '{"ha-mode": "all"}'"#);
+    world.set_field("/image/tag", KHEPRI.into());
+    let plan = ["upgrade", NAME, "--dry-run", "--enable-feature-flags"];
+    world.mqctl(&plan).expect(78).assert_stderr(&["these policies mirror: `copies`"]);
+    world.namespace.shell("mq-0", "rabbitmqctl clear_policy copies");
+    let planned = world.mqctl(&plan).expect(0);
+    assert!(planned.stdout.contains("image 3.13.7-management"), "{}", planned.summary());
 }
 
 fn two_versions(helm: Helm, brokers: u32, kill_points: &[&str]) {

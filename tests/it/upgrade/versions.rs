@@ -164,3 +164,25 @@ fn needs_intermediate_tags_for_other_images() {
     }
     assert_eq!(flags_and_tags(&via("4.2.1-ours").assert_exit(0)), "all 4.2.1-ours all khepri_db 4.3.6-ours all");
 }
+
+#[test]
+fn checks_the_version_of_the_pods_if_the_secret_is_missing() {
+    let world = on_mnesia("4.0.5", "4.3.6");
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    for name in objects::PODS {
+        let mut pod = objects::pod(name, &objects::running(true));
+        pod["spec"]["containers"] = json!([{"name": "rabbitmq", "image": "rabbitmq:4.0.5"}]);
+        world.object(&format!("pod.{name}"), &pod);
+    }
+    for verb in ["install", "upgrade"] {
+        assert!(refused(&world.run(&[verb, "prodmq", "--yes"]), 78).contains("VERSION-STEP"));
+    }
+}
+
+#[test]
+fn never_rolls_an_interrupted_version_step_back() {
+    let world = half_way("4.1.2-management");
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(!run.changing_verbs().contains(&"rollback") && run.stderr.contains("definitions saved"), "{run}");
+}
