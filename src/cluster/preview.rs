@@ -21,6 +21,8 @@ pub struct UpgradePreview {
     pub changes: ManifestDiff,
     /// Fields that were changed outside Helm.
     pub foreign: Vec<FieldConflict>,
+    /// Helm has to remove a field of the StatefulSet, and cannot, because another program manages that field too.
+    pub keeps_old_field: bool,
     /// All objects, as Helm renders them.
     pub rendered: Vec<Value>,
     /// The objects whose fields an upgrade sets again if they were changed outside Helm, as a JSON List.
@@ -68,7 +70,9 @@ pub(crate) fn preview(
     }
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
     let foreign = field_conflicts(tools, target, &objects, &checked)?;
-    Ok((UpgradePreview { changes, foreign, rendered, objects }, broker_replies))
+    let keeps_old_field = foreign.is_none() && uses_server_side_apply(tools, target)?;
+    let foreign = foreign.unwrap_or_default();
+    Ok((UpgradePreview { changes, foreign, keeps_old_field, rendered, objects }, broker_replies))
 }
 
 /// Compares the deployed manifest with the next one. Also returns the next manifest and the replies of the brokers.
@@ -140,16 +144,23 @@ pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> St
     json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string()
 }
 
-/// Returns the fields that were changed outside Helm. Fails if the API server refuses one of the objects.
-fn field_conflicts(tools: &CommandRunner, target: &Target, objects: &str, checked: &str) -> Result<Vec<FieldConflict>> {
+/// Returns the fields that were changed outside Helm. Fails if the API server refuses one of the objects. Returns
+/// `None` if the objects are valid, but server-side apply cannot change the existing StatefulSet to the new one.
+fn field_conflicts(
+    tools: &CommandRunner,
+    target: &Target,
+    objects: &str,
+    checked: &str,
+) -> Result<Option<Vec<FieldConflict>>> {
     let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
     let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    match replies.iter().find_map(refused) {
-        Some(reason) if is_caused_by_old_field(tools, target, checked, &reason)? => {
-            require_client_side_apply(tools, target, &reason).map(|()| Vec::new())
-        }
-        Some(reason) => Err(rejected(&reason).into()),
-        None => Ok(parse_conflicts(&replies[0].stderr)),
+    let Some(reason) = replies.iter().find_map(refused) else { return Ok(Some(parse_conflicts(&replies[0].stderr))) };
+    if !is_caused_by_old_field(tools, target, checked, &reason)? {
+        return Err(rejected(&reason).into());
+    }
+    match first_refusal(replies[1].stderr.lines().filter(|line| !line.contains("StatefulSet"))) {
+        Some(other) => Err(rejected(&other).into()),
+        None => Ok(None),
     }
 }
 
@@ -165,17 +176,11 @@ fn is_caused_by_old_field(tools: &CommandRunner, target: &Target, objects: &str,
     Ok(reply.stdout.lines().any(|line| line.strip_prefix("statefulset.apps/") == Some(&target.stateful_set)))
 }
 
-/// Checks that Helm would remove the old field. Helm 4 does so only in releases that Helm 3 has installed.
-fn require_client_side_apply(tools: &CommandRunner, target: &Target, reason: &str) -> Result<()> {
+/// Returns whether Helm uses server-side apply. Helm 4 does, unless Helm 3 has installed the release.
+fn uses_server_side_apply(tools: &CommandRunner, target: &Target) -> Result<bool> {
     // Helm before 3.13 does not know this command.
     let reply = tools.run(&helm::metadata(target), &SecretStore::default())?;
-    if serde_json::from_str::<Value>(&reply.stdout).unwrap_or_default()["applyMethod"] != "ssa" {
-        return Ok(());
-    }
-    let text = format!("Helm cannot remove a field that another program manages too: {reason}");
-    let delete = target.kubectl(&format!("delete statefulset {} --cascade=orphan", target.stateful_set));
-    let hint = format!("{delete}   # only while all brokers run; keeps the pods; then run mqctl upgrade again");
-    Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
+    Ok(serde_json::from_str::<Value>(&reply.stdout).unwrap_or_default()["applyMethod"] == "ssa")
 }
 
 /// Checks that the API server accepts the objects of a first installation, and a pod of their StatefulSet: quotas and
@@ -282,7 +287,10 @@ fn forbidden(reply: &CommandOutput) -> Option<String> {
 /// `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or equal to memory limit`. If there are
 /// several reasons, kubectl lists them below, and only the first one is returned.
 pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
-    let mut lines = reply.stderr.lines();
+    first_refusal(reply.stderr.lines())
+}
+
+fn first_refusal<'a>(mut lines: impl Iterator<Item = &'a str>) -> Option<String> {
     let line = lines
         .find(|line| {
             line.contains(" is invalid: ")

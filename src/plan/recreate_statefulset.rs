@@ -8,6 +8,7 @@ use super::drift::{self, Remedy};
 use super::pending_release::was_recreating;
 use super::preconditions::{compared, refusal};
 use crate::cluster::VolumeClaim;
+use crate::cluster::preview::UpgradePreview;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::plan::release_change::ReleaseChange;
@@ -65,8 +66,7 @@ fn fields(changes: &ManifestDiff) -> impl Iterator<Item = (&FieldChange, Immutab
 /// Returns why the change is refused. Either recreating the StatefulSet would not help, or the user has not allowed it
 /// yet.
 pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let changes = &change.preview()?.changes;
-    changes.immutable.first()?;
+    let changes = &change.preview().filter(|preview| is_needed(preview))?.changes;
     identity(change, changes)
         .or_else(|| class(change, changes))
         .or_else(|| shrinks(change, changes))
@@ -93,6 +93,13 @@ fn identity(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failur
 
 /// Returns the refusal if the user has not allowed mqctl to recreate the StatefulSet, with both ways out.
 fn offer(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
+    let recreate =
+        format!("mqctl upgrade {} --recreate-statefulset   # keeps pods and volumes", change.release.profile.name);
+    if changes.immutable.is_empty() {
+        let set = &change.release.target.stateful_set;
+        let text = format!("StatefulSet `{set}`: Helm cannot remove a field that another program manages too");
+        return refusal(ErrorCode::Immutable, &text).hint(recreate);
+    }
     let first = fields(changes).next();
     let what = first.map_or_else(|| changes.immutable[0].clone(), |(field, _)| describe(field));
     // If the chart has no value for the policy, the profile cannot restore it.
@@ -102,10 +109,7 @@ fn offer(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
     } else {
         "or restore the old value in the profile"
     };
-    let name = &change.release.profile.name;
-    cannot_change(change, &what)
-        .hint(format!("mqctl upgrade {name} --recreate-statefulset   # keeps pods and volumes"))
-        .hint(otherwise)
+    cannot_change(change, &what).hint(recreate).hint(otherwise)
 }
 
 fn class(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
@@ -171,7 +175,11 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 /// Returns whether this plan recreates the StatefulSet: an immutable field changes, and the user has allowed it.
 pub(super) fn recreates(change: &ReleaseChange<'_>) -> bool {
-    change.opt_ins.recreate && change.preview().is_some_and(|preview| !preview.changes.immutable.is_empty())
+    change.opt_ins.recreate && change.preview().is_some_and(is_needed)
+}
+
+fn is_needed(preview: &UpgradePreview) -> bool {
+    preview.keeps_old_field || !preview.changes.immutable.is_empty()
 }
 
 /// Returns whether this plan recreates the StatefulSet, or an interrupted run has begun to.

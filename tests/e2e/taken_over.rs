@@ -121,13 +121,7 @@ fn assert_whole(world: &World) {
     drain(world, &password, &Kind::BOTH);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["ordinals"], json!(null), "{set:#}");
-    let plan = world.mqctl(&["plan", NAME]);
-    // `stop` has recreated the StatefulSet with kubectl, as a runbook would.
-    if plan.stderr.contains("delete statefulset mq --cascade=orphan") {
-        world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);
-    } else {
-        plan.expect(0);
-    }
-    world.mqctl(&["upgrade", NAME, "--yes", "-v"]).expect(0);
+    // `stop` has applied the StatefulSet with kubectl, as a runbook would. Helm 4 cannot remove its fields afterwards.
+    world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset", "-v"]).expect(0);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
 }

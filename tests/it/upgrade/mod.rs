@@ -169,7 +169,7 @@ fn replaces_a_field_unless_helm_would_keep_the_old_one() {
         world.respond("kubectl * replace --dry-run*", 0, replaced, "");
         world.respond("helm get metadata *", 0, metadata, "");
         let run = world.run(&UPGRADE).assert_exit(code);
-        assert_eq!(run.stderr.contains("--cascade=orphan"), code == 78, "{run}");
+        assert_eq!(run.stderr.contains("--recreate-statefulset"), code == 78, "{run}");
     }
 }
 
