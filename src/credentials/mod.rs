@@ -211,8 +211,11 @@ pub(crate) fn check_against_cluster(
 /// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a running broker.
 /// The password in mqctl's Secret counts meanwhile. Returns whether there is such a rotation. Changes only the arguments.
 pub(crate) fn postpone_password_rotation(local: &mut ResolvedCredentials, state: &mut ClusterState) -> bool {
-    if state.secret.as_mut().and_then(|secret| secret.remove(SecretKind::NextPassword)).is_none() {
-        return false;
+    let Some(secret) = &mut state.secret else { return false };
+    let Some(next) = secret.remove(SecretKind::NextPassword) else { return false };
+    // If the pods start with the new password already, the brokers need it too.
+    if secret.get(SecretKind::Password).map(Secret::fingerprint) == Some(next.fingerprint()) {
+        local.secrets.insert(SecretKind::NextPassword, next);
     }
     state.secret_annotations.rotating = None;
     local.secrets.remove(SecretKind::Password);

@@ -39,7 +39,9 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     // The Service is created before the wait, so that the load balancer gets its address while the brokers boot.
     steps.extend(service);
     if must_boot {
-        steps.extend(store_credentials::apply_password(change));
+        if change.has_pending_password() {
+            steps.extend(store_credentials::apply_password(&store_credentials::secret_of(change, None), change.state));
+        }
         steps.push(boot(change));
     }
     steps.extend(change.import.map(|import| import.step(change)));

@@ -4,10 +4,11 @@
 use std::slice;
 use std::time::Duration;
 
+use super::credentials_secret::CredentialsSecret;
 use super::install::{log_in, withdraw_announcement};
 use super::lint::{self, LintWarning};
 use super::preconditions::{deletes_volumes, refusal, unfinished_recovery};
-use super::{Condition, Plan, Step, delete, rollout};
+use super::{Condition, Plan, Step, delete, rollout, store_credentials};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, StatefulSet};
 use crate::error::Failure;
@@ -15,6 +16,7 @@ use crate::error::code::ErrorCode;
 use crate::profile::{Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::kubectl::stop_note::StopNote;
+use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
 use crate::tools::units::format_brokers;
 
@@ -80,6 +82,9 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     let mut steps: Vec<Step> = withdraw_announcement(target, state).into_iter().collect();
     if replicas != set.replicas {
         steps.push(scale(target, set, replicas));
+    }
+    if state.secret.as_ref().is_some_and(|secret| secret.get(SecretKind::NextPassword).is_some()) {
+        steps.extend(store_credentials::apply_password(&CredentialsSecret::new(release, state), state));
     }
     if !steps.is_empty() || !set.all_ready() {
         let (title, detail) = rollout::describe_boot(&rollout::unready(state, names), names, timeout);

@@ -1,7 +1,7 @@
 //! Stores the secrets in mqctl's Secret and in the secrets file, before any other step needs them. Pure.
 
 use super::{Action, Condition, Step, rotate};
-use crate::cluster::Existence;
+use crate::cluster::{ClusterState, Existence};
 use crate::credentials::ResolvedCredentials;
 use crate::plan::credentials_secret::CredentialsSecret;
 use crate::plan::release_change::ReleaseChange;
@@ -41,7 +41,7 @@ pub(super) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
         write_secrets_file(change.credentials, change.credentials.to_generate()).into_iter().collect();
     if !change.has_complete_secret() {
         let next = change.has_pending_password().then_some(SecretKind::NextPassword);
-        steps.push(object(change, next).write(difference(change)));
+        steps.push(secret_of(change, next).write(difference(change)));
     }
     steps
 }
@@ -58,7 +58,7 @@ fn create_secret(change: &ReleaseChange<'_>) -> Step {
         detail += &format!("; also creates namespace {}", change.release.target.namespace);
     }
     let title = format!("Secret {}", change.release.names.secret);
-    let action = Action::CreateSecret { with_namespace, secret: object(change, None).manifest(), generate };
+    let action = Action::CreateSecret { with_namespace, secret: secret_of(change, None).manifest(), generate };
     Step::changes(&title, detail).action(action).done(format!("{title} written"))
 }
 
@@ -80,19 +80,15 @@ fn difference(change: &ReleaseChange<'_>) -> String {
 }
 
 /// Returns the input for the manifest of mqctl's own Secret.
-fn object<'a>(change: &ReleaseChange<'a>, next: Option<SecretKind>) -> CredentialsSecret<'a> {
+pub(super) fn secret_of<'a>(change: &ReleaseChange<'a>, next: Option<SecretKind>) -> CredentialsSecret<'a> {
     let ReleaseChange { release, .. } = *change;
     CredentialsSecret { release, tag: &release.profile.image.tag, next, ahead: None }
 }
 
 /// Returns the steps that give the brokers a password that was stored while none of them ran, and then note that they
 /// have it. They come before the wait for ready pods: if the probes log in, no pod becomes ready without the password.
-pub(super) fn apply_password(change: &ReleaseChange<'_>) -> Vec<Step> {
-    if !change.has_pending_password() {
-        return Vec::new();
-    }
-    let user = &change.release.profile.credentials.username;
-    let (call, step) = rotate::change_password_call(&change.release.target, change.state, user);
-    let note = object(change, None).write("records that the brokers have the new password");
-    vec![step.wait(Condition::AcceptedByBootingNode(call)), note]
+pub(super) fn apply_password(secret: &CredentialsSecret<'_>, state: &ClusterState) -> [Step; 2] {
+    let user = &secret.release.profile.credentials.username;
+    let (call, step) = rotate::change_password_call(&secret.release.target, state, user);
+    [step.wait(Condition::AcceptedByBootingNode(call)), secret.write("records that the brokers have the new password")]
 }

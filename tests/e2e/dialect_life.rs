@@ -11,10 +11,11 @@ use crate::dialects::test;
 use crate::environment::Helm;
 use crate::family::Family;
 use crate::killed::{kill_after, with_messages};
-use crate::recover::{PODS, drain, ready};
+use crate::recover::{AUTO, PODS, drain, ready};
 use crate::rotate::accepted;
 use crate::runner::Test;
 use crate::running::{Running, polled};
+use crate::taken_over;
 use crate::world::{NAME, World};
 
 const PASSWORD: [&str; 5] = ["credentials", "rotate", NAME, "--yes", "-v"];
@@ -39,7 +40,18 @@ pub(crate) fn tests() -> Vec<Test> {
             killed(world, family, &["stored in the Secret", "have the new password", "mq.secrets.yaml rewritten"]);
         })
         .long(),
+        test("outage during a rotation", Helm::Four, Family::Stable, outage_during_rotation).long(),
     ]
+}
+
+/// The pods come back with the new password, which their probes use, while the volumes have the old one.
+fn outage_during_rotation(world: &mut World, _: Family) {
+    with_messages(world);
+    kill_after(world, &PASSWORD, "stored in the Secret");
+    taken_over::stop(world, 3);
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["a rotation of the password is unfinished"]);
+    world.mqctl(&PASSWORD).expect(0);
+    drain(world, world.credentials().agree().password(), &Kind::BOTH);
 }
 
 /// What a new password does to the pods.

@@ -49,7 +49,7 @@ fn test(what: &str, helm: Helm, family: Family, brokers: u32, body: fn(&World)) 
 }
 
 /// The first broker stops before the others. Kubernetes creates the other pods only after the first one is ready.
-fn stop(world: &World, brokers: u32) {
+pub(crate) fn stop(world: &World, brokers: u32) {
     std::thread::sleep(FLUSHED);
     let set = in_order(world);
     world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);

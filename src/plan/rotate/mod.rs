@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::install::log_in;
-use super::{Action, Condition, Plan, Step, delete};
+use super::{Action, Condition, Impact, Plan, Step, delete};
 use crate::cluster::ClusterState;
 use crate::cluster::probe_login::{self, PasswordDelivery, ProbeLogin};
 use crate::credentials::rotation::NewSecretSource;
@@ -155,6 +155,21 @@ pub(super) fn change_password_call(target: &Target, state: &ClusterState, user: 
     let detail = format!("changed through {pod}; open connections stay open");
     let step = Step::changes(format!("password of {user}"), detail);
     (call, step.done(format!("the brokers have the new password of {user}")))
+}
+
+/// Lets the broker in this pod take the new password before these steps first wait for a ready pod. If the probes log
+/// in with that password, no pod becomes ready without it.
+pub(crate) fn set_password_before_ready(steps: &mut [Step], release: &Release, pod: &str) {
+    let user = &release.profile.credentials.username;
+    let waits = |action: &Action| matches!(action, Action::Wait(Condition::Ready(_) | Condition::AllReady));
+    for step in steps {
+        let Some(place) = step.actions.iter().position(waits) else { continue };
+        let call = kubectl::eval_erlang(&release.target, pod, rabbitmq::change_password(user));
+        step.actions.insert(place, Action::Wait(Condition::AcceptedByBootingNode(call)));
+        step.impact = step.impact.max(Impact::Modifying);
+        step.notes.push(format!("first sets the new password of {user}, which the pods have already"));
+        return;
+    }
 }
 
 fn activate(input: &RotationInput<'_>) -> Step {

@@ -238,6 +238,17 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     }
 }
 
+#[test]
+fn start_sets_the_password_of_an_interrupted_rotation() {
+    let world = World::installed();
+    world.write("kill/before", "kubectl * exec *change_password*\n");
+    world.run_with_children(&ROTATE);
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    world.run(&ROTATE).assert_exit(0);
+    let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("password of user"), "{run}");
+}
+
 /// `recover` and `rotate` must not wait for each other.
 #[test]
 fn recovers_during_an_interrupted_rotation() {

@@ -1,10 +1,12 @@
 //! Force boots with a value of the chart or a changed container command.
 
 use insta::assert_snapshot;
+use mqctl::profile::Image;
 use serde_json::{Value, json};
 
 use crate::charts::external::{release, speak};
 use crate::harness::abbreviations::abbreviate;
+use crate::harness::objects;
 use crate::harness::world::World;
 use crate::recover::resume::serves;
 use crate::recover::{stateful_set, story};
@@ -24,6 +26,20 @@ pub fn stopped(chart: &str) -> World {
     world.chart("statefulset.prodmq", &set);
     world.chart("release", &release("6.18.2"));
     world
+}
+
+#[test]
+fn keeps_the_version_of_the_pods() {
+    let world = stopped("stable");
+    for name in objects::PODS {
+        let pod = objects::pod(name, &objects::running(false)).to_string();
+        world.write(&format!("cluster/pod.{name}"), &pod.replace(Image::TAG, "3.13.7"));
+    }
+    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(Image::TAG, "3.13.7"));
+    let run = world.run(&FORCE).assert_exit(0);
+    let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
+    assert_eq!(revisions.map(|call| call.stdin.contains("3.13.7")).collect::<Vec<_>>(), [true, true], "{run}");
 }
 
 #[test]

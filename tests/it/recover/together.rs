@@ -180,7 +180,7 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
 
 #[test]
 fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
-    let world = super::trap();
+    let world = trap();
     let file = "cluster/secret.prodmq-mqctl-credentials";
     let secret = std::fs::read_to_string(world.path(file)).unwrap();
     world.write(file, &secret.replace(mqctl::profile::Image::TAG, "4.0.5-management"));
