@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::environment::{Helm, MNESIA};
 use crate::evidence::halt;
@@ -121,6 +121,12 @@ fn assert_whole(world: &World) {
     drain(world, &password, &Kind::BOTH);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["ordinals"], json!(null), "{set:#}");
+    if world.mqctl(&["plan", NAME]).stderr.contains("hint: values: {podManagementPolicy: Parallel}") {
+        let path = world.work().join("profiles/mq.yaml");
+        let mut profile: Value = serde_yaml::from_slice(&std::fs::read(&path).expect("the profile")).expect("YAML");
+        profile["values"]["podManagementPolicy"] = json!("Parallel");
+        std::fs::write(path, profile.to_string()).expect("the profile");
+    }
     // `stop` has applied the StatefulSet with kubectl, as a runbook would. Helm 4 cannot remove its fields afterwards.
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset", "-v"]).expect(0);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);

@@ -52,16 +52,21 @@ fn unschedulable() {
 
 /// The API server rejects the pods, so no pod exists that could show the reason.
 fn refused() {
-    let world = World::new("unready: refused", Helm::Four, KHEPRI, 1);
+    let mut world = World::new("unready: refused", Helm::Four, KHEPRI, 1);
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     let quota = json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "small"}, "spec": {"hard": {"pods": "0"}}});
     world.namespace.apply(&[quota]);
+    world.mqctl(&["install", NAME, "--yes"]).expect(65).assert_stderr(&["quota: small", "nothing was changed"]);
+    // Without values, mqctl makes no dry run before the installation.
+    let values = world.profile["values"].clone();
+    world.set_field("/values", json!({}));
     install_in_vain(&world, "10s").assert_stderr(&[
         "mq-0",
         "exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0",
         "see: mqctl explain ADMISSION",
     ]);
     world.namespace.kubectl(&["delete", "resourcequota", "small"]);
+    world.set_field("/values", values);
     finish_install(&world);
 }
 

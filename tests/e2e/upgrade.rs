@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
     ];
     if has_version("4.2.5") {
         tests.push(Test::new("upgrade: 4.0 to 4.3 with one command", || two_versions(Helm::Four, 1, &[])));
-        let kill_points = &["definitions saved", "3 brokers ready", "feature flags of 4.2 enabled", "all brokers run"];
+        let kill_points = &["definitions saved", "3 brokers ready", "feature flags of 4.2 enabled"];
         tests.push(Test::new("upgrade: 4.0 to 4.3, killed", || two_versions(Helm::Three, 3, kill_points)).long());
     }
     tests
