@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::environment::{Helm, MNESIA};
 use crate::evidence::halt;
@@ -111,8 +111,9 @@ fn deleted(world: &World) {
     if world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"] == "OrderedReady" {
         installed.expect(75).assert_stderr(&["hint: mqctl recover mq"]);
         world.mqctl(&AUTO).expect(0);
+    } else if installed.code != Some(0) {
+        world.install();
     }
-    world.install();
 }
 
 /// Checks that all messages exist, and that the first upgrade makes the pods use the Secret of mqctl.
@@ -121,13 +122,20 @@ fn assert_whole(world: &World) {
     drain(world, &password, &Kind::BOTH);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["ordinals"], json!(null), "{set:#}");
-    if world.mqctl(&["plan", NAME]).stderr.contains("hint: values: {podManagementPolicy: Parallel}") {
-        let path = world.work().join("profiles/mq.yaml");
-        let mut profile: Value = serde_yaml::from_slice(&std::fs::read(&path).expect("the profile")).expect("YAML");
-        profile["values"]["podManagementPolicy"] = json!("Parallel");
-        std::fs::write(path, profile.to_string()).expect("the profile");
-    }
+    add_hinted_values(world);
     // `stop` has applied the StatefulSet with kubectl, as a runbook would. Helm 4 cannot remove its fields afterwards.
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset", "-v"]).expect(0);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
+}
+
+/// A recovery leaves the StatefulSet `Parallel`. If the chart needs a value for that, `plan` names it.
+fn add_hinted_values(world: &World) {
+    let plan = world.mqctl(&["plan", NAME]);
+    let Some(hint) = plan.stderr.lines().find_map(|line| line.strip_prefix("hint: values: ")) else { return };
+    let path = world.work().join("profiles/mq.yaml");
+    let mut profile: Value = serde_yaml::from_slice(&std::fs::read(&path).expect("the profile")).expect("YAML");
+    for (key, value) in serde_yaml::from_str::<Map<String, Value>>(hint).expect("the hint is YAML") {
+        profile["values"][key] = value;
+    }
+    std::fs::write(path, profile.to_string()).expect("the profile");
 }
