@@ -120,7 +120,13 @@ fn accepts_a_supported_version_step() {
 }
 
 fn on_mnesia(version: &str, to: &str) -> World {
-    from_to(version, to, &json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"]}))
+    let world = from_to(version, to, &json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"]}));
+    for name in objects::PODS {
+        let mut pod = objects::pod(name, &objects::running(true));
+        pod["spec"]["containers"] = json!([{"name": "rabbitmq", "image": format!("rabbitmq:{version}")}]);
+        world.object(&format!("pod.{name}"), &pod);
+    }
+    world
 }
 
 /// Returns the enabled feature flags and the image tags that Helm got, in order.
@@ -169,13 +175,11 @@ fn needs_intermediate_tags_for_other_images() {
 fn checks_the_version_of_the_pods_if_the_secret_is_missing() {
     let world = on_mnesia("4.0.5", "4.3.6");
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    for name in objects::PODS {
-        let mut pod = objects::pod(name, &objects::running(true));
-        pod["spec"]["containers"] = json!([{"name": "rabbitmq", "image": "rabbitmq:4.0.5"}]);
-        world.object(&format!("pod.{name}"), &pod);
-    }
+    world
+        .object("runs-with", &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD));
     for verb in ["install", "upgrade"] {
-        assert!(refused(&world.run(&[verb, "prodmq", "--yes"]), 78).contains("VERSION-STEP"));
+        let text = refused(&world.run(&[verb, "prodmq", "--yes"]), 78);
+        assert!(text.contains("VERSION-STEP"), "{text}");
     }
 }
 
