@@ -53,8 +53,13 @@ extraPlugins: []
 
 tls:
   # A Secret with tls.crt and tls.key, mounted at /mqctl/tls. It adds TLS listeners for AMQP,
-  # management, MQTT, STOMP and streams. The plain listeners stay open.
+  # management, MQTT, STOMP, their Web variants and streams. A renewed certificate needs no restart.
   existingSecret: ""
+  # false closes the ports without TLS, except Prometheus, and management behind an Ingress or HTTPRoute.
+  plainListeners: true
+  # Encrypts the traffic between brokers, and of the CLI tools. The Secret needs ca.crt, and the certificate
+  # the name RELEASE.NAMESPACE.svc. Stop all brokers before you change this: a rolling update splits the cluster.
+  betweenNodes: false
 
 # More lines for rabbitmq.conf. They are read last and win over the chart's own.
 configuration: ""

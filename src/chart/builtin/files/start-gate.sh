@@ -67,8 +67,25 @@ lay_default_user() {
     "$(binary "$given/username")" "$(binary "$given/password")" >"$seed")
 }
 
+# Both sides show the certificate and check it against ca.crt. All brokers have the same one, so they look for the name of
+# the Service in it, and not for the name of a pod. Source: RabbitMQ documentation, "Securing Cluster (Inter-node) and CLI
+# Tool Communication with TLS".
+encrypt_distribution() {
+  options='{certfile, "/mqctl/tls/tls.crt"}, {keyfile, "/mqctl/tls/tls.key"}, {cacertfile, "/mqctl/tls/ca.crt"}, {verify, verify_peer}'
+  cat >"$HOME/distribution.config" <<END
+[{server, [$options, {fail_if_no_peer_cert, true}]},
+ {client, [$options, {server_name_indication, "$MQCTL_TLS_PEER_NAME"}]}].
+END
+  if grep -q inet6_tcp "$HOME/erl.args"; then
+    sed -i s/inet6_tcp/inet6_tls/ "$HOME/erl.args"
+  else
+    echo '-proto_dist inet_tls' >>"$HOME/erl.args"
+  fi
+}
+
 if held; then wait_while_held; fi
 refuse_empty
 lay_cookie
 lay_network
 lay_default_user
+if [ -n "${MQCTL_TLS_PEER_NAME:-}" ]; then encrypt_distribution; fi

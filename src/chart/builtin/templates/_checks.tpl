@@ -5,6 +5,7 @@
 {{- end -}}
 {{- include "mqctl-rabbitmq.checks.name" . -}}
 {{- include "mqctl-rabbitmq.checks.env" . -}}
+{{- include "mqctl-rabbitmq.checks.tls" . -}}
 {{- $needed := add .Values.preStop.limitSeconds 30 -}}
 {{- if lt (int .Values.terminationGracePeriodSeconds) (int $needed) -}}
 {{- fail (printf "terminationGracePeriodSeconds is %d: it must be at least %d, which is preStop.limitSeconds and 30 s for the broker to stop" (int .Values.terminationGracePeriodSeconds) $needed) -}}

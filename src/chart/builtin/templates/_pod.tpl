@@ -59,6 +59,9 @@ volumes:
     - {name: MQCTL_HOLD, value: {{ .Release.Name }}-hold}
     - {name: MQCTL_SECRET, value: {{ .Values.credentials.existingSecret | quote }}}
     - {name: HOME, value: /mqctl/home}
+    {{- if (.Values.tls).betweenNodes }}
+    - {name: MQCTL_TLS_PEER_NAME, value: {{ .Release.Name }}.{{ .Release.Namespace }}.svc}
+    {{- end }}
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
@@ -80,8 +83,12 @@ volumes:
   env:
     {{- include "mqctl-rabbitmq.env" . | nindent 4 }}
   ports:
+    {{- if include "mqctl-rabbitmq.plainListeners" . }}
     - {name: amqp, containerPort: 5672}
+    {{- end }}
+    {{- if include "mqctl-rabbitmq.plainManagement" . }}
     - {name: management, containerPort: 15672}
+    {{- end }}
     - {name: prometheus, containerPort: 15692}
     - {name: epmd, containerPort: 4369}
     - {name: dist, containerPort: 25672}
@@ -102,7 +109,7 @@ volumes:
     failureThreshold: 10
   {{- end }}
   readinessProbe:
-    tcpSocket: {port: amqp}
+    tcpSocket: {port: {{ if include "mqctl-rabbitmq.plainListeners" . }}amqp{{ else }}amqps{{ end }}}
     periodSeconds: 2
     timeoutSeconds: 2
     failureThreshold: 3
@@ -137,9 +144,9 @@ volumes:
 - {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.domain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}
 # A CLI call is a VM of its own beside the broker: one scheduler that does not spin is enough for it.
-- {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none}
+- {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.distributionArguments" . }}}
 # User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
-- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user %s" .Values.erlangArguments | trim | quote }}}
+- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s" (include "mqctl-rabbitmq.tlsArguments" .) .Values.erlangArguments | trim | quote }}}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

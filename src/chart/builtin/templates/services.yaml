@@ -13,8 +13,12 @@ spec:
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}
   ports:
+    {{- if include "mqctl-rabbitmq.plainListeners" . }}
     - {name: amqp, port: 5672, targetPort: amqp}
+    {{- end }}
+    {{- if include "mqctl-rabbitmq.plainManagement" . }}
     - {name: management, port: 15672, targetPort: management}
+    {{- end }}
     - {name: prometheus, port: 15692, targetPort: prometheus}
     {{- $taken := list }}
     {{- range .Values.service.extraPorts }}
@@ -42,6 +46,10 @@ spec:
   ports:
     - {name: epmd, port: 4369, targetPort: epmd}
     - {name: dist, port: 25672, targetPort: dist}
+    {{- if include "mqctl-rabbitmq.plainListeners" . }}
     - {name: amqp, port: 5672, targetPort: amqp}
+    {{- end }}
+    {{- if include "mqctl-rabbitmq.plainManagement" . }}
     - {name: management, port: 15672, targetPort: management}
+    {{- end }}
     - {name: prometheus, port: 15692, targetPort: prometheus}

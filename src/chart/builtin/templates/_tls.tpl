@@ -1,0 +1,65 @@
+{{- define "mqctl-rabbitmq.tlsSecret" -}}
+{{ get (.Values.tls | default dict) "existingSecret" }}
+{{- end }}
+
+{{/* Not empty if clients may connect without TLS. */}}
+{{- define "mqctl-rabbitmq.plainListeners" -}}
+{{ if dig "plainListeners" true (.Values.tls | default dict) }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if port 15672 is open. An Ingress or a Gateway ends TLS itself and forwards plain HTTP. */}}
+{{- define "mqctl-rabbitmq.plainManagement" -}}
+{{ if or (include "mqctl-rabbitmq.plainListeners" .) (.Values.ingress).enabled (.Values.httpRoute).enabled }}true{{ end }}
+{{- end }}
+
+{{/* With `tls.betweenNodes`, the argument for each Erlang VM that connects to a broker. start-gate writes the file.
+ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and Erlang refuses to get it twice. */}}
+{{- define "mqctl-rabbitmq.distributionArguments" -}}
+{{ if (.Values.tls).betweenNodes }} -ssl_dist_optfile /mqctl/home/distribution.config{{ end }}
+{{- end }}
+
+{{/* Erlang looks for a renewed certificate every 10 seconds instead of every 2 minutes. */}}
+{{- define "mqctl-rabbitmq.tlsArguments" -}}
+{{ if include "mqctl-rabbitmq.tlsSecret" . }} -ssl ssl_pem_cache_clean 10000{{ end }}
+{{- include "mqctl-rabbitmq.distributionArguments" . }}
+{{- end }}
+
+{{- define "mqctl-rabbitmq.checks.tls" -}}
+{{- $needsCertificate := or (.Values.tls).betweenNodes (not (include "mqctl-rabbitmq.plainListeners" .)) -}}
+{{- if and $needsCertificate (not (include "mqctl-rabbitmq.tlsSecret" .)) -}}
+{{- fail "tls.existingSecret is empty: tls.betweenNodes=true and tls.plainListeners=false need a Secret with a certificate" -}}
+{{- end -}}
+{{- end }}
+
+{{/* The listeners in rabbitmq.conf. A TLS listener in `configuration` replaces the chart's one for that protocol, because
+a broker does not start with two listeners on one port. */}}
+{{- define "mqctl-rabbitmq.config.tls" -}}
+{{- $ports := include "mqctl-rabbitmq.ports" . | fromYaml -}}
+{{- $plain := include "mqctl-rabbitmq.plainListeners" . -}}
+ssl_options.certfile = /mqctl/tls/tls.crt
+ssl_options.keyfile = /mqctl/tls/tls.key
+# Clients log in with a password and need no certificate.
+ssl_options.verify = verify_none
+{{- range $name, $prefix := dict "amqps" "" "mqtts" "mqtt." "stomps" "stomp." "streams" "stream." }}
+{{- if and (hasKey $ports $name) (not (regexMatch (printf `(?m)^[ \t]*%slisteners\.ssl` $prefix) $.Values.configuration)) }}
+{{ $prefix }}listeners.ssl.default = {{ get $ports $name }}
+{{- end }}
+{{- if and (hasKey $ports $name) (not $plain) }}
+{{ $prefix }}listeners.tcp = none
+{{- end }}
+{{- end }}
+{{- if and (hasKey $ports "management-tls") (include "mqctl-rabbitmq.plainManagement" .) }}
+# Without this line, the TLS listener would replace the plain one.
+management.tcp.port = 15672
+{{- end }}
+{{- range $name, $prefix := dict "management-tls" "management" "web-mqtt-tls" "web_mqtt" "web-stomp-tls" "web_stomp" }}
+{{- if hasKey $ports $name }}
+{{ $prefix }}.ssl.port = {{ get $ports $name }}
+{{ $prefix }}.ssl.certfile = /mqctl/tls/tls.crt
+{{ $prefix }}.ssl.keyfile = /mqctl/tls/tls.key
+{{- if and (not $plain) (hasPrefix "web" $name) }}
+{{ $prefix }}.tcp.listener = none
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
