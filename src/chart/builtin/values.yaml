@@ -115,6 +115,74 @@ serviceAccount:
 
 # More environment variables for the broker, as in a pod. Those that the chart sets are refused.
 extraEnv: []
+extraEnvFrom: []
+
+# As in a pod. The mounts are for the broker's container.
+extraVolumes: []
+extraVolumeMounts: []
+
+# As in a pod. Defaults: the broker's image and securityContext, and extraContainerResources.
+initContainers: []
+sidecars: []
+extraContainerResources:
+  requests: {cpu: 50m, memory: 64Mi}
+  limits: {cpu: 500m, memory: 256Mi}
+
+# classic or quorum, for durable queues that clients declare without a type. "" takes initialQueueType.
+defaultQueueType: ""
+# Immutable. "" takes what existing volumes record; for new volumes, quorum on RabbitMQ 4 and classic before.
+initialQueueType: ""
+
+# For stream clients outside the cluster, each broker gets a Service and advertises its address.
+stream:
+  # One entry for each broker: {host: mq-0.example.com, port: 5552, tlsPort: 5551, annotations: {}}.
+  brokers: []
+  serviceType: LoadBalancer
+  sourceRanges: []
+
+# Only brokers reach the ports between brokers. `clients` and `monitoring` are `from` lists; [] admits all.
+networkPolicy:
+  enabled: true
+  clients: []
+  monitoring: []
+  extraPorts: []
+  publicPorts: []
+
+# Both lead to the management page, and to Web MQTT and Web STOMP if these plugins are enabled.
+ingress:
+  enabled: false
+  className: ""
+  host: ""
+  path: /
+  annotations: {}
+  tlsSecret: ""
+httpRoute:
+  enabled: false
+  parentRefs: []
+  hostnames: []
+  path: /
+  annotations: {}
+
+# For the Prometheus Operator. Enable one of the two monitors.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+prometheusRule:
+  enabled: false
+  labels: {}
+  disabled: []
+  extraRules: []
+
+# A ConfigMap for Grafana's dashboard sidecar.
+dashboard:
+  enabled: false
+  labels: {grafana_dashboard: "1"}
+  annotations: {}
 
 # Of the pod. fsGroup makes new volumes writable to the broker's group.
 podSecurityContext:

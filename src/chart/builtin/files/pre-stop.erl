@@ -49,7 +49,27 @@ Wait = fun Wait() ->
     end
 end,
 
-case rabbit:is_running() of
-    true -> Wait();
-    false -> not_running
+%% Moves the leaders of quorum queues to brokers that stay, so that clients need not wait for an election.
+MoveLeaders = fun MoveLeaders() ->
+    Stay = Staying(),
+    Moves = [catch ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))
+             || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),
+                {Name, _} <- [amqqueue:get_pid(Queue)],
+                {ok, Members, {_, Node} = Leader} <- [ra:members({Name, node()})], Node =:= node(),
+                [_ | _] = Others <- [[Member || {_, Peer} = Member <- Members, lists:member(Peer, Stay)]]],
+    case Moves of
+        [] -> logger:notice("pre-stop: queue leaders moved after ~b ms", [Elapsed()]);
+        _ -> timer:sleep(200), MoveLeaders()
+    end
+end,
+
+case rabbit:is_running() andalso Wait() of
+    false -> not_running;
+    Outcome when Outcome =:= dispensable; Outcome =:= settling ->
+        {Mover, Monitor} = spawn_monitor(MoveLeaders),
+        receive {'DOWN', Monitor, _, _, _} -> ok
+        after max(0, min(Settled, Limit * 1000 - Elapsed())) -> exit(Mover, kill)
+        end,
+        Outcome;
+    Outcome -> Outcome
 end.

@@ -18,6 +18,16 @@ absolute one, whichever comes last: so the chart's own line must go. Argument: l
 log.console = true
 # New queues go where the fewest leaders are, not to the node of the client.
 queue_leader_locator = balanced
+{{- if eq (.Values.defaultQueueType | default (include "mqctl-rabbitmq.initialQueueType" .)) "quorum" }}
+{{- if regexMatch `^3\.(1[0-2]|13\.[0-2])\b` .Values.image.tag }}
+{{- fail "quorum as the default queue type needs RabbitMQ 3.13.3 or later: set defaultQueueType to classic" }}
+{{- end }}
+default_queue_type = quorum
+{{- end }}
+{{- range .Values.stream.brokers }}
+{{- /* The checksum includes these lines, so that a new address restarts the brokers. */}}
+# Advertised for streams: {{ omit . "annotations" | toJson }}
+{{- end }}
 {{- $limits := .Values.resources.limits | default dict }}
 {{- with $limits.memory }}
 # The broker would take the machine's memory for its own. 80 % of the container's limit, as the CLI,

@@ -42,10 +42,22 @@ topologySpreadConstraints:
 {{- end }}
 initContainers:
   {{- include "mqctl-rabbitmq.startGate" . | nindent 2 }}
+  {{- range .Values.initContainers }}
+  {{- include "mqctl-rabbitmq.extraContainer" (list $ .) | nindent 2 }}
+  {{- end }}
 containers:
   {{- include "mqctl-rabbitmq.broker" . | nindent 2 }}
+  {{- range .Values.sidecars }}
+  {{- include "mqctl-rabbitmq.extraContainer" (list $ .) | nindent 2 }}
+  {{- end }}
 volumes:
   {{- include "mqctl-rabbitmq.volumes" . | nindent 2 }}
+  {{- if .Values.stream.brokers }}
+  - {name: streams, configMap: {name: {{ .Release.Name }}-streams}}
+  {{- end }}
+  {{- with .Values.extraVolumes }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}
 
 {{- define "mqctl-rabbitmq.startGate" -}}
@@ -80,6 +92,10 @@ volumes:
 - name: rabbitmq
   image: {{ include "mqctl-rabbitmq.image" . | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}
+  {{- with .Values.extraEnvFrom }}
+  envFrom:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   env:
     {{- include "mqctl-rabbitmq.env" . | nindent 4 }}
   ports:
@@ -129,6 +145,12 @@ volumes:
     - {name: home, mountPath: /mqctl/home, readOnly: true}
     - {name: scratch, mountPath: /tmp, subPath: tmp}
     - {name: scratch, mountPath: /var/log/rabbitmq, subPath: log}
+    {{- if .Values.stream.brokers }}
+    - {name: streams, mountPath: /mqctl/streams, readOnly: true}
+    {{- end }}
+    {{- with .Values.extraVolumeMounts }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
     {{- if include "mqctl-rabbitmq.tlsSecret" . }}
     - {name: tls, mountPath: /mqctl/tls, readOnly: true}
     {{- end }}
@@ -145,8 +167,9 @@ volumes:
 - {name: RABBITMQ_LOGS, value: "-"}
 # A CLI call is a VM of its own beside the broker: one scheduler that does not spin is enough for it.
 - {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.distributionArguments" . }}}
+{{- $streams := empty .Values.stream.brokers | ternary "" "-config /mqctl/streams/$(MQCTL_POD_NAME) " }}
 # User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
-- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s" (include "mqctl-rabbitmq.tlsArguments" .) .Values.erlangArguments | trim | quote }}}
+- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s%s" (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

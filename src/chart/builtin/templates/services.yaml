@@ -38,6 +38,9 @@ metadata:
   name: {{ .Release.Name }}-headless
   labels:
     {{- include "mqctl-rabbitmq.labels" . | nindent 4 }}
+    {{- if .Values.serviceMonitor.enabled }}
+    mqctl/metrics: "true"
+    {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

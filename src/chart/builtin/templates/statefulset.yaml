@@ -36,6 +36,9 @@ spec:
         name: data
         labels:
           {{- include "mqctl-rabbitmq.stableLabels" . | nindent 10 }}
+        {{- if eq (include "mqctl-rabbitmq.initialQueueType" .) "quorum" }}
+        annotations: {mqctl/initial-queue-type: quorum}
+        {{- end }}
       spec:
         accessModes: {{ toJson .Values.storage.accessModes }}
         {{- with .Values.storage.class }}

@@ -1,0 +1,65 @@
+{{/* The ports of the Service for clients, as YAML: `NAME: PORT`. They are read from its template, so that the
+NetworkPolicy, the routes and the test follow every plugin and TLS setting. */}}
+{{- define "mqctl-rabbitmq.servicePorts" -}}
+{{- $service := include (print .Template.BasePath "/services.yaml") . | splitList "\n---" | first | fromYaml -}}
+{{- range $service.spec.ports }}
+{{ .name }}: {{ .port }}
+{{- end }}
+{{- end }}
+
+{{/* The routes of the Ingress and the HTTPRoute, as YAML: `PATH: PORT`. If both WebSocket plugins have the same path,
+Web MQTT gets it. Argument: list ROOT MANAGEMENT_PATH. */}}
+{{- define "mqctl-rabbitmq.routes" -}}
+{{- $root := first . -}}
+{{- $ports := include "mqctl-rabbitmq.servicePorts" $root | fromYaml -}}
+{{- $routes := dict (last .) (get $ports "management" | default (get $ports "management-tls")) -}}
+{{- range $protocol := list "stomp" "mqtt" -}}
+{{- with get $ports (print "web-" $protocol) | default (get $ports (print "web-" $protocol "-tls")) -}}
+{{- $line := regexFind (printf `(?m)^[ \t]*web_%s\.ws_path[ \t]*=.*` $protocol) $root.Values.configuration -}}
+{{- $_ := set $routes (regexFind `/[^\s'"]*` $line | default "/ws") . -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $routes -}}
+{{- end }}
+
+{{/* The metadata of an optional object. Argument: list ROOT NAME_SUFFIX VALUES_WITH_LABELS_AND_ANNOTATIONS. */}}
+{{- define "mqctl-rabbitmq.metadata" -}}
+metadata:
+  name: {{ (first .).Release.Name }}{{ index . 1 }}
+  labels:
+    {{- merge (include "mqctl-rabbitmq.labels" (first .) | fromYaml) ((last .).labels | default dict) | toYaml | nindent 4 }}
+  {{- with (last .).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
+
+{{/* A container of the user, with the fields that quotas and Pod Security require. Argument: list ROOT CONTAINER. */}}
+{{- define "mqctl-rabbitmq.extraContainer" -}}
+{{- $root := first . -}}
+{{- $gate := include "mqctl-rabbitmq.startGate" $root | fromYamlArray | first -}}
+{{- $container := dict "image" $gate.image "securityContext" $gate.securityContext "resources" $root.Values.extraContainerResources -}}
+{{- range $key, $value := last . -}}
+{{- $_ := set $container $key $value -}}
+{{- end -}}
+{{- list $container | toYaml -}}
+{{- end }}
+
+{{/* The default queue type with which the volumes were created. It must not change by itself: a broker refuses a client
+that declares an existing classic queue without a type once the default is quorum. The claims record it. */}}
+{{- define "mqctl-rabbitmq.initialQueueType" -}}
+{{- if .Values.initialQueueType -}}
+{{- .Values.initialQueueType -}}
+{{- else -}}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) -}}
+{{- dig "metadata" "annotations" "mqctl/initial-queue-type" "classic" . -}}
+{{- else -}}
+{{- regexMatch `^[4-9]\b` .Values.image.tag | ternary "quorum" "classic" -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The labels of this release's metrics, for PromQL. */}}
+{{- define "mqctl-rabbitmq.metricLabels" -}}
+namespace='{{ .Release.Namespace }}',pod=~'{{ .Release.Name }}-[0-9]+'
+{{- end }}

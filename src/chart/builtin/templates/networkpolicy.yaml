@@ -1,0 +1,54 @@
+{{- with .Values.networkPolicy }}
+{{- if .enabled }}
+{{- $service := include "mqctl-rabbitmq.servicePorts" $ | fromYaml }}
+{{- $ports := omit $service "prometheus" "prometheus-tls" | values | concat .extraPorts }}
+{{- $metrics := pick $service "prometheus" "prometheus-tls" | values }}
+{{- /* Clients may use a listener of `configuration` or a sidecar without the Service. */}}
+{{- range regexFindAll `(?m)^[ \t]*(\w+\.)?(listeners\.(tcp|ssl)\.\w+|(tcp|ssl)\.port)[ \t]*=[ \t]*\S*[0-9]` $.Values.configuration -1 }}
+{{- if contains "prometheus." . }}
+{{- $metrics = append $metrics (regexFind "[0-9]+$" .) }}
+{{- else }}
+{{- $ports = append $ports (regexFind "[0-9]+$" .) }}
+{{- end }}
+{{- end }}
+{{- range $.Values.sidecars }}
+{{- range .ports }}
+{{- $ports = append $ports .containerPort }}
+{{- end }}
+{{- end }}
+{{- $public := .publicPorts }}
+{{- if $.Values.stream.brokers }}
+{{- $public = pick $service "stream" "streams" | values | concat $public }}
+{{- end }}
+{{- $clients := .clients }}
+{{- if $clients }}
+{{- $clients = append $clients (dict "podSelector" (dict "matchLabels" (dict "mqctl/client-of" $.Release.Name))) }}
+{{- end }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "mqctl-rabbitmq.metadata" (list $ "" dict) }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "mqctl-rabbitmq.selector" $ | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # Brokers use epmd, Erlang distribution, and ranges of ports for the CLI and for stream replication.
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "mqctl-rabbitmq.selector" $ | nindent 14 }}
+    {{- range list (dict "ports" $ports "from" $clients) (dict "ports" $metrics "from" .monitoring) (dict "ports" $public) }}
+    {{- if .ports }}
+    - ports:
+        {{- range .ports | toStrings | uniq | sortAlpha }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
+      {{- with .from }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

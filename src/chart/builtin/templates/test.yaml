@@ -1,0 +1,37 @@
+{{- $pod := include "mqctl-rabbitmq.pod" . | fromYaml }}
+{{- $ports := include "mqctl-rabbitmq.servicePorts" . | fromYaml }}
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ .Release.Name }}-test
+  # With the brokers' labels, the Services, the disruption budget and mqctl would count this pod as a broker.
+  labels:
+    {{- merge (dict "mqctl/client-of" .Release.Name) (omit .Values.podLabels "app.kubernetes.io/instance") | toYaml | nindent 4 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  restartPolicy: Never
+  {{- pick $pod "serviceAccountName" "automountServiceAccountToken" "enableServiceLinks" "imagePullSecrets" "securityContext" "priorityClassName" "nodeSelector" "tolerations" | toYaml | nindent 2 }}
+  containers:
+    - name: test
+      {{- pick (first $pod.containers) "image" "imagePullPolicy" "securityContext" | toYaml | nindent 6 }}
+      command: [erl, +S, "1:1", +Q, "1024", -noshell, -eval, {{ .Files.Get "files/test.erl" | quote }}, -extra]
+      args:
+        - {{ $ports.amqp | default $ports.amqps | quote }}
+        - {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+        {{- range until (int .Values.replicas) }}
+        - {{ $.Release.Name }}-{{ . }}.{{ include "mqctl-rabbitmq.domain" $ }}
+        {{- end }}
+      resources: {{ toJson .Values.extraContainerResources }}
+      # Some admission policies require probes.
+      livenessProbe: {exec: {command: ["true"]}, timeoutSeconds: 10}
+      readinessProbe: {exec: {command: ["true"]}, timeoutSeconds: 10}
+      volumeMounts: [{name: credentials, mountPath: /mqctl/credentials, readOnly: true}]
+  volumes:
+    - name: credentials
+      secret:
+        secretName: {{ .Values.credentials.existingSecret | quote }}
+        items:
+          - {key: {{ .Values.credentials.usernameKey | quote }}, path: username}
+          - {key: {{ .Values.credentials.passwordKey | quote }}, path: password}
