@@ -63,6 +63,8 @@ fn to_cloudpirates() {
     let ran = run.wait(BOOT).expect(0);
     assert!(!ran.everything().contains(&password), "the password is shown");
     assert!(world.namespace.object("lease", "mq-mqctl").is_null(), "both are given back");
+    let resources = |pod| world.namespace.object("pod", pod)["spec"]["containers"][0]["resources"].clone();
+    assert_eq!(resources(POD), resources("mq-0"));
     assert_nothing_of_a_move(&world, POD);
     assert_empty(&world);
     assert_settled(&world, NEW, "rabbitmq-0.21");
@@ -105,7 +107,7 @@ fn uncounted(world: &World) {
     world.namespace.until("the old nodes are gone", BOOT, |namespace| {
         !namespace.names("pods").iter().any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
     });
-    world.mqctl(&RETIRE).expect(78).assert_stderr(&["no broker of `mq` is ready"]);
+    world.mqctl(&RETIRE).expect(78).assert_stderr(&["`mq` has zero replicas", "mqctl start mq"]);
     for args in [&["delete", NAME, "--yes"][..], &["delete", NAME, "--purge", "--confirm", NAME]] {
         world
             .mqctl(args)

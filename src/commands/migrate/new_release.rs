@@ -148,7 +148,12 @@ fn draft_profile(
     let chart = draft(Map::new())?.profile.chart;
     let mut plugins = chart_change::needed(&old.inventory.plugins);
     plugins.push(shovels::PLUGIN);
-    Ok(draft(chart_change::with_plugins(&chart, &plugins))?)
+    let mut values = chart_change::with_plugins(&chart, &plugins);
+    // Without a CPU request, the new brokers get almost no CPU on a busy node.
+    if let Some(resources) = profile.values.get("resources").filter(|_| chart.external().is_some()) {
+        values.insert("resources".to_owned(), resources.clone());
+    }
+    Ok(draft(values)?)
 }
 
 fn chart_lookup(context: &Context) -> ChartLookup<'_> {
