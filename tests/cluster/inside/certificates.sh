@@ -27,7 +27,7 @@ elliptic_key() { # FILE OPENSSL_ARGUMENT...
 sign_apiserver() { # it names kubernetes.default.svc.cluster.local, without which RabbitMQ's peer discovery refuses it
   openssl x509 -req -in "$PKI/apiserver.csr" -CA "$PKI/ca.crt" -CAkey "$PKI/ca.key" -CAcreateserial -days 365 -out "$PKI/apiserver.crt" \
     2>/dev/null -extfile - <<EXTENSIONS
-subjectAltName=DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc,DNS:kubernetes.default.svc.cluster.local,DNS:localhost,IP:$API,IP:10.$SLOT.128.1,IP:127.0.0.1
+subjectAltName=DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc,DNS:kubernetes.default.svc.cluster.local,DNS:localhost,IP:$API,IP:10.$SLOT.128.1,IP:$NET6:128::1,IP:127.0.0.1
 extendedKeyUsage=serverAuth
 EXTENSIONS
 }

@@ -7,10 +7,12 @@ start_etcd() { # no fsync: these clusters do not outlive the machine
     --listen-peer-urls=http://127.0.0.1:2380 --initial-advertise-peer-urls=http://127.0.0.1:2380
 }
 
-start_apiserver() { # a lost node's pods move after 20 s instead of 300 s
-  daemon apiserver kube-apiserver --etcd-servers=http://127.0.0.1:2379 --bind-address="$API" --advertise-address="$API" --secure-port=6443 \
+start_apiserver() { # a lost node's pods move after 20 s instead of 300 s; a test assigns user ids with a MutatingAdmissionPolicy
+  daemon apiserver kube-apiserver --etcd-servers=http://127.0.0.1:2379 --secure-port=6443 \
+    --bind-address="$(primary "$API" ::)" --advertise-address="$(node_address 0)" \
+    --feature-gates=MutatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true \
     --cert-dir="$PKI" --tls-cert-file="$PKI/apiserver.crt" --tls-private-key-file="$PKI/apiserver.key" \
-    --service-cluster-ip-range="10.$SLOT.128.0/20" --service-account-issuer=https://kubernetes.default.svc \
+    --service-cluster-ip-range="$(each_family "10.$SLOT.128.0/20" "$NET6:128::/112")" --service-account-issuer=https://kubernetes.default.svc \
     --service-account-signing-key-file="$PKI/sa.key" --service-account-key-file="$PKI/sa.key" --token-auth-file="$PKI/tokens.csv" \
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction --allow-privileged=true \
     --kubelet-preferred-address-types=InternalIP --default-not-ready-toleration-seconds=20 --default-unreachable-toleration-seconds=20
@@ -32,22 +34,26 @@ start_controllers() {
   done
   start_proxy
   start_dns
-  daemon addons python3 "$STATE/inside/volumes-and-addresses.py" "$PKI/addons.kubeconfig" "$PKI/ca.crt" "$STATE/volumes" "$STATE/small" "10.$SLOT.250"
+  daemon addons python3 "$STATE/inside/volumes-and-addresses.py" "$PKI/addons.kubeconfig" "$PKI/ca.crt" "$STATE/volumes" "$STATE/small" \
+    "$(primary "10.$SLOT.250." "$NET6:250::")"
+  daemon registry python3 "$STATE/inside/registry.py" "$PRIVATE_IMAGE"
 }
 
 start_proxy() { # one for all nodes, as they share a network namespace; conntrack limits are the machine's and stay as they are
+  local networks
+  networks=$(each_family "10.$SLOT.0.0/17" "$NET6::/56")
   daemon proxy kube-proxy --kubeconfig="$PKI/proxy.kubeconfig" --hostname-override="$NAME-n1" --proxy-mode=nftables \
-    --cluster-cidr="10.$SLOT.0.0/17" --nodeport-addresses="10.$SLOT.0.0/17" \
+    --cluster-cidr="$networks" --nodeport-addresses="$networks" \
     --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
 }
 
 start_dns() { # names of other domains fail at once: there is no way out of the cluster
   cat >"$STATE/Corefile" <<COREFILE
 .:53 {
-  bind $API
+  bind $(node_address 0)
   errors
   ready $API:8181
-  kubernetes cluster.local in-addr.arpa {
+  kubernetes cluster.local in-addr.arpa ip6.arpa {
     kubeconfig $PKI/dns.kubeconfig
     ttl 5
   }

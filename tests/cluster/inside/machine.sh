@@ -37,3 +37,10 @@ make_network() { # one network namespace for all: a bridge for each node's pods,
   done
   echo 1 >/proc/sys/net/ipv4/ip_forward # of this network namespace only
 }
+
+add_ipv6() { # without the detection of duplicates, an address can be used at once
+  local n
+  ip addr add "$NET6:255::2/64" dev uplink nodad
+  for n in $(seq 0 "$NODES"); do ip addr add "$NET6:$n::1/64" dev "n$n" nodad; done
+  echo 1 >/proc/sys/net/ipv6/conf/all/forwarding # of this network namespace only
+}

@@ -40,9 +40,12 @@ TOML
 }
 
 write_cni_config() { # N
+  local ranges routes
+  ranges=$(each_family "[{\"subnet\": \"10.$SLOT.$1.0/24\"}]" "[{\"subnet\": \"$NET6:$1::/64\"}]")
+  routes=$(each_family '{"dst": "0.0.0.0/0"}' '{"dst": "::/0"}')
   cat >"$STATE/n$1/cni.conflist" <<JSON
 {"cniVersion": "1.0.0", "name": "e2e", "plugins": [{"type": "bridge", "bridge": "n$1", "isGateway": true, "ipMasq": false, "hairpinMode": true,
- "ipam": {"type": "host-local", "dataDir": "/run/cni-ipam", "ranges": [[{"subnet": "10.$SLOT.$1.0/24"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}
+ "ipam": {"type": "host-local", "dataDir": "/run/cni-ipam", "ranges": [$ranges], "routes": [$routes]}}]}
 JSON
 }
 
@@ -50,7 +53,7 @@ write_kubelet_config() { # N : disk pressure only at 1 %, as the machine's disk 
   cat >"$STATE/n$1/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-address: 10.$SLOT.$1.1
+address: "$(node_address "$1")"
 authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
 authorization: {mode: AlwaysAllow}
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
@@ -58,7 +61,7 @@ cgroupDriver: cgroupfs
 cgroupRoot: /mq-$NAME/n$1
 failCgroupV1: false
 enforceNodeAllocatable: []
-clusterDNS: [$API]
+clusterDNS: ["$(node_address 0)"]
 clusterDomain: cluster.local
 resolvConf: $STATE/resolv.conf
 failSwapOn: false
@@ -76,7 +79,7 @@ start_kubelets() {
     write_kubelet_config "$n"
     N=$n await "containerd of node $n" 30 containerd_ready "node$n"
     daemon "kubelet$n" nsenter -t "$(cat "$STATE/n$n/pid")" -m -- kubelet --config="$STATE/n$n/kubelet.yaml" \
-      --kubeconfig="$PKI/node$n.kubeconfig" --hostname-override="$NAME-n$n" --node-ip="10.$SLOT.$n.1" \
+      --kubeconfig="$PKI/node$n.kubeconfig" --hostname-override="$NAME-n$n" --node-ip="$(each_family "10.$SLOT.$n.1" "$NET6:$n::1")" \
       --node-labels="topology.kubernetes.io/zone=z$n" --v=2
   done
 }

@@ -3,7 +3,7 @@
 
 Volumes: a default StorageClass `standard`, whose volumes are folders in FOLDER, bound to the node that the scheduler chose, growable,
 removed with the claim; and `small`, whose volumes are the folders in SMALL, which can become full: one that is used is emptied and
-given again. Addresses: PREFIX.1, PREFIX.2, ... for Services of type LoadBalancer. It looks twice a second and keeps no state.
+given again. Addresses: PREFIX1, PREFIX2, ... for Services of type LoadBalancer. It looks twice a second and keeps no state.
 """
 import http.client
 import json
@@ -133,7 +133,7 @@ def give_addresses(api, prefix):
     for service in services:
         if address_of(service):
             continue
-        address = next(f"{prefix}.{i}" for i in range(1, 255) if f"{prefix}.{i}" not in used)
+        address = next(f"{prefix}{i}" for i in range(1, 255) if f"{prefix}{i}" not in used)
         used.add(address)
         meta = service["metadata"]
         api.patch(f"/api/v1/namespaces/{meta['namespace']}/services/{meta['name']}/status",

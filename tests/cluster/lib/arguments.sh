@@ -1,16 +1,16 @@
 # shellcheck shell=bash disable=SC2034
 # The options of all commands: `--name e2e` and `--name=e2e`, each command naming those that it takes.
 
-NAME=e2e NODES=3 FLAGS=" " WORDS=()
+NAME=e2e NODES=3 IP_FAMILY=ipv4 FLAGS=" " WORDS=()
 
-parse_arguments() { # "TAKEN OPTIONS" ARGUMENT... : sets NAME, NODES, FLAGS and WORDS; prints usage and ends on --help
+parse_arguments() { # "TAKEN OPTIONS" ARGUMENT... : sets NAME, NODES, IP_FAMILY, FLAGS and WORDS; prints usage and ends on --help
   local taken=" $1 "
   shift
   while [ $# -gt 0 ]; do
     case $1 in
       -h | --help) usage && exit 0 ;;
-      --name=* | --nodes=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" && continue ;;
-      --name | --nodes) take_value "$taken" "$@" && shift ;;
+      --name=* | --nodes=* | --ip-family=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" && continue ;;
+      --name | --nodes | --ip-family) take_value "$taken" "$@" && shift ;;
       --*) take_flag "$taken" "$1" ;;
       *) [[ $taken == *" words "* ]] || refuse "unexpected argument \`$1\`"; WORDS+=("$1") ;;
     esac
@@ -23,6 +23,7 @@ take_value() { # TAKEN OPTION VALUE...
   case $2 in
     --name) NAME=${3:-} && check_name ;;
     --nodes) NODES=${3:-} && check_nodes ;;
+    --ip-family) IP_FAMILY=${3:-} && check_ip_family ;;
   esac
 }
 
@@ -39,6 +40,10 @@ check_name() { # the name is part of host names, cgroups and socket paths
 
 check_nodes() {
   [[ $NODES =~ ^[1-9]$ ]] || refuse "--nodes takes a number from 1 to 9, not \`$NODES\`"
+}
+
+check_ip_family() {
+  [[ $IP_FAMILY =~ ^(ipv4|ipv6|dual)$ ]] || refuse "--ip-family takes ipv4, ipv6 or dual, not \`$IP_FAMILY\`"
 }
 
 refuse() { # SENTENCE : a mistake in the command line

@@ -44,6 +44,15 @@ connect_host() { # STATE NAME HOLDER : sets SLOT; addresses are 10.SLOT.x.y, and
   die "none of the networks 10.200.0.0/16 to 10.249.0.0/16 is free on this machine" "$ELSEWHERE"
 }
 
+ipv6_network() { echo "fd6d:71:$1"; } # SLOT : the first 48 bits of the cluster's IPv6 addresses
+
+connect_host_by_ipv6() { # SLOT : the kernel removes the address and the route together with the link
+  local network
+  network=$(ipv6_network "$1")
+  ip addr add "$network:255::1/64" dev "mqe2e$1" nodad || die "IPv6 is turned off on this machine" "$ELSEWHERE"
+  ip route add "$network::/48" via "$network:255::2"
+}
+
 slot_is_free() { # SLOT : no link of that name, and no route of the host's own in or around that network
   [ ! -e "/sys/class/net/mqe2e$1" ] && [ -z "$(ip -4 route show root "10.$1.0.0/16")" ] &&
     ! ip -4 route show match "10.$1.0.0/16" | grep -qv ^default
