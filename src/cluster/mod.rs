@@ -37,6 +37,7 @@ mod pod_template;
 pub mod preview;
 pub(crate) mod probe_login;
 mod readable;
+pub(crate) mod render;
 mod scaled_to_zero;
 #[cfg(test)]
 mod tests;

@@ -59,6 +59,11 @@ pub(crate) fn has_version(version: &str) -> bool {
     !is_missing
 }
 
+/// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other clusters.
+pub(crate) fn ip_family() -> Option<String> {
+    std::env::var("MQCTL_E2E_IP_FAMILY").ok()
+}
+
 pub(crate) fn all() -> bool {
     std::env::var("MQCTL_E2E_ALL").is_ok_and(|value| value == "1")
 }

@@ -40,6 +40,7 @@ mod from_release;
 mod healthy;
 mod init;
 mod interrupted;
+mod ip_families;
 mod journey;
 mod killed;
 mod lock;
@@ -68,6 +69,8 @@ mod scripts;
 #[path = "../examples/shown.rs"]
 mod shown;
 mod stop_start;
+mod strict;
+mod strict_rules;
 mod taken_over;
 mod terminal;
 mod tour;
@@ -104,6 +107,8 @@ fn main() -> std::process::ExitCode {
     tests.extend(outages::tests());
     tests.extend(unpermitted::tests());
     tests.extend(expose::tests());
+    tests.extend(strict::tests());
+    tests.extend(ip_families::tests());
     tests.extend(logs::tests());
     tests.extend(evidence::tests());
     tests.extend(doctor::tests());

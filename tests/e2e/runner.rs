@@ -16,18 +16,25 @@ pub(crate) struct Test {
     pub(crate) name: String,
     /// Runs only in the long matrix.
     pub(crate) long: bool,
-    /// Runs without parallel tests, because it measures times.
+    /// Runs without parallel tests, because it measures times or changes the whole cluster.
     alone: bool,
+    /// Runs only on a cluster of `tests/cluster/up` with this `--ip-family`.
+    ip_family: Option<&'static str>,
     body: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Test {
     pub(crate) fn new(name: impl Into<String>, body: impl Fn() + Send + Sync + 'static) -> Self {
-        Self { name: name.into(), long: false, alone: false, body: Box::new(body) }
+        Self { name: name.into(), long: false, alone: false, ip_family: None, body: Box::new(body) }
     }
 
     pub(crate) fn long(mut self) -> Self {
         self.long = true;
+        self
+    }
+
+    pub(crate) fn on_test_cluster(mut self, ip_family: &'static str) -> Self {
+        self.ip_family = Some(ip_family);
         self
     }
 
@@ -72,6 +79,16 @@ pub(crate) fn main(tests: Vec<Test>) -> ExitCode {
     let (chosen, left_out): (Vec<Test>, Vec<Test>) =
         tests.into_iter().partition(|t| if asked.words.is_empty() { all || !t.long } else { wanted(t) });
     assert!(!chosen.is_empty(), "no end-to-end test has one of {:?} in its name", asked.words);
+    let fits = |test: &Test| test.ip_family.is_none() || test.ip_family == environment::ip_family().as_deref();
+    let (chosen, elsewhere): (Vec<Test>, Vec<Test>) = chosen.into_iter().partition(fits);
+    for test in elsewhere {
+        println!(
+            "left out, as it needs `tests/cluster/up --ip-family {}`: {}",
+            test.ip_family.unwrap_or_default(),
+            test.name
+        );
+    }
+    assert!(!chosen.is_empty(), "none of these tests can run on this cluster");
     environment::check();
     let (passed, chosen): (Vec<Test>, Vec<Test>) = {
         let names = passed_before();

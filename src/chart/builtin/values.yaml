@@ -85,6 +85,8 @@ priorityClassName: ""
 # The Service for clients: 5672 amqp, 15672 management, 15692 prometheus, and the ports of plugins and TLS.
 service:
   type: ClusterIP
+  # PreferDualStack or RequireDualStack gives the Service an IPv4 and an IPv6 address.
+  ipFamilyPolicy: ""
   annotations: {}
   # More ports that the brokers listen on, as {name: mqtt, port: 1884}. An entry replaces the
   # port of a plugin or of TLS that has the same name or number.
@@ -183,6 +185,10 @@ dashboard:
   enabled: false
   labels: {grafana_dashboard: "1"}
   annotations: {}
+
+# `assigned` leaves the id 999 out of podSecurityContext, so that the platform assigns the ids.
+# `fixed` keeps it. `auto` means `assigned` on OpenShift, and `fixed` elsewhere.
+userIds: auto
 
 # Of the pod. fsGroup makes new volumes writable to the broker's group.
 podSecurityContext:

@@ -134,7 +134,7 @@ fn check_admission(context: &Context, release: &Release, state: &ClusterState) -
     if state.release.is_some() || state.stateful_set.is_some() {
         return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));
     }
-    let objects = match inspect::rendered(context, release)? {
+    let objects = match inspect::rendered(context, release, state)? {
         ObjectSource::ByHelm(objects) if !objects.is_empty() => objects,
         ObjectSource::Refused(reason) => return Ok(Outcome::new(Failed, reason)),
         ObjectSource::Unreached(reason) => return Ok(Outcome::new(Unknown, reason)),

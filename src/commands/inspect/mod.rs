@@ -3,21 +3,20 @@
 mod fields;
 pub(super) mod page;
 
-use std::path::Path;
-
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use crate::chart::lookup::LookupPolicy;
 use crate::chart::{self, ChartRef, ExternalChart};
 use crate::cli::Inspect;
+use crate::cluster::ClusterState;
+use crate::cluster::render::render_chart;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{self, Profile, Release};
 use crate::terminal::output;
-use crate::tools::process::{Program, StdinPart};
-use crate::tools::secret::SecretStore;
+use crate::tools::process::Program;
 use crate::tools::{helm, kubectl, secrets_file, yaml};
 use page::{ObjectSource, Page, TargetOverrides};
 
@@ -29,7 +28,7 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
     let profile = &release.profile;
     let places = profile::read_document(&profile.path)?;
     let stored_secrets = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
-    let rendered = rendered(context, &release)?;
+    let rendered = rendered(context, &release, &ClusterState::default())?;
     let globals = &context.globals;
     let overrides = TargetOverrides { context: globals.context.is_some(), namespace: globals.namespace.is_some() };
     let page = Page { release: &release, places, stored_secrets, overrides, rendered };
@@ -41,20 +40,14 @@ pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
 }
 
 /// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names are known.
-pub(super) fn rendered(context: &Context, release: &Release) -> Result<ObjectSource> {
-    let Release { profile, target, .. } = release;
+pub(super) fn rendered(context: &Context, release: &Release, state: &ClusterState) -> Result<ObjectSource> {
     if context.tools.require_installed(&Program::Helm).is_err() {
         return Ok(ObjectSource::ByNames);
     }
-    if let ChartRef::External(ExternalChart { metadata_error: Some(why), .. }) = &profile.chart {
+    if let ChartRef::External(ExternalChart { metadata_error: Some(why), .. }) = &release.profile.chart {
         return Ok(ObjectSource::Unreached(why.clone()));
     }
-    let located = profile.chart_source(&context.cache()?);
-    if profile.uses_embedded_chart() {
-        chart::extract(Path::new(&located.reference)).context("cannot write the built-in chart")?;
-    }
-    let call = helm::template(target, &located, vec![StdinPart::Text(profile.chart_values().to_string())]);
-    let reply = context.tools.run(&call, &SecretStore::default())?;
+    let reply = render_chart(&context.tools, &context.cache()?, release, state)?;
     if reply.success() {
         return Ok(ObjectSource::ByHelm(yaml::parse_documents(&reply.stdout)));
     }

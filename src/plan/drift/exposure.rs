@@ -57,6 +57,11 @@ pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
     if let Some(ip) = exposure.ip {
         spec["loadBalancerIP"] = json!(ip);
     }
+    // Clients outside the cluster get the same IP families as those inside.
+    let policy = input.release.profile.values.get("service").and_then(|service| service["ipFamilyPolicy"].as_str());
+    if let Some(policy) = policy.filter(|policy| !policy.is_empty()) {
+        spec["ipFamilyPolicy"] = json!(policy);
+    }
     let labels = input.release.target.own_labels();
     let mut annotations = json!(exposure.annotations);
     annotations[EXPOSURE_DIGEST] =

@@ -280,6 +280,12 @@ pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) ->
     call(target, &args).with_stdin(values)
 }
 
+/// Changes the command of `template` so that the chart renders for `OpenShift`. Charts then set no user ids.
+pub fn for_openshift(mut render: CommandSpec) -> CommandSpec {
+    render.args.extend(["--api-versions", "security.openshift.io/v1"].map(str::to_owned));
+    render
+}
+
 /// Uninstalls the release. Volumes and mqctl's Secret stay, because they do not belong to the release.
 pub fn uninstall(target: &Target) -> CommandSpec {
     call(target, &["uninstall", &target.release, "--timeout", "3m"]).with_timeout(Duration::from_secs(200))

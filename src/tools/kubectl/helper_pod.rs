@@ -24,9 +24,9 @@ pub struct HelperPod<'a> {
     pub volume: &'a str,
     /// The name of the broker's container in the pods of the release.
     pub broker: &'a str,
-    /// The manifest of the StatefulSet; null if it does not exist.
+    /// The manifest of the StatefulSet; null if it neither exists nor can be rendered.
     pub set: &'a Value,
-    /// The image to use if the StatefulSet does not exist.
+    /// The image to use if the StatefulSet names none.
     pub image: &'a str,
     /// The user id to use if the StatefulSet sets none; `None` if the platform assigns user ids.
     pub user: Option<u32>,
@@ -128,7 +128,7 @@ impl HelperPod<'_> {
     }
 
     fn container(&self) -> Value {
-        json!({
+        let mut container = json!({
             "name": "reader",
             "image": self.broker_field("image").as_str().unwrap_or(self.image),
             "command": ["sh", "-c", RUN_WITH_TIMEOUT, "reader", self.script, self.seconds.to_string()],
@@ -144,7 +144,16 @@ impl HelperPod<'_> {
             "livenessProbe": {"tcpSocket": {"port": 5672}, "initialDelaySeconds": 2 * self.lifetime()},
             "readinessProbe": {"tcpSocket": {"port": 5672}, "periodSeconds": 60},
             "volumeMounts": [{"name": "data", "mountPath": self.volume, "readOnly": !self.writes}],
-        })
+        });
+        if let Some(policy) = self.broker_field("imagePullPolicy").as_str() {
+            container["imagePullPolicy"] = json!(policy);
+        }
+        for kind in ["requests", "limits"] {
+            if let Some(amount) = self.broker_field("resources")[kind].get("ephemeral-storage") {
+                container["resources"][kind]["ephemeral-storage"] = amount.clone();
+            }
+        }
+        container
     }
 }
 

@@ -36,10 +36,10 @@ fn sets_no_user_if_the_platform_assigns_one() {
 #[test]
 fn helper_pods_satisfy_quotas_and_policies() {
     let labels = json!({"app.kubernetes.io/instance": "prodmq", "team": "payments"});
-    let resources = json!({"limits": {"cpu": "200m", "memory": "1Gi"}});
+    let resources = json!({"limits": {"cpu": "200m", "memory": "1Gi", "ephemeral-storage": "2Gi"}});
     let spec = json!({
         "priorityClassName": "high", "serviceAccountName": "prodmq",
-        "containers": [{"name": "rabbitmq", "resources": resources}],
+        "containers": [{"name": "rabbitmq", "resources": resources, "imagePullPolicy": "Always"}],
     });
     let pod = made_by(&waiting(), &json!({"metadata": {"labels": labels}, "spec": spec}));
     let found = &pod["metadata"]["labels"];
@@ -49,9 +49,29 @@ fn helper_pods_satisfy_quotas_and_policies() {
         assert!(container["resources"][kind][name].is_string(), "{kind}.{name}: {container}");
     }
     assert_eq!(container["resources"]["limits"]["cpu"], "200m", "as the broker's: a LimitRange may allow no more");
+    assert_eq!(container["resources"]["limits"]["ephemeral-storage"], "2Gi");
+    assert_eq!(container["imagePullPolicy"], "Always");
     assert!(container["livenessProbe"].is_object() && container["readinessProbe"].is_object(), "{container}");
     assert_eq!(
         (&pod["spec"]["priorityClassName"], &pod["spec"]["serviceAccountName"]),
         (&json!("high"), &json!("prodmq"))
     );
+}
+
+#[test]
+fn helper_pods_of_a_deleted_release_follow_the_rendered_chart() {
+    let world = waiting();
+    world.remove("cluster/statefulset.prodmq");
+    let mut set = objects::stateful_set(0, "");
+    set["spec"]["template"]["spec"] = json!({
+        "imagePullSecrets": [{"name": "hub"}], "serviceAccountName": "prodmq",
+        "containers": [{"name": "rabbitmq", "image": "never-booted"}],
+    });
+    world.write("cluster/template", &set.to_string());
+    let run = world.run(&["recover", "prodmq", "--evidence-only", "--yes"]).assert_exit(0);
+    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let spec = &pods["items"][0]["spec"];
+    assert_eq!(spec["imagePullSecrets"], json!([{"name": "hub"}]));
+    assert_eq!(spec["serviceAccountName"], Value::Null);
+    assert_ne!(spec["containers"][0]["image"], "never-booted");
 }

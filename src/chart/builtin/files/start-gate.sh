@@ -41,8 +41,8 @@ lay_cookie() {
 # A file as an Erlang binary, byte by byte: no character needs quoting.
 binary() { printf '<<%s>>' "$(od -An -v -tu1 "$1" | tr -s ' \n' ',' | sed 's/^,//; s/,$//')"; }
 
-# If the pod has an IPv6 address, the names of the nodes resolve to IPv6 addresses only, and Erlang looks for IPv4 addresses
-# unless it is told otherwise. The broker listens on both; the two plugins do so only if they are told an address.
+# If the pod's first address is IPv6, the names of the nodes may have no IPv4 address, and Erlang looks for IPv4 addresses
+# unless it is told otherwise.
 # Source: RabbitMQ documentation, Networking, "How to Configure Erlang Networking Over IPv6".
 lay_network() {
   case $MQCTL_POD_IP in
@@ -51,11 +51,17 @@ lay_network() {
       cat >"$HOME/erl.args" <<END
 -proto_dist inet6_tcp
 -kernel inetrc \\"$HOME/erl_inetrc\\"
--rabbitmq_management tcp_config [{port,15672},{ip,\\"::\\"}]
--rabbitmq_prometheus tcp_config [{port,15692},{ip,\\"::\\"}]
 END
       ;;
     *) echo '# The pod has an IPv4 address: Erlang needs no more arguments.' >"$HOME/erl.args" ;;
+  esac
+}
+
+# HTTP listeners accept only IPv4 by default; the other listeners accept both. The address `::` stands for both, but a
+# kernel without IPv6 rejects it.
+lay_listeners() {
+  case ${MQCTL_POD_IPS:-} in
+    *:*) for listener in $MQCTL_HTTP_LISTENERS; do echo "$listener.ip = ::"; done >"$HOME/ipv6.conf" ;;
   esac
 }
 
@@ -87,5 +93,6 @@ if held; then wait_while_held; fi
 refuse_empty
 lay_cookie
 lay_network
+lay_listeners
 lay_default_user
 if [ -n "${MQCTL_TLS_PEER_NAME:-}" ]; then encrypt_distribution; fi

@@ -30,7 +30,7 @@
 {{/* A name twice in `env` is an error under server-side apply, and silently the last one before it. */}}
 {{- define "mqctl-rabbitmq.checks.env" -}}
 {{- $seen := dict -}}
-{{- range list "ERL_ZFLAGS" "HOME" "MQCTL_POD_NAME" "RABBITMQ_CTL_ERL_ARGS" "RABBITMQ_LOGS" "RABBITMQ_NODENAME" "RABBITMQ_USE_LONGNAME" -}}
+{{- range list "ERL_ZFLAGS" "HOME" "MQCTL_POD_NAME" "RABBITMQ_CONFIG_FILE" "RABBITMQ_CTL_ERL_ARGS" "RABBITMQ_LOGS" "RABBITMQ_NODENAME" "RABBITMQ_USE_LONGNAME" -}}
 {{- $_ := set $seen . "is set by the chart" -}}
 {{- end -}}
 {{- range list "RABBITMQ_DEFAULT_PASS" "RABBITMQ_DEFAULT_USER" "RABBITMQ_ERLANG_COOKIE" -}}

@@ -11,7 +11,7 @@ imagePullSecrets:
   {{- end }}
 {{- end }}
 securityContext:
-  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+  {{- include "mqctl-rabbitmq.podSecurityContext" . | nindent 2 }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . | quote }}
 {{- end }}
@@ -68,6 +68,8 @@ volumes:
   env:
     - {name: MQCTL_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
     - {name: MQCTL_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+    - {name: MQCTL_POD_IPS, valueFrom: {fieldRef: {fieldPath: status.podIPs}}}
+    - {name: MQCTL_HTTP_LISTENERS, value: {{ include "mqctl-rabbitmq.httpListeners" . | quote }}}
     - {name: MQCTL_HOLD, value: {{ .Release.Name }}-hold}
     - {name: MQCTL_SECRET, value: {{ .Values.credentials.existingSecret | quote }}}
     - {name: HOME, value: /mqctl/home}
@@ -162,6 +164,8 @@ volumes:
 - {name: HOME, value: /mqctl/home}
 # Each Erlang VM reads this file: the broker, rabbitmqctl, and the one that peer discovery starts. start-gate writes it.
 - {name: ERL_ZFLAGS, value: -args_file /mqctl/home/erl.args}
+# start-gate writes this file if the pod has an IPv6 address. The broker reads it before the files in conf.d.
+- {name: RABBITMQ_CONFIG_FILE, value: /mqctl/home/ipv6.conf}
 - {name: RABBITMQ_USE_LONGNAME, value: "true"}
 - {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.domain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}

@@ -10,6 +10,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}
   ports:
@@ -43,6 +46,8 @@ metadata:
     {{- end }}
 spec:
   clusterIP: None
+  # Brokers use the family of their pod's first address, which need not be the first family of Services.
+  ipFamilyPolicy: PreferDualStack
   publishNotReadyAddresses: true
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}

@@ -1,0 +1,59 @@
+//! The built-in chart on clusters with only IPv6, and with both IP families.
+
+use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::environment::{Helm, KHEPRI, MNESIA};
+use crate::killed::with_messages;
+use crate::recover::{AUTO, assert_back};
+use crate::runner::Test;
+use crate::strict::{assert_doctor_finds_no_problem, deadlock_two_brokers};
+use crate::world::{NAME, World};
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("chart: IPv6 only", || serves_and_recovers(&new_world(MNESIA), &["IPv6"]))
+            .long()
+            .on_test_cluster("ipv6"),
+        Test::new("chart: dual stack", || serves_and_recovers(&new_world(KHEPRI), &["IPv4", "IPv6"]))
+            .long()
+            .on_test_cluster("dual"),
+    ]
+}
+
+fn new_world(tag: &str) -> World {
+    let mut world = World::new("ip families", Helm::Four, tag, 2);
+    world.set_field("/plugins", json!(["rabbitmq_web_mqtt", "rabbitmq_web_stomp", "rabbitmq_stream"]));
+    world.set_field("/values/service", json!({"ipFamilyPolicy": "PreferDualStack"}));
+    world.set_field("/expose", json!({"type": "LoadBalancer"}));
+    world
+}
+
+fn serves_and_recovers(world: &World, families: &[&str]) {
+    let password = with_messages(world);
+    let pod = world.namespace.object("pod", "mq-0");
+    assert_eq!(pod["status"]["podIPs"].as_array().map(Vec::len), Some(families.len()), "{pod:#}");
+    for name in [NAME, "mq-external"] {
+        let service = world.namespace.object("service", name);
+        assert_eq!(service["spec"]["ipFamilies"], json!(families), "{name}");
+        assert_all_ports_are_open(world, &service);
+    }
+    assert_doctor_finds_no_problem(world);
+    deadlock_two_brokers(world);
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["helper pod"]);
+    assert_back(world, &password);
+}
+
+fn assert_all_ports_are_open(world: &World, service: &Value) {
+    let addresses: Vec<IpAddr> = serde_json::from_value(service["spec"]["clusterIPs"].clone()).expect("addresses");
+    for address in addresses {
+        for port in service["spec"]["ports"].as_array().expect("ports") {
+            let socket = SocketAddr::new(address, serde_json::from_value(port["port"].clone()).expect("a port"));
+            world.namespace.until(&format!("{socket} accepts a connection"), Duration::from_secs(20), |_| {
+                TcpStream::connect_timeout(&socket, Duration::from_secs(3)).is_ok()
+            });
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The built-in chart and helper pods under all rules of `strict_rules.yaml` at once.
+
+use serde_json::json;
+
+use crate::doctor::assert_error;
+use crate::environment::{Helm, OLD};
+use crate::evidence::{cut, hold};
+use crate::killed::with_messages;
+use crate::recover::{BOOT, assert_back, in_order};
+use crate::runner::Test;
+use crate::strict_rules::{ASSIGNED_ID, REGISTRY, StrictRules};
+use crate::world::{NAME, World};
+
+pub(crate) fn tests() -> Vec<Test> {
+    let name = "chart: restricted, assigned ids, quota, private registry";
+    vec![Test::new(name, under_all_rules).long().alone().on_test_cluster("ipv4")]
+}
+
+fn under_all_rules() {
+    let mut world = World::new("strict", Helm::Four, OLD, 2);
+    let _rules = StrictRules::enforce(&world.namespace);
+    follow_hints_of_check(&mut world);
+    add_pull_secret_after_failed_pull(&world);
+    let password = with_messages(&world);
+    assert_eq!(world.namespace.shell("mq-0", "echo $(id -u):$(id -g)").trim(), format!("{ASSIGNED_ID}:0"));
+    assert_doctor_finds_no_problem(&world);
+
+    // Helper pods read the volumes, and one writes the file `force_load`.
+    deadlock_two_brokers(&world);
+    world
+        .mqctl(&["force-boot", NAME, "--node", "mq-1", "--via", "file", "--confirm", NAME, "-v"])
+        .expect(0)
+        .assert_stderr(&["helper pod"]);
+    assert_back(&world, &password);
+
+    // Now no StatefulSet exists whose settings the helper pods could copy.
+    world.delete();
+    let found = world.mqctl(&["recover", NAME, "--evidence-only", "--yes", "-o", "json"]).expect(0).json();
+    assert_eq!(found["helperPods"].as_array().map(Vec::len), Some(2), "{found:#}");
+    assert_eq!(found["evidence"]["winner"], "mq-0", "{found:#}");
+}
+
+fn follow_hints_of_check(world: &mut World) {
+    let repository = format!("{REGISTRY}/rabbitmq");
+    for (hint, field, value) in [
+        (repository.as_str(), "/image/repository", json!(repository)),
+        ("pullPolicy: Always", "/values/image", json!({"pullPolicy": "Always", "pullSecrets": ["registry"]})),
+        ("livenessProbe: {enabled: true}", "/values/livenessProbe", json!({"enabled": true})),
+        ("limits: {cpu: ", "/values/resources/limits/cpu", json!(1)),
+    ] {
+        let ran = world.mqctl(&["check", NAME]).expect(1);
+        assert!(ran.everything().contains(hint), "no hint `{hint}`: {}", ran.summary());
+        world.set_field(field, value);
+    }
+    world.mqctl(&["check", NAME]).expect(0);
+}
+
+fn add_pull_secret_after_failed_pull(world: &World) {
+    let ran = world.mqctl(&["install", NAME, "--yes", "--timeout", "20s"]);
+    assert_ne!(ran.code, Some(0), "{}", ran.summary());
+    assert_error(world, "IMG");
+    let server = format!("--docker-server={REGISTRY}");
+    world.namespace.kubectl(&[
+        "create",
+        "secret",
+        "docker-registry",
+        "registry",
+        &server,
+        "--docker-username=e2e",
+        "--docker-password=pull",
+    ]);
+    world.namespace.kubectl(&["delete", "pods", "--all"]);
+}
+
+/// Checks that `doctor` reports nothing but the number of brokers. Two brokers save time.
+#[track_caller]
+pub(crate) fn assert_doctor_finds_no_problem(world: &World) {
+    let ran = world.mqctl(&["doctor", NAME, "-o", "json"]);
+    let found = ran.json();
+    let findings = found["findings"].as_array().expect("findings");
+    assert!(findings.iter().all(|finding| finding["code"] == "TWO-NODES"), "{found:#}");
+    ran.expect(0);
+}
+
+/// Kills both brokers, `mq-1` last. Then only `mq-0` gets a pod, so mqctl needs a helper pod for the other volume.
+pub(crate) fn deadlock_two_brokers(world: &World) {
+    let set = in_order(world);
+    hold(world);
+    cut(world, &[0]);
+    cut(world, &[1]);
+    world.namespace.kubectl(&["delete", "statefulset", NAME]);
+    world.namespace.until("no pod is left", BOOT, |namespace| namespace.names("pods").is_empty());
+    world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
+    world.namespace.apply(&[set]);
+    assert_error(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
+}
