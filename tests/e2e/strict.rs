@@ -23,6 +23,7 @@ fn under_all_rules() {
     add_pull_secret_after_failed_pull(&world);
     let password = with_messages(&world);
     assert_eq!(world.namespace.shell("mq-0", "echo $(id -u):$(id -g)").trim(), format!("{ASSIGNED_ID}:0"));
+    world.helm(&["test", NAME]).expect(0);
     assert_doctor_finds_no_problem(&world);
 
     // Helper pods read the volumes, and one writes the file `force_load`.

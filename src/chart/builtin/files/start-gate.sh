@@ -42,7 +42,7 @@ lay_cookie() {
 binary() { printf '<<%s>>' "$(od -An -v -tu1 "$1" | tr -s ' \n' ',' | sed 's/^,//; s/,$//')"; }
 
 # If the pod's first address is IPv6, the names of the nodes may have no IPv4 address, and Erlang looks for IPv4 addresses
-# unless it is told otherwise.
+# unless it is told otherwise. Streams (osiris) replicate over connections of their own.
 # Source: RabbitMQ documentation, Networking, "How to Configure Erlang Networking Over IPv6".
 lay_network() {
   case $MQCTL_POD_IP in
@@ -51,6 +51,7 @@ lay_network() {
       cat >"$HOME/erl.args" <<END
 -proto_dist inet6_tcp
 -kernel inetrc \\"$HOME/erl_inetrc\\"
+-osiris replica_ip_address_family inet6
 END
       ;;
     *) echo '# The pod has an IPv4 address: Erlang needs no more arguments.' >"$HOME/erl.args" ;;
@@ -78,15 +79,29 @@ lay_default_user() {
 # Tool Communication with TLS".
 encrypt_distribution() {
   options='{certfile, "/mqctl/tls/tls.crt"}, {keyfile, "/mqctl/tls/tls.key"}, {cacertfile, "/mqctl/tls/ca.crt"}, {verify, verify_peer}'
-  cat >"$HOME/distribution.config" <<END
-[{server, [$options, {fail_if_no_peer_cert, true}]},
- {client, [$options, {server_name_indication, "$MQCTL_TLS_PEER_NAME"}]}].
-END
+  server="[$options, {fail_if_no_peer_cert, true}]"
+  client="[$options, {server_name_indication, \"$MQCTL_TLS_PEER_NAME\"}]"
+  echo "[{server, $server}, {client, $client}]." >"$HOME/distribution.config"
   if grep -q inet6_tcp "$HOME/erl.args"; then
     sed -i s/inet6_tcp/inet6_tls/ "$HOME/erl.args"
+    encrypt_ipv6_streams "$server" "$client"
   else
     echo '-proto_dist inet_tls' >>"$HOME/erl.args"
   fi
+}
+
+# Streams copy the options of inet_tls, but with inet6_tls they would replicate without TLS. Over IPv6 they also look for
+# the pod's name in the certificate. Only a function can change that, and a .config file cannot contain one.
+encrypt_ipv6_streams() { # SERVER_OPTIONS CLIENT_OPTIONS
+  cat >"$HOME/streams.config" <<END
+[{osiris, [{replication_transport, ssl}, {replication_server_ssl_options, $1}, {replication_client_ssl_options, $2}]}].
+END
+  cat >"$HOME/streams.erl" <<END
+IsService = fun(_, Name) -> Name =:= {dNSName, "$MQCTL_TLS_PEER_NAME"} end,
+Options = [{customize_hostname_check, [{match_fun, IsService}]} | $2],
+application:set_env(osiris, replication_client_ssl_options, Options, [{persistent, true}]).
+END
+  echo "-config $HOME/streams -run file eval $HOME/streams.erl" >>"$HOME/erl.args"
 }
 
 if held; then wait_while_held; fi
