@@ -36,6 +36,7 @@ pub mod pod_secrets;
 mod pod_template;
 pub mod preview;
 pub(crate) mod probe_login;
+mod queue_type;
 mod readable;
 pub(crate) mod render;
 mod scaled_to_zero;

@@ -315,7 +315,11 @@ fn refuse_without(state: &ClusterState, target: &Target, needs: impl Fn(&str) ->
     let namespace = &target.namespace;
     let text = format!("not permitted in namespace `{namespace}`: {}", missing.join(", "));
     let hint = target.kubectl("auth can-i --list");
-    Err(Failure::before_changes(ExitCode::PermissionDenied, text).hint(hint).code(ErrorCode::Rights).into())
+    let mut failure = Failure::before_changes(ExitCode::PermissionDenied, text).hint(hint).code(ErrorCode::Rights);
+    if missing.iter().all(|permission| permission.contains("networkpolicies")) {
+        failure = failure.hint("values: {networkPolicy: {enabled: false}}   # in the profile");
+    }
+    Err(failure.into())
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The permissions that each command needs; mqctl asks the API server for all of them before it changes anything.
 
+use crate::profile::Profile;
 use crate::tools::kubectl::Permission;
 
 /// The permissions that an installation needs. Helm stores its release records in Secrets. While mqctl waits for the
@@ -21,6 +22,24 @@ pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
     ("create", "", "pods/exec"),
     ("get", "", "persistentvolumeclaims"),
 ];
+
+/// Returns the permissions for an installation, with those for the optional objects of the built-in chart.
+pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
+    let mut permissions = INSTALL_PERMISSIONS.to_vec();
+    for (key, group, resource) in [
+        ("networkPolicy", "networking.k8s.io", "networkpolicies"),
+        ("ingress", "networking.k8s.io", "ingresses"),
+        ("httpRoute", "gateway.networking.k8s.io", "httproutes"),
+        ("serviceMonitor", "monitoring.coreos.com", "servicemonitors"),
+        ("podMonitor", "monitoring.coreos.com", "podmonitors"),
+        ("prometheusRule", "monitoring.coreos.com", "prometheusrules"),
+    ] {
+        if profile.enables(key) {
+            permissions.push(("create", group, resource));
+        }
+    }
+    permissions
+}
 
 /// The additional permissions that `init` needs to create a missing namespace.
 pub(crate) const INIT_PERMISSIONS: [Permission; 2] = [("create", "", "namespaces"), ("patch", "", "namespaces")];

@@ -74,6 +74,12 @@ pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<Exit
     let pod = &require_ready_pod(&release.profile, &state)?.name;
     let exported = backup::fetch(context, &release.target, pod)?.into();
     let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
+    if state.initial_queue_type() == Some("quorum") && checked.content.has_untyped_queues() {
+        output::print_status(
+            "warning: new queues without `x-queue-type` may become quorum queues, which is the default of this release\n\
+             hint: \"metadata\": {\"default_queue_type\": \"classic\"}   # in each virtual host of the file, for classic queues",
+        );
+    }
     let is_partial = !diff.conflicts.is_empty() && !context.globals.dry_run;
     let input = RestoreInput {
         release: &release,

@@ -184,7 +184,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {
         (Some(preview), _) => (object_changes::count(&preview.changes), object_changes::notes(&preview.changes)),
         (None, ChartRef::Builtin) => {
-            ("1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount".to_owned(), Vec::new())
+            (count_objects(&change.release.profile.chart_objects()), Vec::new())
         }
         (None, ChartRef::External(_)) => {
             ("1 StatefulSet, 2 Services, and the other objects of the chart".to_owned(), Vec::new())
@@ -204,6 +204,12 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
         step = step.run(kubectl::scale(&change.release.target, change.release.profile.replicas));
     }
     step.run(call).done(format!("helm release {done}"))
+}
+
+/// Returns a text such as `1 StatefulSet, 2 Services, 4 other objects`.
+fn count_objects(objects: &[(String, String)]) -> String {
+    let services = objects.iter().filter(|(kind, _)| kind == "Service").count();
+    format!("1 StatefulSet, {services} Services, {} other objects", objects.len() - services - 1)
 }
 
 /// Returns notes on existing volumes without a StatefulSet: they are used again, with the data of an earlier

@@ -126,7 +126,22 @@ impl ReleaseChange<'_> {
 
     /// Returns the values for the chart. They depend on the existing StatefulSet.
     pub(crate) fn values(&self) -> Value {
-        self.release.profile.chart_values_for(self.parallel())
+        self.values_of(&self.release.profile)
+    }
+
+    /// Returns the values for the profile of one step of the change.
+    pub(crate) fn values_of(&self, profile: &Profile) -> Value {
+        const KEY: &str = "initialQueueType";
+        let mut values = profile.chart_values_for(self.parallel());
+        // The chart cannot look up the volumes in a dry run, and it does not see the definitions.
+        let of_definitions = self.import.is_some_and(|import| import.has_untyped_queues).then_some("classic");
+        if let Some(kind) = self.state.initial_queue_type().or(of_definitions)
+            && values[KEY].as_str().is_none_or(str::is_empty)
+            && profile.builtin_default(KEY).is_some()
+        {
+            values[KEY] = kind.into();
+        }
+        values
     }
 
     /// Returns whether the existing StatefulSet creates its pods in parallel. `None` if there is none.

@@ -9,7 +9,7 @@ use crate::chart::lookup::LookupPolicy;
 use crate::cli::CheckArgs;
 use crate::cluster::install_options::{self, InstallOptions};
 use crate::cluster::observe::{self, StateQuery};
-use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS};
+use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, install_permissions, LEASE_PERMISSIONS};
 use crate::cluster::{ClusterState, Existence, preview};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -97,7 +97,7 @@ fn check_namespace(release: &Release, state: &ClusterState) -> Outcome {
 }
 
 fn check_permissions(context: &Context, release: &Release, namespace: Existence) -> Result<Outcome> {
-    let mut needed = [&INSTALL_PERMISSIONS[..], &LEASE_PERMISSIONS].concat();
+    let mut needed = [&install_permissions(&release.profile)[..], &LEASE_PERMISSIONS].concat();
     if release.profile.expose.is_some() {
         needed.extend(EXPOSE_PERMISSIONS.iter().filter(|permission| !INSTALL_PERMISSIONS.contains(permission)));
     }

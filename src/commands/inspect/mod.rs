@@ -49,7 +49,10 @@ pub(super) fn rendered(context: &Context, release: &Release, state: &ClusterStat
     }
     let reply = render_chart(&context.tools, &context.cache()?, release, state)?;
     if reply.success() {
-        return Ok(ObjectSource::ByHelm(yaml::parse_documents(&reply.stdout)));
+        let mut objects = yaml::parse_documents(&reply.stdout);
+        // Only `helm test` creates these objects.
+        objects.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] != "test");
+        return Ok(ObjectSource::ByHelm(objects));
     }
     Ok(ObjectSource::Refused(kubectl::from_output("helm template", &reply).to_string()))
 }

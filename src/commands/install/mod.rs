@@ -14,7 +14,7 @@ use crate::cli::Install;
 use crate::cluster::observe::{
     self, StateQuery, fetch_recovery_note, fetch_state, require_can_change, require_permissions_for,
 };
-use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, RECREATE_PERMISSIONS};
+use crate::cluster::permissions::{EXPOSE_PERMISSIONS, install_permissions, RECREATE_PERMISSIONS};
 use crate::cluster::preview::require_accepted;
 use crate::cluster::{ClusterState, chart_match, tls_secret};
 use crate::context::Context;
@@ -187,7 +187,7 @@ fn opens_network(profile: &Profile, state: &ClusterState, objects: &[Value]) -> 
 /// does not wait for other mqctl processes.
 fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: OptIns<'_>) -> Result<ClusterState> {
     let storage_class = release.profile.storage.class.as_deref();
-    let mut rights = INSTALL_PERMISSIONS.to_vec();
+    let mut rights = install_permissions(&release.profile);
     if release.profile.expose.is_some() {
         rights.extend(EXPOSE_PERMISSIONS);
     }

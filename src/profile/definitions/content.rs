@@ -35,6 +35,7 @@ pub struct DefinitionsFile {
 pub struct Import {
     pub definitions: DefinitionsFile,
     pub summary: String,
+    pub has_untyped_queues: bool,
     pub left_out: LeftOut,
     /// Entries that the broker lacks or has with other values. `None` for the first import.
     pub diff: Option<DefinitionsDiff>,
@@ -188,6 +189,17 @@ impl Definitions {
         }
         restore_objects(&mut map);
         Self { map, left_out }
+    }
+
+    /// Returns whether the brokers' default decides the type of a queue, because neither its arguments nor its virtual
+    /// host name one.
+    pub(crate) fn has_untyped_queues(&self) -> bool {
+        let has_default = |name: &Value| {
+            let mut vhosts = entries(&self.map, "vhosts").iter();
+            vhosts.any(|vhost| vhost["name"] == *name && vhost["metadata"]["default_queue_type"].is_string())
+        };
+        let mut queues = entries(&self.map, "queues").iter();
+        queues.any(|queue| queue["arguments"]["x-queue-type"].is_null() && !has_default(&queue["vhost"]))
     }
 
     /// Returns all definitions of an export, in an order that does not depend on the broker.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::{BUILTIN_VERSION, CONTAINER, RenderedNames, VALUES_DIGEST, set};
+use crate::chart::{BUILTIN_VERSION, CONTAINER, ChartRef, RenderedNames, VALUES_DIGEST, builtin_contents, set};
 use crate::profile::Profile;
 use crate::tools::digest;
 use crate::tools::target::INSTANCE;
@@ -25,17 +25,57 @@ pub(super) fn names(release: &str) -> RenderedNames {
 
 /// Returns kind and name of each object, in the order in which Helm prints them.
 pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
-    let release = profile.release.as_str();
-    let budget = profile.values.get("podDisruptionBudget").is_none_or(|budget| budget["enabled"] != false);
-    let object = |kind: &str, suffix: &str| (kind.to_owned(), format!("{release}{suffix}"));
-    let others = [
-        object("ServiceAccount", ""),
-        object("ConfigMap", "-config"),
-        object("Service", ""),
-        object("Service", "-headless"),
-        object("StatefulSet", ""),
-    ];
-    budget.then(|| object("PodDisruptionBudget", "")).into_iter().chain(others).collect()
+    let streams = profile.stream_services();
+    let mut objects = Vec::new();
+    let mut add = |exists: bool, kind: &str, suffix: &str| {
+        objects.extend(exists.then(|| (kind.to_owned(), format!("{}{suffix}", profile.release.as_str()))));
+    };
+    add(profile.enables("networkPolicy"), "NetworkPolicy", "");
+    add(profile.enables("podDisruptionBudget"), "PodDisruptionBudget", "");
+    add(true, "ServiceAccount", "");
+    add(true, "ConfigMap", "-config");
+    add(profile.enables("dashboard"), "ConfigMap", "-dashboard");
+    add(streams > 0, "ConfigMap", "-streams");
+    add(true, "Service", "");
+    add(true, "Service", "-headless");
+    for broker in 0..streams {
+        add(true, "Service", &format!("-stream-{broker}"));
+    }
+    add(true, "StatefulSet", "");
+    add(profile.enables("ingress"), "Ingress", "");
+    add(profile.enables("httpRoute"), "HTTPRoute", "");
+    add(profile.enables("podMonitor"), "PodMonitor", "");
+    add(profile.enables("prometheusRule"), "PrometheusRule", "");
+    add(profile.enables("serviceMonitor"), "ServiceMonitor", "");
+    objects
+}
+
+impl Profile {
+    /// Returns a default value of the built-in chart, or of the profile's copy of it. An older copy may lack the key.
+    pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
+        match (&self.chart, &self.exported) {
+            (ChartRef::External(_), _) => None,
+            (_, Some(copy)) => copy.contents.defaults.get(key).cloned(),
+            (_, None) => builtin_contents().defaults.get(key).cloned(),
+        }
+    }
+
+    /// Returns whether `KEY.enabled` is true for the built-in chart.
+    pub(crate) fn enables(&self, key: &str) -> bool {
+        let Some(default) = self.builtin_default(key) else { return false };
+        self.values.get(key).and_then(|section| section.get("enabled")).unwrap_or(&default["enabled"]) == true
+    }
+
+    /// Returns the number of brokers with a Service of their own for stream clients.
+    pub(crate) fn stream_services(&self) -> usize {
+        self.values.get("stream").and_then(|stream| stream["brokers"].as_array()).map_or(0, Vec::len)
+    }
+
+    /// Returns whether the NetworkPolicy of the built-in chart admits only some clients.
+    pub(crate) fn restricts_clients(&self) -> bool {
+        let clients = self.values.get("networkPolicy").and_then(|policy| policy["clients"].as_array());
+        clients.is_some_and(|clients| !clients.is_empty()) && self.enables("networkPolicy")
+    }
 }
 
 pub(super) fn values(profile: &Profile) -> Value {
@@ -46,6 +86,13 @@ pub(super) fn values(profile: &Profile) -> Value {
     set(&mut values, &["credentials", "existingSecret"], json!(profile.names().secret));
     set(&mut values, &["storage", "class"], json!(profile.storage.class.as_deref().unwrap_or_default()));
     set(&mut values, &["storage", "size"], json!(profile.storage.size));
+    // A load balancer hides the addresses of its clients, so no entry of `networkPolicy.clients` can name them.
+    if let Some(exposure) = &profile.expose
+        && profile.restricts_clients()
+        && values["networkPolicy"].get("publicPorts").is_none()
+    {
+        set(&mut values, &["networkPolicy", "publicPorts"], exposure.ports.iter().map(|port| port.number()).collect());
+    }
     // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values without running Helm.
     let text = format!("{BUILTIN_VERSION} {} {values}", profile.chart_digest());
     set(&mut values, &["annotations", VALUES_DIGEST], json!(digest::sha256_prefix([text.as_bytes()], 16)));
@@ -79,6 +126,17 @@ mod tests {
             values["image"],
             json!({"repository": "rabbitmq", "tag": "4.3.6-management", "pullSecrets": ["hub"]})
         );
+    }
+
+    #[test]
+    fn restricted_network_policy_admits_exposed_ports() {
+        let public = |policy: &str| {
+            let text = format!("format: 1\nnamespace: mq\nexpose: {{ports: [amqp]}}\nvalues: {{networkPolicy: {policy}}}\n");
+            values(&profile(&text))["networkPolicy"]["publicPorts"].clone()
+        };
+        assert_eq!(public("{clients: [{podSelector: {}}]}"), json!([5672]));
+        assert_eq!(public("{clients: [{podSelector: {}}], publicPorts: []}"), json!([]));
+        assert_eq!(public("{clients: []}"), Value::Null);
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use super::accepted;
 use super::raw::{EXPOSE, Section, Text};
+use crate::chart::ChartRef;
+use crate::profile::Profile;
 use crate::profile::Warning;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::{self, ExposedPort, Exposure};
@@ -65,4 +67,12 @@ fn similar(name: &str) -> Option<String> {
 
 pub(super) fn warnings(exposure: &Exposure) -> impl Iterator<Item = Warning> {
     exposure.warnings().into_iter().map(|(field, text)| Warning { path: format!("expose.{field}"), text })
+}
+
+/// Warns if stream clients outside the cluster get addresses that only pods can reach.
+pub(super) fn stream_warning(profile: &Profile) -> Option<Warning> {
+    let has_streams = profile.expose.as_ref()?.ports.iter().any(|port| port.name().starts_with("stream"));
+    let text = "stream clients are sent to addresses inside the cluster; set outside addresses in `values.stream.brokers`";
+    (has_streams && profile.chart == ChartRef::Builtin && profile.stream_services() == 0)
+        .then(|| Warning { path: "expose.ports".to_owned(), text: text.to_owned() })
 }

@@ -126,7 +126,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      1  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
       2  changes   password of user                 changed through prodmq-0; open connections stay open
       3  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password

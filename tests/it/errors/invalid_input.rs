@@ -245,7 +245,7 @@ fn plan_mentions_reused_volumes() {
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8192Mi standard
 
-      1  changes   helm install      1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      1  changes   helm install      1 StatefulSet, 2 Services, 4 other objects
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
       2  waits     3 brokers booted  up to 10m
       3  reads     login as user     also checks members, alarms and Erlang cookie of each broker

@@ -136,7 +136,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
       3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
       4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
       5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
-      6  changes   helm install                          1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      6  changes   helm install                          1 StatefulSet, 2 Services, 4 other objects
       7  waits     3 brokers booted                      up to 10m
       8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
       9  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next

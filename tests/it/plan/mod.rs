@@ -22,7 +22,7 @@ fn plans_a_first_install() {
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
@@ -55,7 +55,7 @@ fn json_plan_contains_commands_and_no_secrets() {
             "helm upgrade --install prodmq ~/home/.cache/mqctl/charts/builtin-1.0.0-CHART --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test"
           ],
           "danger": "changes",
-          "detail": "1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount",
+          "detail": "1 StatefulSet, 2 Services, 4 other objects",
           "step": 2,
           "title": "helm install"
         },
@@ -117,7 +117,7 @@ fn warns_about_risky_settings() {
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
-      3  changes   helm install                     1 StatefulSet, 2 Services, 1 ConfigMap, 1 PodDisruptionBudget, 1 ServiceAccount
+      3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
       4  waits     2 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
 
