@@ -9,7 +9,9 @@ impl ClusterState {
     /// Returns `classic` or `quorum`, or `None` if the release has neither a StatefulSet nor volumes.
     pub(crate) fn initial_queue_type(&self) -> Option<&str> {
         let recorded = match &self.stateful_set {
-            Some(set) => set.manifest["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"][ANNOTATION].as_str(),
+            Some(set) => {
+                set.manifest["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"][ANNOTATION].as_str()
+            }
             None => self.claims.first()?.metadata.annotations.get(ANNOTATION).map(String::as_str),
         };
         Some(recorded.unwrap_or("classic"))

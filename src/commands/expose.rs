@@ -32,6 +32,10 @@ pub(crate) fn run(args: &Expose, context: &Context) -> Result<ExitCode> {
         require_can_change(&state, target)?;
         let mut plan = expose::expose(&input)?;
         plan.warnings.extend(open_users::refuse(context, target, &state, &[])?);
+        if profile.restricts_clients() {
+            let text = "`networkPolicy.clients` may block these ports until `mqctl upgrade` has run with them in `expose.ports`";
+            plan.warnings.push(text.to_owned());
+        }
         plan
     };
     context.run_plan(&plan, &mut SecretStore::default())

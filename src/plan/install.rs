@@ -183,9 +183,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     let (title, done) = if exists { ("helm upgrade", "upgraded") } else { ("helm install", "installed") };
     let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {
         (Some(preview), _) => (object_changes::count(&preview.changes), object_changes::notes(&preview.changes)),
-        (None, ChartRef::Builtin) => {
-            (count_objects(&change.release.profile.chart_objects()), Vec::new())
-        }
+        (None, ChartRef::Builtin) => (count_objects(&change.release.profile.chart_objects()), Vec::new()),
         (None, ChartRef::External(_)) => {
             ("1 StatefulSet, 2 Services, and the other objects of the chart".to_owned(), Vec::new())
         }

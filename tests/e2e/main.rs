@@ -23,6 +23,7 @@ mod amqp;
 mod api_proxy;
 mod canary;
 mod causes;
+mod chart_features;
 mod classic_queues;
 mod cluster;
 mod dialect_life;
@@ -109,6 +110,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(expose::tests());
     tests.extend(strict::tests());
     tests.extend(ip_families::tests());
+    tests.extend(chart_features::tests());
     tests.extend(logs::tests());
     tests.extend(evidence::tests());
     tests.extend(doctor::tests());

@@ -9,7 +9,7 @@ use crate::chart::lookup::LookupPolicy;
 use crate::cli::CheckArgs;
 use crate::cluster::install_options::{self, InstallOptions};
 use crate::cluster::observe::{self, StateQuery};
-use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, install_permissions, LEASE_PERMISSIONS};
+use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions};
 use crate::cluster::{ClusterState, Existence, preview};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;

@@ -14,7 +14,7 @@ use crate::cli::Install;
 use crate::cluster::observe::{
     self, StateQuery, fetch_recovery_note, fetch_state, require_can_change, require_permissions_for,
 };
-use crate::cluster::permissions::{EXPOSE_PERMISSIONS, install_permissions, RECREATE_PERMISSIONS};
+use crate::cluster::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
 use crate::cluster::preview::require_accepted;
 use crate::cluster::{ClusterState, chart_match, tls_secret};
 use crate::context::Context;

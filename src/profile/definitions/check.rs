@@ -85,7 +85,14 @@ impl CheckedDefinitions {
             return Err(failure);
         }
         let (summary, left_out) = (self.content.summary(), self.content.left_out.clone());
-        Ok(Import { warnings: self.warnings(), has_untyped_queues: self.content.has_untyped_queues(), definitions: self.definitions, summary, left_out, diff: None })
+        Ok(Import {
+            warnings: self.warnings(),
+            has_untyped_queues: self.content.has_untyped_queues(),
+            definitions: self.definitions,
+            summary,
+            left_out,
+            diff: None,
+        })
     }
 
     /// Returns an import of the entries that a broker lacks or has with other values. `exported` is the broker's

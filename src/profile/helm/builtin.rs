@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn restricted_network_policy_admits_exposed_ports() {
         let public = |policy: &str| {
-            let text = format!("format: 1\nnamespace: mq\nexpose: {{ports: [amqp]}}\nvalues: {{networkPolicy: {policy}}}\n");
+            let text =
+                format!("format: 1\nnamespace: mq\nexpose: {{ports: [amqp]}}\nvalues: {{networkPolicy: {policy}}}\n");
             values(&profile(&text))["networkPolicy"]["publicPorts"].clone()
         };
         assert_eq!(public("{clients: [{podSelector: {}}]}"), json!([5672]));

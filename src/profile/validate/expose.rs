@@ -72,7 +72,8 @@ pub(super) fn warnings(exposure: &Exposure) -> impl Iterator<Item = Warning> {
 /// Warns if stream clients outside the cluster get addresses that only pods can reach.
 pub(super) fn stream_warning(profile: &Profile) -> Option<Warning> {
     let has_streams = profile.expose.as_ref()?.ports.iter().any(|port| port.name().starts_with("stream"));
-    let text = "stream clients are sent to addresses inside the cluster; set outside addresses in `values.stream.brokers`";
+    let text =
+        "stream clients are sent to addresses inside the cluster; set outside addresses in `values.stream.brokers`";
     (has_streams && profile.chart == ChartRef::Builtin && profile.stream_services() == 0)
         .then(|| Warning { path: "expose.ports".to_owned(), text: text.to_owned() })
 }

@@ -1,5 +1,6 @@
 //! The built-in chart, the families of external charts, and custom charts.
 
+mod builtin;
 pub mod custom;
 mod custom_layout;
 mod export;

@@ -1,0 +1,72 @@
+//! What mqctl does for the defaults and the optional objects of the built-in chart.
+
+use serde_json::json;
+
+use crate::harness::objects::claim;
+use crate::harness::world::{PROFILE, World};
+
+/// Returns `initialQueueType` in the values with which mqctl renders the chart.
+fn initial_queue_type(world: &World) -> Option<String> {
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    let render = run.calls.iter().find(|call| call.stdin.contains("existingSecret")).unwrap();
+    let values: serde_json::Value = serde_json::from_str(&render.stdin).unwrap();
+    values["initialQueueType"].as_str().map(str::to_owned)
+}
+
+#[test]
+fn volumes_decide_the_default_queue_type() {
+    let world = World::with_secrets();
+    assert_eq!(initial_queue_type(&world), None);
+    let mut volume = claim("data-prodmq-0");
+    world.object("persistentvolumeclaim.data-prodmq-0", &volume);
+    assert_eq!(initial_queue_type(&world).unwrap(), "classic");
+    volume["metadata"]["annotations"] = json!({"mqctl/initial-queue-type": "quorum"});
+    world.object("persistentvolumeclaim.data-prodmq-0", &volume);
+    assert_eq!(initial_queue_type(&world).unwrap(), "quorum");
+}
+
+#[test]
+fn definitions_without_queue_types_keep_classic_queues() {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}definitions: {}\n", world.path("queues.json").display()));
+    for (arguments, expected) in [(json!({}), Some("classic")), (json!({"x-queue-type": "classic"}), None)] {
+        let queue = json!({"name": "q", "vhost": "/", "durable": true, "auto_delete": false, "arguments": arguments});
+        std::fs::write(world.path("queues.json"), json!({"queues": [queue]}).to_string()).unwrap();
+        assert_eq!(initial_queue_type(&world).as_deref(), expected);
+    }
+}
+
+#[test]
+fn checks_permissions_only_for_enabled_objects() {
+    let world = World::with_secrets();
+    let checked = || {
+        let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+        ["networkpolicies", "podmonitors"].map(|kind| run.calls.iter().any(|call| call.stdin.contains(kind)))
+    };
+    assert_eq!(checked(), [true, false]);
+    let values = "values: {networkPolicy: {enabled: false}, podMonitor: {enabled: true}}\n";
+    world.profile("prodmq", &format!("{PROFILE}{values}"));
+    assert_eq!(checked(), [false, true]);
+}
+
+#[test]
+fn suggests_to_disable_a_forbidden_network_policy() {
+    let world = World::with_secrets();
+    let attributes = json!({"verb": "create", "resource": "networkpolicies"});
+    let review = json!({"spec": {"resourceAttributes": attributes}, "status": {"allowed": false}});
+    world.respond("kubectl * create *", 0, &review.to_string(), "");
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(77);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: values: {networkPolicy: {enabled: false}}"), "{run}");
+}
+
+#[test]
+fn warns_if_outside_clients_cannot_get_through() {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}plugins: [rabbitmq_stream]\nexpose: {{ports: [stream]}}\n"));
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
+    assert!(run.output().contains("`values.stream.brokers`"), "{run}");
+    world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{clients: [podSelector: {{}}]}}}}\n"));
+    let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.output().contains("`networkPolicy.clients` may block"), "{run}");
+}
