@@ -150,6 +150,7 @@ fn plan_change(
     };
     preconditions::check_local(&change)?;
     let import = to_import(context, &change)?;
+    let change = ReleaseChange { import: import.as_ref(), ..change };
     let definitions = DefinitionsFile::readable(profile);
     let preview = ChangePreview::fetch(context, &change, verb.is_none(), definitions.as_ref());
     if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
@@ -164,7 +165,7 @@ fn plan_change(
     if state.release.is_none() && state.stateful_set.is_none() {
         require_accepted(&context.tools, target, state.namespace, &preview.objects)?;
     }
-    let change = ReleaseChange { next: preview.next.as_ref(), import: import.as_ref(), ..change };
+    let change = ReleaseChange { next: preview.next.as_ref(), ..change };
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
     let forecast = lint::beside(forecast, state, release);
     let drift = find_drift(&change, definitions);

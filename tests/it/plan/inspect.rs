@@ -62,6 +62,7 @@ fn shows_a_complete_profile() {
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
     stdout | objects, as helm template renders them
+    stdout | NetworkPolicy           by helm         prodmq
     stdout | PodDisruptionBudget     by helm         prodmq
     stdout | ServiceAccount          by helm         prodmq
     stdout | ConfigMap               by helm         prodmq-config
@@ -131,6 +132,7 @@ fn shows_a_minimal_profile_without_helm_and_kubectl() {
     image     rabbitmq:4.3.6-management
 
     objects, from mqctl's own list of names: helm is not on PATH
+    NetworkPolicy           by helm         prodmq
     PodDisruptionBudget     by helm         prodmq
     ServiceAccount          by helm         prodmq
     ConfigMap               by helm         prodmq-config
@@ -166,7 +168,7 @@ fn prints_the_profile_as_json() {
     assert_eq!(field("replicas")["passedAs"], json!({"kind": "value", "path": "replicas"}));
     assert!(field("credentials.password")["value"].as_str().unwrap().starts_with("sha256:"), "{page:#}");
     assert_eq!(page["values"]["storage"]["size"], "8Gi");
-    assert_eq!(page["objects"][0], json!({"kind": "PodDisruptionBudget", "name": "prodmq", "madeBy": "helm"}));
+    assert_eq!(page["objects"][0], json!({"kind": "NetworkPolicy", "name": "prodmq", "madeBy": "helm"}));
 }
 
 #[test]

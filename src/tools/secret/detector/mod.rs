@@ -61,6 +61,7 @@ pub(crate) fn refers(key: &str) -> bool {
     let lower = key.to_lowercase();
     let words = words(key);
     lower.starts_with("existing")
+        || key == "tlsSecret"
         || PLAIN.contains(&lower.as_str())
         || words.iter().any(|word| word == "pull" || word == "inject")
         || (is_camel(key) && words.last().is_some_and(|word| is_listed(ABOUT, word) || names_a_key(&words)))
