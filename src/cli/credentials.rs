@@ -23,6 +23,7 @@ pub enum CredentialsCommand {
 /// Show fingerprints of the Erlang cookie and the password
 ///
 /// Shows the credentials of the profile and those of the Secret in the cluster. Equal fingerprints mean equal secrets.
+/// With `tls` in the profile, also shows the certificate and its authority.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  mqctl credentials show prodmq              compare the fingerprints\n  mqctl credentials show prodmq --reveal     print the secrets"
@@ -98,4 +99,7 @@ pub struct Rotate {
     /// Change the Erlang cookie instead; stops and starts all brokers
     #[arg(long)]
     pub cookie: bool,
+    /// Renew the generated TLS certificate instead; needs no restart
+    #[arg(long, conflicts_with = "cookie")]
+    pub certificate: bool,
 }

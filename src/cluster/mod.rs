@@ -22,6 +22,7 @@ pub use helm_records::UnusableRecord;
 pub use objects::VolumeClaim;
 pub use pod::{Pod, PodState};
 pub use scaled_to_zero::ScaledToZero;
+use tls_secret::TlsSecret;
 
 pub(crate) mod chart_match;
 pub(crate) mod events;
@@ -42,7 +43,7 @@ pub(crate) mod render;
 mod scaled_to_zero;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tls_secret;
+pub mod tls_secret;
 mod volume_claim;
 
 /// Whether an object exists. `Unknown` if the user lacks the permission to read it.
@@ -226,6 +227,8 @@ pub struct ClusterState {
     pub secret_annotations: SecretAnnotations,
     /// The secrets in mqctl's own Secret; `None` if it does not exist.
     pub secret: Option<SecretStore>,
+    /// The certificates in all other Secrets that were read.
+    pub tls_secrets: Vec<TlsSecret>,
     /// The Secrets with copies of Helm's release records, which mqctl made before it repaired them.
     pub copies: Vec<String>,
     /// A release record that Helm cannot use. Only `doctor` looks for it.
@@ -302,6 +305,7 @@ impl ClusterState {
                 self.secret = Some(read_secret(&secret));
             }
             "Secret" if name.starts_with(&record::copies_of(&names.lease)) => self.copies.push(name.to_owned()),
+            "Secret" => self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?)),
             "Lease" if is(&names.lease) => self.lease = Some(objects::read(object)?),
             "Namespace" => {
                 self.namespace = Existence::Present;

@@ -45,7 +45,7 @@ impl<'a> StateQuery<'a> {
     }
 
     fn objects(&self) -> Vec<String> {
-        let names = &self.release.names;
+        let Release { profile, names, .. } = self.release;
         let mut objects = vec![
             format!("statefulset/{}", names.stateful_set),
             format!("secret/{}", names.secret),
@@ -56,6 +56,10 @@ impl<'a> StateQuery<'a> {
         objects.extend(names.services.iter().map(|n| format!("service/{n}")));
         objects.extend(names.pods.iter().map(|n| format!("pod/{n}")));
         objects.extend(names.claims.iter().map(|n| format!("persistentvolumeclaim/{n}")));
+        objects.extend(profile.tls_secret().map(|n| format!("secret/{n}")));
+        if profile.certificate.is_generated {
+            objects.push(format!("secret/{}", profile.authority_secret()));
+        }
         objects.extend(self.storage_class.map(|n| format!("storageclass/{n}")));
         objects
     }
@@ -190,7 +194,7 @@ pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Optio
 }
 
 /// Fetches one object by its name, such as `secret/q`.
-pub(super) fn fetch_object<T: DeserializeOwned>(
+pub(crate) fn fetch_object<T: DeserializeOwned>(
     tools: &CommandRunner,
     target: &Target,
     name: String,

@@ -56,6 +56,10 @@ pub(crate) const RECREATE_PERMISSIONS: [Permission; 4] = [
 pub(crate) const RESTART_PERMISSIONS: [Permission; 4] =
     [("get", "", "pods"), ("delete", "", "pods"), ("patch", "", "services"), ("patch", "apps", "statefulsets/scale")];
 
+/// The permissions to renew a generated certificate.
+pub(crate) const CERTIFICATE_PERMISSIONS: [Permission; 3] =
+    [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
+
 /// The permissions that `stop` and `start` may need.
 pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("get", "", "pods"),

@@ -1,40 +1,137 @@
-//! The Secret with the brokers' certificate.
+//! The public content of a Secret with a certificate, and its problems. Pure.
 
-use anyhow::Result;
-
-use super::Existence;
-use super::observe::fetch_object;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::profile::Release;
+use super::ClusterState;
+use crate::profile::Profile;
+use crate::tools::certificate::Certificate;
 use crate::tools::kubectl::objects::SecretObject;
-use crate::tools::process::CommandRunner;
+use crate::tools::timestamp::Timestamp;
 
-/// Checks that the Secret in `tls.secret` contains a certificate and a key. Otherwise, an upgrade would replace a
-/// running broker with a pod that cannot start.
-///
-/// # Errors
-/// The Secret is missing, incomplete or cannot be read.
-pub(crate) fn require_certificate(tools: &CommandRunner, release: &Release, namespace: Existence) -> Result<()> {
-    let Some(name) = release.profile.tls_secret() else { return Ok(()) };
-    let target = &release.target;
-    let refusal = |problem: &str| {
-        let text = format!("`tls.secret`: Secret `{name}` in namespace `{}` {problem}", target.namespace);
-        Failure::before_changes(ExitCode::Mismatch, text)
-    };
-    let Some(secret) = fetch_object::<SecretObject>(tools, target, format!("secret/{name}"))? else {
-        let mut failure = refusal("does not exist");
-        if namespace == Existence::Missing {
-            failure = failure.hint(target.kubectl(&format!("create namespace {}", target.namespace)));
-        }
-        let create = target.kubectl(&format!("create secret tls {name} --cert tls.crt --key tls.key"));
-        return Err(failure.hint(create).into());
-    };
-    for key in ["tls.crt", "tls.key"] {
-        if secret.data.get(key).is_none_or(String::is_empty) {
-            let describe = target.kubectl(&format!("describe secret {name}   # it needs tls.crt and tls.key"));
-            return Err(refusal(&format!("has no `{key}`")).hint(describe).into());
+#[derive(Debug)]
+pub struct TlsSecret {
+    pub(crate) name: String,
+    /// The certificates in `tls.crt`, the brokers' own first. It is empty if they cannot be read.
+    pub(crate) chain: Vec<Certificate>,
+    /// The certificates in `ca.crt`.
+    pub(crate) authorities: Vec<Certificate>,
+    has_key: bool,
+}
+
+/// A reason why clients refuse a certificate, now or soon.
+pub(crate) struct CertificateProblem {
+    pub(crate) message: String,
+    pub(crate) evidence: String,
+    pub(crate) fix: String,
+    pub(crate) affects_all_clients: bool,
+}
+
+impl ClusterState {
+    pub(crate) fn tls_secret(&self, name: &str) -> Option<&TlsSecret> {
+        self.tls_secrets.iter().find(|secret| secret.name == name)
+    }
+}
+
+impl TlsSecret {
+    pub(crate) fn from_secret(secret: &SecretObject) -> Self {
+        let parse = |key| secret.decode(key).and_then(|pem| Certificate::parse_pem(pem.reveal())).unwrap_or_default();
+        Self {
+            name: secret.metadata.name.clone(),
+            chain: parse("tls.crt"),
+            authorities: parse("ca.crt"),
+            has_key: secret.data.get("tls.key").is_some_and(|key| !key.is_empty()),
         }
     }
-    Ok(())
+
+    /// Returns why brokers cannot start or cannot connect to each other with this Secret. The text follows its name.
+    pub(crate) fn defect(&self, profile: &Profile, now: Timestamp) -> Option<String> {
+        let Some(own) = self.chain.first() else { return Some("has no certificate in `tls.crt`".to_owned()) };
+        if !self.has_key {
+            return Some("has no `tls.key`".to_owned());
+        }
+        if !profile.has_tls_between_nodes() {
+            return None;
+        }
+        let missing = if !self.authorities.iter().any(Certificate::is_self_signed) {
+            "the root certificate in `ca.crt`"
+        } else if own.is_self_signed() || !self.chain.iter().any(|one| has_issuer(one, &self.authorities)) {
+            "a chain from the certificate to a separate authority in `ca.crt`"
+        } else if !own.names.contains(&profile.service_host()) {
+            &format!("the name {} in its certificate", profile.service_host())
+        } else if !own.allows_client_auth {
+            "the usage `client auth` in its certificate"
+        } else if own.not_after < now {
+            "a certificate that has not expired"
+        } else {
+            return None;
+        };
+        Some(format!("lacks {missing}, which `tls.betweenNodes` needs"))
+    }
+
+    pub(crate) fn problems(&self, profile: &Profile, now: Timestamp) -> Vec<CertificateProblem> {
+        [self.expiry(profile, now), self.wrong_name(profile), self.missing_chain()].into_iter().flatten().collect()
+    }
+
+    /// Returns how the user gets a new certificate.
+    pub(crate) fn renewal(&self, profile: &Profile) -> String {
+        if profile.certificate.is_generated {
+            format!("mqctl credentials rotate {} --certificate", profile.name)
+        } else {
+            format!("put a new certificate into Secret {}; the brokers need no restart", self.name)
+        }
+    }
+
+    /// Checks the brokers' certificate and its issuers. `ca.crt` may also contain old and unrelated certificates.
+    fn expiry(&self, profile: &Profile, now: Timestamp) -> Option<CertificateProblem> {
+        let last = self.chain.last()?;
+        let root = self.authorities.iter().filter(|one| last.is_issued_by(one)).max_by_key(|one| one.not_after);
+        let due = self.chain.iter().chain(root).filter(|one| one.needs_renewal(now)).min_by_key(|one| one.not_after)?;
+        let is_own = due.fingerprint == self.chain[0].fingerprint;
+        let subject = if is_own { "the certificate" } else { "an issuer of the certificate" };
+        let verb = if due.not_after < now { "has expired" } else { "expires soon" };
+        Some(CertificateProblem {
+            message: format!("{subject} in Secret `{}` {verb}", self.name),
+            evidence: format!("valid until {}", due.not_after),
+            fix: if is_own { self.renewal(profile) } else { "replace the issuer, then the certificate".to_owned() },
+            affects_all_clients: due.not_after < now,
+        })
+    }
+
+    /// Checks the names in `tls.names`, or else that of the Service. A public authority cannot sign the latter.
+    fn wrong_name(&self, profile: &Profile) -> Option<CertificateProblem> {
+        let own = self.chain.first()?;
+        let service = profile.service_host();
+        let is_for_service = own.is_for(&service) || own.is_for(&format!("{service}.{}", profile.cluster_domain()));
+        let missing = match &profile.certificate.names[..] {
+            [] if !is_for_service => &service,
+            names => names.iter().find(|name| !own.is_for(name))?,
+        };
+        let names = if own.names.is_empty() { "none".to_owned() } else { own.names.join(", ") };
+        Some(CertificateProblem {
+            message: format!("the certificate in Secret `{}` does not match the name {missing}", self.name),
+            evidence: format!("subject alternative names: {names}"),
+            fix: if profile.certificate.is_generated {
+                self.renewal(profile)
+            } else {
+                "add the name to the certificate, or list the names that clients use in `tls.names`".to_owned()
+            },
+            affects_all_clients: false,
+        })
+    }
+
+    fn missing_chain(&self) -> Option<CertificateProblem> {
+        let own = self.chain.first()?;
+        if has_issuer(own, &self.chain) || has_issuer(own, &self.authorities) {
+            return None;
+        }
+        Some(CertificateProblem {
+            message: format!("the certificate in Secret `{}` has no chain", self.name),
+            evidence: "neither tls.crt nor ca.crt contains its issuer".to_owned(),
+            fix: "append the intermediate certificates to tls.crt; if the root is the issuer, add it as ca.crt"
+                .to_owned(),
+            affects_all_clients: false,
+        })
+    }
+}
+
+fn has_issuer(certificate: &Certificate, candidates: &[Certificate]) -> bool {
+    candidates.iter().any(|candidate| certificate.is_issued_by(candidate))
 }

@@ -43,7 +43,9 @@ pub(crate) fn run(args: &Expose, context: &Context) -> Result<ExitCode> {
 
 /// Combines the flags with the profile. A flag overrides the same key of the profile.
 fn desired_exposure(args: &Expose, profile: &Profile) -> Result<Exposure> {
-    let mut exposure = profile.expose.clone().unwrap_or_default();
+    let has_only_tls = profile.has_only_tls_listeners();
+    let default = if has_only_tls { Exposure::with_tls() } else { Exposure::default() };
+    let mut exposure = profile.expose.clone().unwrap_or(default);
     exposure.kind = args.kind.unwrap_or(exposure.kind);
     exposure.ip = args.ip.or(exposure.ip);
     if !args.ports.is_empty() {
@@ -53,6 +55,9 @@ fn desired_exposure(args: &Expose, profile: &Profile) -> Result<Exposure> {
         exposure.source_ranges.clone_from(&args.source_ranges);
     }
     exposure.annotations.extend(args.annotations.iter().cloned());
+    if let Some(text) = exposure.plain_port_problem().filter(|_| has_only_tls && !args.remove) {
+        return Err(Failure::before_changes(ExitCode::Usage, text).into());
+    }
     let Some(key) = exposure.load_balancer_only_field() else { return Ok(exposure) };
     let text = format!("`{key}` needs the type LoadBalancer, not NodePort");
     let hint = format!("remove `{key}` from the flags and from `expose` in the profile");

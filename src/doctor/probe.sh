@@ -93,6 +93,8 @@ evaluate() {
 evaluate_without_cli() {
   case ${node#*@} in *.*) names=-name ;; *) names=-sname ;; esac
   [ -n "$node" ] && [ -r "${HOME:-}/.erlang.cookie" ] || return 1
+  # A broker with encrypted distribution would log the failed attempt.
+  case ${RABBITMQ_CTL_ERL_ARGS:-} in *ssl_dist_opt*) return 1 ;; esac
   printf '%s' "$code" | ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 10 erl -noshell -boot start_clean +S 1:1 +sbwt none \
     -hidden -connect_all false -dist_listen false -start_epmd false "$names" "mqctl-$$@${node#*@}" -eval '
 Read = fun(Self, Lines) -> case io:get_line("") of eof -> lists:append(lists:reverse(Lines)); Line -> Self(Self, [Line | Lines]) end end,

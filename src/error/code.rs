@@ -80,6 +80,7 @@ error_codes! {
     Terminating = "TERMINATING",
     ConfNotRolled = "CONF-NOT-ROLLED",
     DistOpen = "DIST-OPEN",
+    Certificate = "CERTIFICATE",
     Generated = "GENERATED",
     NotInstalled = "NOT-INSTALLED",
     ScaledToZero = "SCALED-TO-ZERO",

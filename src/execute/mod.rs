@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod carry_out;
+mod certificate;
 pub(crate) mod consent;
 pub(crate) mod create_secret;
 pub(crate) mod execution;

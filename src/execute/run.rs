@@ -5,7 +5,9 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 
-use super::{backup, create_secret, external_address, health, queue_check, read_back, read_volumes, transfer, wait};
+use super::{
+    backup, certificate, create_secret, external_address, health, queue_check, read_back, read_volumes, transfer, wait,
+};
 use crate::chart;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -110,6 +112,9 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
         Action::CheckTransfer(check) => transfer::check(run, check)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
+        Action::CreateAuthority(secret) => certificate::create_authority(run, secret)?,
+        Action::IssueCertificate(request) => certificate::issue(run, request)?,
+        Action::VerifyTls(check) => certificate::verify(run, check)?,
         Action::WaitForAddress(check) => {
             run.report.exposed = Some(external_address::find_reachable_address(run, check)?);
         }

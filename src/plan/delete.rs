@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Condition, Plan, Step, expose};
 use crate::cluster::ClusterState;
-use crate::profile::Release;
+use crate::profile::{Release, tls};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::target::Target;
@@ -24,6 +24,7 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
         steps.extend(expose::delete_service(release, state));
         steps.extend(delete_volumes(release, state));
         steps.extend(delete_secret(release, state));
+        steps.extend(delete_certificate(release, state));
         steps.extend(delete_record_copies(target, state));
     }
     // A Service of another owner is not deleted.
@@ -125,6 +126,13 @@ fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
     let title = format!("Secret {}", release.names.secret);
     let objects = [format!("secret/{}", release.names.secret)];
     Some(destroy(&release.target, &title, "the secrets file beside the profile is kept", &objects))
+}
+
+/// Keeps the certificate authority: clients trust it, and unlike the Erlang cookie it has no copy in the secrets file.
+fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
+    let name = &state.tls_secret(&tls::generated_secret(&release.target.release))?.name;
+    let detail = format!("the certificate authority in Secret {} is kept", release.profile.authority_secret());
+    Some(destroy(&release.target, &format!("Secret {name}"), &detail, &[format!("secret/{name}")]))
 }
 
 /// Returns the step that deletes the copies of Helm release records, which a repair has kept.

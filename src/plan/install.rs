@@ -6,9 +6,9 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
-    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, drift, expected_health, expose, notes, object_changes,
-    pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials, upgrade,
-    upgrade_path,
+    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, distribution, drift, expected_health, expose, notes,
+    object_changes, pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials,
+    upgrade, upgrade_path,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -30,7 +30,9 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     let service = exposing.as_ref().map(expose::apply).transpose()?.flatten();
     let mut steps = change_release(change);
     let notes = PlanNotes::new(change, !steps.is_empty());
-    steps.extend(withdraw_announcement(&change.release.target, change.state));
+    if !distribution::needs_shutdown(change) {
+        steps.extend(withdraw_announcement(&change.release.target, change.state));
+    }
     let must_boot = !steps.is_empty()
         || !change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
         || !expected_health::is_proven(change)
@@ -76,6 +78,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let release = &target.release;
     let revision = change.state.release.as_ref().map_or("0", |r| r.revision.as_str());
     let mut warnings: Vec<String> = notes::warnings(change).collect();
+    warnings.extend(distribution::warnings(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
     // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other commands wait for it.
@@ -196,7 +199,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     if change.release.profile.uses_embedded_chart() {
         step = step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)));
     }
-    if change.scaled() {
+    if change.scaled() && !distribution::needs_shutdown(change) {
         // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set, unless both numbers
         // are equal.
         step = step.run(kubectl::scale(&change.release.target, change.release.profile.replicas));
@@ -228,7 +231,7 @@ fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
 fn replace_stuck(change: &ReleaseChange<'_>) -> Option<Step> {
     let stuck = |pod: &&Pod| pod.state.needs_recreation();
     let pods: Vec<String> = change.state.pods.iter().filter(stuck).map(|pod| pod.name.clone()).collect();
-    if pods.is_empty() {
+    if pods.is_empty() || distribution::needs_shutdown(change) {
         return None;
     }
     let step = Step::changes("recreate stuck pods", pods.join(", "));

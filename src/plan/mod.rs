@@ -19,9 +19,11 @@ pub use notes::PlanNotes;
 
 pub mod adopt_credentials;
 pub(crate) mod adopt_objects;
+pub mod certificate;
 mod claim;
 mod credentials_secret;
 pub mod delete;
+mod distribution;
 pub mod drift;
 pub(crate) mod expected_health;
 pub mod expose;

@@ -5,8 +5,8 @@ use anyhow::Result;
 use super::ExpectedHealth;
 use super::drift::{self, Difference, DriftInput, Remedy};
 use super::lint::LintWarning;
-use super::recreate_statefulset;
 use super::version_check::version;
+use super::{distribution, recreate_statefulset};
 use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -69,7 +69,8 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
         forecast(change),
         recreate_statefulset::refused(change),
         back_to_ordered(change).filter(|_| !recreate_statefulset::recreates(change)),
-        incomplete_cluster(change),
+        distribution::refused(change),
+        incomplete_cluster(change).filter(|_| !distribution::tolerates_missing_brokers(change)),
     ])
 }
 

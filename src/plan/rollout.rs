@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::distribution;
 use super::replaced_secrets::next_stateful_set;
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod};
@@ -18,6 +19,9 @@ const STOP: u32 = 10;
 /// or new.
 pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
     let names = &change.release.names;
+    if distribution::needs_shutdown(change) {
+        return describe_boot(&[], names, change.timeout);
+    }
     let restarting = restarting(change);
     let mut booting = unready(change.state, names);
     booting.retain(|pod| !restarting.contains(pod));

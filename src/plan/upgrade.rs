@@ -3,20 +3,23 @@
 
 use std::path::PathBuf;
 
-use super::{Action, Step, object_changes, upgrade_path};
+use super::{Action, Step, distribution, object_changes, upgrade_path};
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::target::Target;
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
-    back_up(change).into_iter().chain(upgrade_path::prepare_first_step(change)).chain(reset_fields(change)).collect()
+    let mut steps: Vec<Step> = back_up(change).into_iter().chain(upgrade_path::prepare_first_step(change)).collect();
+    steps.extend(distribution::shut_down(change));
+    steps.extend(reset_fields(change));
+    steps
 }
 
 /// Returns the step that saves the definitions (users, queues, policies) as JSON on this computer. They are enough to
 /// rebuild the cluster, but without its messages.
 fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
-    if change.verb == Operation::Install || !change.restarts() {
+    if change.verb == Operation::Install || !change.restarts() || distribution::tolerates_missing_brokers(change) {
         return None;
     }
     Some(backup_step(&change.release.target, change.state.ready().next()?, change.next?.backup.clone()))

@@ -52,7 +52,7 @@ impl ExposedPort {
     pub const MANAGEMENT: Self = Self { name: "management", number: 15672, scheme: "http" };
 
     /// The numbers are the defaults of RabbitMQ. The names are those in the Services of the RabbitMQ Cluster Operator.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::AMQP,
         Self::AMQPS,
         Self::MANAGEMENT,
@@ -66,6 +66,8 @@ impl ExposedPort {
         Self { name: "stomps", number: 61614, scheme: "stomps" },
         Self { name: "web-mqtt", number: 15675, scheme: "ws" },
         Self { name: "web-stomp", number: 15674, scheme: "ws" },
+        Self { name: "web-mqtt-tls", number: 15676, scheme: "wss" },
+        Self { name: "web-stomp-tls", number: 15673, scheme: "wss" },
     ];
 
     pub fn name(self) -> &'static str {
@@ -179,6 +181,18 @@ impl Default for Exposure {
 }
 
 impl Exposure {
+    /// Returns the default for brokers without plain listeners.
+    pub(crate) fn with_tls() -> Self {
+        Self { ports: vec![ExposedPort::AMQPS], ..Self::default() }
+    }
+
+    /// Returns why a port leads nowhere with `tls.plainListeners: false`.
+    pub(crate) fn plain_port_problem(&self) -> Option<String> {
+        let name = self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?.name;
+        let with_tls = ExposedPort::ALL.into_iter().find(|port| port.is_encrypted() && port.name.starts_with(name))?;
+        Some(format!("`tls.plainListeners` is false: use the port `{}` instead of `{name}`", with_tls.name))
+    }
+
     /// Returns a field that only a load balancer supports, if the Service has another type.
     pub fn load_balancer_only_field(&self) -> Option<&'static str> {
         match self.kind {

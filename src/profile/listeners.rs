@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 use serde_json::{Map, Value};
 
-use super::exposure::ExposedPort;
+use super::exposure::{ExposedPort, Exposure};
 use super::ports::{self, PortSetting};
 use super::{Profile, Warning};
 use crate::chart::{self, ChartFamily, ChartRef};
@@ -25,7 +25,7 @@ struct Listener {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listeners {
     opened: Vec<Listener>,
-    /// Whether the values contain `listeners.tcp = none`.
+    /// Whether the values contain `listeners.tcp = none` or `tls.plainListeners: false`.
     plain_is_off: bool,
     /// Whether a value of the chart itself turns TLS on. The chart then sets up the certificate and the port of its
     /// Service.
@@ -52,7 +52,11 @@ const SERVICE: [&[&str]; 2] = [&["service", "ports", "amqp"], &["service", "port
 impl Listeners {
     pub(crate) fn from_profile(profile: &Profile) -> Self {
         let found = Self::from_values(&profile.values);
-        Self { by_chart: found.by_chart || profile.tls_secret().is_some(), ..found }
+        Self {
+            by_chart: found.by_chart || profile.tls_secret().is_some(),
+            plain_is_off: found.plain_is_off || profile.has_only_tls_listeners(),
+            ..found
+        }
     }
 
     pub(super) fn from_values(values: &Map<String, Value>) -> Self {
@@ -139,7 +143,11 @@ pub(crate) fn warnings(profile: &Profile) -> Vec<Warning> {
         };
         warn(field, format!("`{}` needs a certificate: {why}", listener.setting));
     }
-    if found.amqp().0 == ExposedPort::AMQPS {
+    if profile.has_only_tls_listeners() {
+        if let Some(text) = profile.expose.as_ref().and_then(Exposure::plain_port_problem) {
+            warn("expose.ports", text);
+        }
+    } else if found.amqp().0 == ExposedPort::AMQPS {
         if profile.expose.as_ref().is_some_and(|exposure| exposure.ports.contains(&ExposedPort::AMQP)) {
             let text = "AMQP without TLS is off (`listeners.tcp = none`): use `amqps` instead of `amqp`";
             warn("expose.ports", text.to_owned());

@@ -22,6 +22,7 @@ pub mod shortcuts;
 pub mod spec;
 #[cfg(test)]
 mod tests;
+pub mod tls;
 mod unnamed;
 mod validate;
 

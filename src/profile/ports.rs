@@ -134,8 +134,7 @@ impl PortSetting {
         let is_another = || self.setting.starts_with("listeners.tcp.") && self.setting != "listeners.tcp.default";
         match (self.port, family) {
             (AMQP, None) if self.is_off() => Some(
-                "the built-in chart needs plain AMQP: its Services and its readiness probe use port 5672; delete this, \
-                 or choose another chart for TLS alone",
+                "the chart's Services and readiness probe use port 5672; write `plainListeners: false` under `tls` instead",
             ),
             (AMQP, Some(_)) if self.is_off() => {
                 let has_tls = Listeners::from_values(values).amqp().0 == ExposedPort::AMQPS;

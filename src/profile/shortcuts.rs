@@ -5,9 +5,9 @@ use serde_json::Value;
 
 use super::helm::chart_change::BUILTIN_PLUGINS;
 use super::{Profile, Warning};
-use crate::chart::families::table::{BUILTIN_SHORTCUTS, Path};
+use crate::chart::ChartRef;
+use crate::chart::families::table::Path;
 use crate::chart::settings::ProfileKeys;
-use crate::chart::{self, ChartRef};
 
 /// A shortcut that a profile uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,12 +62,6 @@ impl Profile {
             has_resources: self.has_shortcut("resources"),
             has_configuration: self.has_shortcut("configuration"),
         }
-    }
-
-    /// Returns the Secret with the brokers' certificate, if the built-in chart serves TLS.
-    pub(crate) fn tls_secret(&self) -> Option<&str> {
-        let name = chart::find_in(&self.values, BUILTIN_SHORTCUTS.tls_secret.ok()?)?.as_str()?;
-        (self.chart == ChartRef::Builtin && !name.is_empty()).then_some(name)
     }
 
     /// Returns all plugins that the built-in chart enables for this profile.

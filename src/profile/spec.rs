@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use super::tls::CertificateOptions;
 use crate::chart::{ChartRef, ExportedChart};
 use crate::profile::exposure::Exposure;
 use crate::profile::shortcuts::Shortcut;
@@ -37,6 +38,7 @@ pub struct Profile {
     pub replicas: u32,
     pub storage: Storage,
     pub credentials: Credentials,
+    pub certificate: CertificateOptions,
     /// The Service for clients outside the cluster. Default: none.
     pub expose: Option<Exposure>,
     /// The definitions file that mqctl imports after the first installation. Its path is joined to the profile's

@@ -2,6 +2,7 @@
 //! depend on profiles, charts or plans.
 
 pub(crate) mod atomic_file;
+pub(crate) mod certificate;
 pub(crate) mod digest;
 pub(crate) mod erlang;
 pub(crate) mod git;

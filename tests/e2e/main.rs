@@ -74,6 +74,7 @@ mod strict;
 mod strict_rules;
 mod taken_over;
 mod terminal;
+mod tls;
 mod tour;
 mod unpermitted;
 mod unready;
@@ -92,6 +93,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(journey::tests());
     tests.extend(first_use::tests());
     tests.extend(init::tests());
+    tests.extend(tls::tests());
     tests.extend(killed::tests());
     tests.extend(interrupted::tests());
     tests.extend(lock::tests());

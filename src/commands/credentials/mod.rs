@@ -1,6 +1,7 @@
 //! The commands below `mqctl credentials`.
 
 pub(crate) mod adopt;
+mod certificate;
 pub(crate) mod rotate;
 pub(crate) mod show;
 pub(crate) mod verify;

@@ -1,8 +1,9 @@
-//! `mqctl credentials rotate NAME [--cookie]`
+//! `mqctl credentials rotate NAME [--cookie | --certificate]`
 
 use anyhow::Result;
 
 use super::adopt::read_to_rotate;
+use super::certificate;
 use crate::cli::credentials::Rotate;
 use crate::cluster::ClusterState;
 use crate::cluster::observe::require_permissions_for;
@@ -22,6 +23,9 @@ use crate::tools::{rabbitmq, secrets_file};
 
 pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
+    if args.certificate {
+        return certificate::renew(context, &release);
+    }
     let Release { profile, target, .. } = &release;
     let what = if args.cookie { SecretKind::ErlangCookie } else { SecretKind::Password };
     if args.cookie {

@@ -5,6 +5,7 @@ use std::io::IsTerminal as _;
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use super::certificate::Certificates;
 use crate::cli::credentials::Show;
 use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
@@ -27,12 +28,20 @@ pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
     }
     context.require_tools()?;
     let found = credentials::local(context, profile)?;
-    let cluster = fetch_state(&context.tools, &StateQuery::new(&release, &[])).map(|state| state.secret);
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]));
+    let certificates = state.as_ref().ok().and_then(|state| Certificates::from_state(&release, state));
+    let cluster = state.map(|state| state.secret);
     let print = if args.reveal { output::print_verbatim } else { output::try_print_result };
     print(&if context.json() {
-        output::to_json_text(&to_json(&found, &cluster, target, args.reveal))
+        let mut page = to_json(&found, &cluster, target, args.reveal);
+        if let Some(certificates) = certificates {
+            page["tls"] = certificates.to_json();
+        }
+        output::to_json_text(&page)
     } else {
-        to_text(&found, &cluster, profile, args.reveal)
+        let mut tables = vec![to_text(&found, &cluster, profile, args.reveal)];
+        tables.extend(certificates.as_ref().map(Certificates::to_text));
+        tables.join("\n\n")
     });
     match cluster {
         Err(error) => {

@@ -16,7 +16,7 @@ use crate::cluster::observe::{
 };
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
 use crate::cluster::preview::require_accepted;
-use crate::cluster::{ClusterState, chart_match, tls_secret};
+use crate::cluster::{ClusterState, chart_match};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
@@ -24,13 +24,14 @@ use crate::execute::lease;
 use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
-use crate::plan::{Plan, lint, pending_release, preconditions, upgrade_path};
+use crate::plan::{Plan, certificate, lint, pending_release, preconditions, upgrade_path};
 use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::helm::HelmRelease;
 use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
+use crate::tools::timestamp::Timestamp;
 use crate::tools::{git, kubectl, rabbitmq};
 use change_preview::ChangePreview;
 
@@ -170,6 +171,7 @@ fn plan_change(
     let forecast = lint::beside(forecast, state, release);
     let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
+    certificate::add_to(&mut plan, release, state, Timestamp(context.now().as_second()))?;
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }
@@ -203,7 +205,7 @@ fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: 
     };
     fetch_recovery_note(&context.tools, &query, &mut state)?;
     require_can_change(&state, &release.target)?;
-    tls_secret::require_certificate(&context.tools, release, state.namespace)?;
+    certificate::require_usable(release, &state, Timestamp(context.now().as_second()))?;
     Ok(state)
 }
 

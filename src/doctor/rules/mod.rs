@@ -9,6 +9,7 @@ use crate::error::code::ErrorCode;
 mod access;
 mod boot;
 mod broker;
+mod certificate;
 mod cluster;
 mod cookie;
 mod deletion;
@@ -57,6 +58,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Scheduling, Broker(replaced::volume)),
     (Layer::Image, Several(image::pull_failed)),
     (Layer::Image, Release(image::withdrawn)),
+    (Layer::Start, Release(certificate::unusable)),
     (Layer::Start, Release(cookie::mismatch)),
     (Layer::Start, Broker(cookie::unusable_file)),
     (Layer::Start, Release(cookie::file_changed)),
@@ -81,6 +83,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Release(access::password)),
     (Layer::Access, Release(rejected::denied_to_clients)),
+    (Layer::Access, Several(certificate::refused_by_clients)),
     (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),

@@ -14,7 +14,8 @@ impl Section<'_> {
     pub(super) fn expose(&self, errors: &mut Diagnostics) -> Option<Exposure> {
         let section = self.section("expose", &EXPOSE, errors);
         section.map?;
-        let default = Exposure::default();
+        let has_only_tls = self.get("tls").is_some_and(|tls| tls["plainListeners"] == false);
+        let default = if has_only_tls { Exposure::with_tls() } else { Exposure::default() };
         let kind = section.parsed("type", Text::Form("LoadBalancer or NodePort"), str::parse, errors);
         let mut source_ranges = Vec::new();
         for (index, text) in section.words("sourceRanges", errors).unwrap_or_default().into_iter().enumerate() {

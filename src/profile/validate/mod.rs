@@ -11,6 +11,7 @@ pub(crate) mod raw;
 pub(crate) mod secrets;
 pub(crate) mod settings;
 mod shortcuts;
+mod tls;
 pub(crate) mod values;
 
 use std::path::Path;
@@ -49,10 +50,11 @@ pub(super) fn check(
     image_layout::check_image(&image, &chart, errors);
     shortcuts::check_version(file, &chart, errors);
     let mut values = values::without_reserved_keys(file, &chart, errors);
-    let shortcuts = shortcuts::apply(file, &chart, &mut values, errors);
+    let release_name = release.as_ref().map_or("", ReleaseName::as_str);
+    let shortcuts = shortcuts::apply(file, release_name, &chart, &mut values, errors);
     let settings = ProfileSettings {
         username,
-        release: release.as_ref().map_or("", ReleaseName::as_str),
+        release: release_name,
         replicas: replicas.unwrap_or(0),
         chart: &chart,
         shortcuts: &shortcuts,
@@ -77,6 +79,7 @@ pub(super) fn check(
             erlang_cookie: file.erlang_cookie.clone(),
         },
         warnings: Vec::new(),
+        certificate: file.tls.certificate.clone(),
         expose: file.expose.clone(),
         definitions: file.definitions.clone(),
         chart,

@@ -9,6 +9,7 @@ use super::accepted;
 use super::chart::known_dialects;
 use super::custom_chart::CustomKeys;
 use super::shortcuts::line_for_guess;
+use super::tls::RawTls;
 use crate::chart::builtin_contents;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
@@ -34,7 +35,7 @@ pub(crate) struct RawProfile<'a> {
     pub(super) resources: Option<&'a Map<String, Value>>,
     pub(super) plugins: Vec<&'a str>,
     pub(super) configuration: Option<&'a str>,
-    pub(super) tls_secret: Option<&'a str>,
+    pub(super) tls: RawTls<'a>,
     pub(super) replicas: Option<i64>,
     pub(super) class: Option<&'a str>,
     pub(super) size: Option<&'a str>,
@@ -71,7 +72,7 @@ pub(crate) const KEYS: [&str; 19] = [
 pub(crate) const CHART: [&str; 4] = ["ref", "version", "dialect", "custom"];
 pub(crate) const IMAGE: [&str; 2] = ["repository", "tag"];
 pub(crate) const RESOURCES: [&str; 2] = ["requests", "limits"];
-pub(crate) const TLS: [&str; 1] = ["secret"];
+pub(crate) const TLS: [&str; 5] = ["secret", "generate", "names", "plainListeners", "betweenNodes"];
 pub(crate) const STORAGE: [&str; 2] = ["class", "size"];
 pub(crate) const CREDENTIALS: [&str; 3] = ["username", "password", "erlangCookie"];
 pub(crate) const EXPOSE: [&str; 5] = ["type", "ip", "ports", "sourceRanges", "annotations"];
@@ -129,7 +130,7 @@ impl<'a> RawProfile<'a> {
                 Text::Form("lines of rabbitmq.conf below `configuration: |`"),
                 errors,
             ),
-            tls_secret: top.tls_secret(errors),
+            tls: top.tls(errors),
             replicas: top.integer("replicas", errors),
             class: storage.text("class", Text::Free, errors),
             size: storage.text("size", SIZE, errors),

@@ -3,31 +3,17 @@
 
 use serde_json::{Map, Value, json};
 
-use super::raw::{RawProfile, Section, TLS, Text};
+use super::raw::{RawProfile, Section, Text};
 use crate::chart::families::table::{Path, PluginFormat};
 use crate::chart::{self, ChartRef};
 use crate::profile::errors::Diagnostics;
 use crate::profile::helm::chart_change::{BUILTIN_PLUGINS, NEEDED};
 use crate::profile::shortcuts::{Shortcut, is_version};
-use crate::tools::units::{self, ParseError};
+use crate::profile::tls::generated_secret;
+use crate::tools::units::ParseError;
 use crate::tools::yaml::sanitize;
 
 impl<'a> Section<'a> {
-    /// Returns the name in `tls.secret`. No message repeats it, because a user may have pasted a private key.
-    pub(super) fn tls_secret(&self, errors: &mut Diagnostics) -> Option<&'a str> {
-        const EXPECTED: &str = "expected `tls: {secret: NAME}`, with the name of a Secret of type kubernetes.io/tls";
-        if !self.get("tls").filter(|tls| !tls.is_null())?.is_object() {
-            errors.at_value(&["tls"], EXPECTED);
-            return None;
-        }
-        let secret = self.section("tls", &TLS, errors).get("secret");
-        let name = secret.and_then(Value::as_str).filter(|name| units::is_dns_name(name));
-        if name.is_none() {
-            errors.at_value(&["tls", "secret"], EXPECTED);
-        }
-        name
-    }
-
     /// Returns the tag of the official image for `version`.
     pub(super) fn version_tag(&self, errors: &mut Diagnostics) -> Option<String> {
         const EXPECTED: &str = "a RabbitMQ version with three numbers, such as 4.3.6";
@@ -96,12 +82,13 @@ fn refuse_both(field: &[&str], other: &[&str], errors: &mut Diagnostics) {
 /// Adds the shortcuts of the profile to the values, and returns those that it has added.
 pub(super) fn apply(
     file: &RawProfile,
+    release: &str,
     chart: &ChartRef,
     values: &mut Map<String, Value>,
     errors: &mut Diagnostics,
 ) -> Vec<Shortcut> {
     let mut applied = Vec::new();
-    for RequestedValue { field, path, content } in requested_values(file, chart) {
+    for RequestedValue { field, path, content } in requested_values(file, release, chart) {
         let Some(content) = content else { continue };
         match path {
             Err(instead) => {
@@ -128,8 +115,15 @@ struct RequestedValue {
     content: Option<Value>,
 }
 
-fn requested_values(file: &RawProfile, chart: &ChartRef) -> [RequestedValue; 4] {
+fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> [RequestedValue; 6] {
     let table = chart.shortcuts();
+    let generated = file.tls.certificate.is_generated.then(|| generated_secret(release));
+    // For another chart, the error about the Secret covers the whole section.
+    let tls_flag = |path: Path, flag: Option<bool>| RequestedValue {
+        field: path,
+        path: Ok(path),
+        content: flag.filter(|_| *chart == ChartRef::Builtin).map(Value::from),
+    };
     let plugins = match table.map(|table| table.plugin_format) {
         Some(PluginFormat::Text { default }) => {
             let added = file.plugins.iter().copied().filter(|plugin| *plugin != default);
@@ -154,10 +148,12 @@ fn requested_values(file: &RawProfile, chart: &ChartRef) -> [RequestedValue; 4] 
             content: file.configuration.map(Value::from),
         },
         RequestedValue {
-            field: &["tls", "secret"],
+            field: if generated.is_some() { &["tls", "generate"] } else { &["tls", "secret"] },
             path: table.map_or(Err("the chart's values for TLS"), |table| table.tls_secret),
-            content: file.tls_secret.map(Value::from),
+            content: file.tls.secret.or(generated.as_deref()).map(Value::from),
         },
+        tls_flag(&["tls", "plainListeners"], file.tls.plain_listeners),
+        tls_flag(&["tls", "betweenNodes"], file.tls.between_nodes),
     ]
 }
 

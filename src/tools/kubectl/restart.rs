@@ -1,5 +1,4 @@
-//! Kubectl commands of a password rotation if the pods' probes log in. They restart pods, and update the files that
-//! pods mount from Secrets.
+//! Kubectl commands that restart pods, and update the files that pods mount from Secrets.
 
 use std::time::Duration;
 
@@ -34,4 +33,9 @@ pub fn refresh_secret_mounts(target: &Target) -> CommandSpec {
 /// Removes the annotation again. This change makes the kubelets update the files once more.
 pub fn untouch_pods(target: &Target) -> CommandSpec {
     call(target, &["annotate", "pods", "--selector", &target.pod_selector(), "mqctl/touched-"])
+}
+
+/// Checks whether the API server would delete the StatefulSet. It changes nothing.
+pub fn dry_run_delete_stateful_set(target: &Target) -> CommandSpec {
+    call(target, &["delete", "--dry-run=server", "statefulset", &target.stateful_set])
 }

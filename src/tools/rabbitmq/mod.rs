@@ -23,6 +23,7 @@ pub(crate) mod login;
 pub(crate) mod open_users;
 pub mod queues;
 pub mod shovels;
+pub(crate) mod tls_login;
 pub mod versions;
 pub(crate) mod well_known_passwords;
 

@@ -206,6 +206,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         }
         ErrorCode::ScaledToZero => drop(installed.run(&["stop", "prodmq", "--yes"]).assert_exit(0)),
         ErrorCode::Migration => return Some(migrate::with_a_client().run(&migrate::MOVE)),
+        ErrorCode::Certificate => changed("tls: {secret: missing}"),
         ErrorCode::Username => changed("credentials: {username: other}"),
         ErrorCode::Context => changed("context: prod-eu1"),
         ErrorCode::StorageClass => {

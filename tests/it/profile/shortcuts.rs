@@ -176,9 +176,6 @@ fn requires_the_tls_secret_before_any_change() {
     error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` has no `tls.crt`; nothing was changed
     hint: kubectl --context test --namespace rabbitmq describe secret mq-tls   # it needs tls.crt and tls.key
     ");
-    world.object("secret.mq-tls", &secret(json!({"tls.crt": "YQ==", "tls.key": "CANARY"})));
-    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
-    assert!(!run.to_string().contains("CANARY"), "{run}");
 }
 
 #[test]

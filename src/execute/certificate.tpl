@@ -1,0 +1,15 @@
+{{- /* A Secret with a new certificate authority. With `authority`, a Secret with a certificate that it has signed. */}}
+{{- $new := "" }}
+{{- with .Values.authority }}
+{{- $new = genSignedCert $.Release.Name $.Values.addresses $.Values.hosts 730 (buildCustomCert .certificate .key) }}
+{{- else }}
+{{- $new = genCA (printf "%s mqctl CA" .Release.Name) 7300 }}
+{{- end }}
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata: {{ toJson .Values.metadata }}
+data:
+  tls.crt: {{ b64enc $new.Cert }}
+  tls.key: {{ b64enc $new.Key }}
+  ca.crt: {{ (.Values.authority).certificate | default (b64enc $new.Cert) }}

@@ -1,0 +1,70 @@
+//! What a profile says about TLS with the built-in chart. Pure.
+
+use serde_json::Value;
+
+use super::Profile;
+use crate::chart::{self, ChartRef};
+
+/// The keys of `tls` that are not values of the chart.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateOptions {
+    pub(crate) is_generated: bool,
+    /// Host names and addresses that clients connect to.
+    pub(crate) names: Vec<String>,
+}
+
+/// Returns the name of the Secret with the certificate that mqctl generates.
+pub(crate) fn generated_secret(release: &str) -> String {
+    format!("{release}-mqctl-tls")
+}
+
+impl Profile {
+    fn builtin_value(&self, path: &[&str]) -> Option<&Value> {
+        chart::find_in(&self.values, path).filter(|_| self.chart == ChartRef::Builtin)
+    }
+
+    /// Returns the Secret with the brokers' certificate, if the built-in chart serves TLS.
+    pub(crate) fn tls_secret(&self) -> Option<&str> {
+        self.builtin_value(&["tls", "existingSecret"])?.as_str().filter(|name| !name.is_empty())
+    }
+
+    /// Returns the Secret with the generated certificate authority. No pod mounts it.
+    pub(crate) fn authority_secret(&self) -> String {
+        format!("{}-mqctl-ca", self.release)
+    }
+
+    pub(crate) fn has_tls_between_nodes(&self) -> bool {
+        self.builtin_value(&["tls", "betweenNodes"]) == Some(&Value::Bool(true))
+    }
+
+    pub(crate) fn has_only_tls_listeners(&self) -> bool {
+        self.builtin_value(&["tls", "plainListeners"]) == Some(&Value::Bool(false))
+    }
+
+    /// Returns the name of the built-in chart's Service that mqctl prints for clients.
+    pub(crate) fn service_host(&self) -> String {
+        format!("{}.{}.svc", self.release, self.namespace)
+    }
+
+    pub(crate) fn cluster_domain(&self) -> &str {
+        self.builtin_value(&["clusterDomain"]).and_then(Value::as_str).unwrap_or("cluster.local")
+    }
+
+    /// Returns the names in a generated certificate. Stream clients connect to single pods, and `mqctl connect` uses
+    /// `localhost`.
+    pub(crate) fn generated_names(&self) -> Vec<String> {
+        let Self { release, namespace, .. } = self;
+        let (service, domain) = (self.service_host(), self.cluster_domain());
+        let mut names = vec![
+            release.to_string(),
+            format!("{release}.{namespace}"),
+            service.clone(),
+            format!("{service}.{domain}"),
+            format!("*.{release}-headless.{namespace}.svc.{domain}"),
+            "localhost".to_owned(),
+        ];
+        names.extend(self.expose.as_ref().and_then(|exposure| exposure.ip).map(|ip| ip.to_string()));
+        names.extend_from_slice(&self.certificate.names);
+        names
+    }
+}

@@ -1,0 +1,171 @@
+//! The section `tls` of a profile: checks of the Secret, generated certificates, and TLS between brokers.
+
+use std::process::Command;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects;
+use crate::harness::world::{PROFILE, World};
+use crate::{doctor, program, upgrade};
+
+const INSTALL: [&str; 6] = ["install", "prodmq", "--yes", "-vv", "--timeout", "2s"];
+const RENEW: [&str; 6] = ["credentials", "rotate", "prodmq", "--certificate", "--yes", "-vv"];
+const VALID: &str = "root -1 90 subjectAltName=DNS:prodmq.rabbitmq.svc";
+const BETWEEN: &str = "secret: mq-tls, betweenNodes: true";
+
+fn with_tls(world: World, tls: &str) -> World {
+    world.profile("prodmq", &format!("{PROFILE}tls: {{{tls}}}\n"));
+    world
+}
+
+/// Returns a Secret with a certificate for these arguments of `tests/tls/issue`, and with `root` as its `ca.crt`.
+fn secret(name: &str, arguments: &str) -> Value {
+    let folder = tempfile::tempdir().unwrap();
+    let script = format!("$0 root root -900 20000; $0 middle root -900 900; $0 own {arguments}");
+    let issue = format!("{}/tests/tls/issue", program::REPOSITORY);
+    let output = Command::new("sh").args(["-efc", &script, &issue]).current_dir(&folder).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let read = |file| objects::base64(&std::fs::read_to_string(folder.path().join(file)).unwrap());
+    let data = json!({"tls.crt": read("own.crt"), "ca.crt": read("root.crt"), "tls.key": "CANARY"});
+    json!({"kind": "Secret", "metadata": {"name": name}, "data": data})
+}
+
+fn store(world: &World, name: &str, arguments: &str) {
+    world.object(&format!("secret.{name}"), &secret(name, arguments));
+}
+
+#[test]
+fn doctor_names_expiry_name_and_chain() {
+    let world = with_tls(doctor::probed(World::installed()), "secret: mq-tls");
+    let mut lines = Vec::new();
+    for (arguments, exit) in [
+        (VALID, 0),
+        ("root -4 3 subjectAltName=DNS:*.rabbitmq.svc.cluster.local", 0),
+        ("own -1 90 subjectAltName=DNS:prodmq.rabbitmq.svc", 0),
+        ("root -80 10 subjectAltName=DNS:prodmq.rabbitmq.svc", 0),
+        ("root -80 -1 subjectAltName=DNS:prodmq.rabbitmq.svc", 4),
+        ("root -1 90 subjectAltName=DNS:*.svc", 0),
+        ("middle -1 90 subjectAltName=DNS:prodmq.rabbitmq.svc", 0),
+    ] {
+        store(&world, "mq-tls", arguments);
+        let page = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(exit).json();
+        let findings = page["findings"].as_array().unwrap().iter().filter(|one| one["code"] == "CERTIFICATE");
+        lines.extend(findings.map(|one| format!("{arguments}: {}", one["message"])));
+    }
+    assert_snapshot!(lines.join("\n"), @"");
+}
+
+#[test]
+fn doctor_tells_a_missing_secret_from_a_forbidden_one() {
+    let world = with_tls(doctor::probed(World::installed()), "secret: mq-tls");
+    let mut set = objects::stateful_set(3, "d");
+    set["spec"]["template"]["spec"]["volumes"] = json!([{"name": "tls", "secret": {"secretName": "mq-tls"}}]);
+    world.object("statefulset.prodmq", &set);
+    assert!(world.run(&doctor::DOCTOR).assert_exit(4).stdout.contains("`mq-tls` does not exist"));
+    let forbidden = "Error from server (Forbidden): secrets \"mq-tls\" is forbidden";
+    world.respond("kubectl * get * secret/mq-tls*", 1, &set.to_string(), forbidden);
+    let run = world.run(&doctor::DOCTOR);
+    assert!(!run.stdout.contains("CERTIFICATE") && run.output().contains("forbidden"), "{run}");
+}
+
+#[test]
+fn refuses_certificates_that_brokers_would_refuse() {
+    let world = with_tls(World::with_secrets(), BETWEEN);
+    let changed = |key: &str, text: &str| {
+        let mut secret = secret("mq-tls", VALID);
+        secret["data"][key] = objects::base64(text).into();
+        secret
+    };
+    for (secret, words) in [
+        (changed("tls.crt", "-----BEGIN CERTIFICATE-----\nMIIB\n-----END"), "has no certificate"),
+        (changed("tls.key", ""), "has no `tls.key`"),
+        (changed("ca.crt", ""), "the root certificate"),
+        (secret("mq-tls", &VALID.replace("root", "middle")), "a chain"),
+        (secret("mq-tls", &VALID.replace("prodmq", "other")), "the name prodmq.rabbitmq.svc"),
+        (secret("mq-tls", &format!("{VALID} extendedKeyUsage=serverAuth")), "`client auth`"),
+        (secret("mq-tls", &VALID.replace("-1 90", "-9 -1")), "expired"),
+    ] {
+        world.object("secret.mq-tls", &secret);
+        let run = world.run(&INSTALL).assert_exit(78);
+        run.assert_unchanged();
+        assert!(run.stderr.contains(words), "{words}: {run}");
+    }
+}
+
+#[test]
+fn install_needs_a_login_with_the_certificate_of_the_secret() {
+    for (answer, exit, words) in [
+        ("accepted FINGERPRINT", 0, "logged in as user over TLS"),
+        ("accepted 00", 1, "does not show the certificate"),
+        ("failed econnrefused", 1, "`prodmq-0`: econnrefused"),
+        ("untested proxy_protocol", 0, "no login over TLS was tested"),
+    ] {
+        let world = with_tls(World::with_secrets(), "secret: mq-tls");
+        store(&world, "mq-tls", VALID);
+        let page = world.run(&["credentials", "show", "prodmq", "-o", "json"]).json();
+        let fingerprint = page["tls"]["certificate"]["fingerprint"].as_str().unwrap().replace("sha256:", "");
+        world.respond("*ssl:connect*", 0, &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)), "");
+        let run = world.run(&INSTALL).assert_exit(exit);
+        assert!(run.stderr.contains(words) && !run.to_string().contains("CANARY"), "{run}");
+    }
+}
+
+#[test]
+fn renewal_keeps_the_authority_and_prints_no_key() {
+    let world = with_tls(World::installed(), "generate: true");
+    store(&world, "prodmq-mqctl-tls", VALID);
+    let refused = world.run(&RENEW).assert_exit(78);
+    refused.assert_unchanged();
+    assert!(refused.stderr.contains("restore the Secret from a backup"), "{refused}");
+
+    store(&world, "prodmq-mqctl-ca", VALID);
+    world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
+    let run = world.run(&RENEW).assert_exit(0);
+    assert!(
+        matches!(run.plan_changes()[..], [call] if call.verb() == "apply" && call.stdin == "tls.key: CANARY"),
+        "{run}"
+    );
+    assert!(!run.output().contains("CANARY"), "{run}");
+    assert!(world.files_below("home").values().all(|bytes| !String::from_utf8_lossy(bytes).contains("CANARY")));
+}
+
+#[test]
+fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
+    let world = with_tls(upgrade::more_memory(), "generate: true, names: [192.0.2.1]");
+    store(&world, "prodmq-mqctl-ca", VALID);
+    let names = "subjectAltName=DNS:prodmq,DNS:prodmq.rabbitmq,DNS:prodmq.rabbitmq.svc,DNS:localhost,\
+        DNS:prodmq.rabbitmq.svc.cluster.local,DNS:*.prodmq-headless.rabbitmq.svc.cluster.local";
+    for (days, address, is_renewed) in [(31, "192.0.2.1", false), (29, "192.0.2.1", true), (31, "192.0.2.2", true)] {
+        store(&world, "prodmq-mqctl-tls", &format!("root -700 {days} {names},IP:{address}"));
+        let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+        assert_eq!(run.stdout.contains("new certificate"), is_renewed, "{run}");
+    }
+}
+
+#[test]
+fn tls_between_brokers_needs_a_full_shutdown() {
+    let world = with_tls(upgrade::more_memory(), BETWEEN);
+    store(&world, "mq-tls", VALID);
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"");
+
+    let upgrade = ["upgrade", "prodmq", "--yes"];
+    world.run_killed("after", "kubectl * scale * --replicas 1", &upgrade);
+    world.respond("*ssl:connect*", 0, "mqctl untested proxy_protocol\n", "");
+    let resumed = world.run(&upgrade).assert_exit(0);
+    assert!(resumed.stderr.contains("prodmq-0 stopped") && !resumed.to_string().contains("--replicas 3"), "{resumed}");
+}
+
+#[test]
+fn expose_follows_closed_plain_listeners() {
+    let world = with_tls(World::installed(), "generate: true, plainListeners: false");
+    assert!(world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0).stdout.contains("amqps"));
+    let run = world.run(&["expose", "prodmq", "--port", "web-mqtt"]).assert_exit(64);
+    assert!(run.stderr.contains("`web-mqtt-tls` instead of `web-mqtt`"), "{run}");
+}
+
+#[test]
+fn rejects_mistakes_in_the_section() {
+    let world = with_tls(World::new(), "secret: a, generate: true, names: [A_B], betweenNodes: 1");
+    assert_snapshot!(world.run(&["profile", "check", "prodmq"]).assert_exit(65).stderr, @"");
+}
