@@ -49,6 +49,9 @@ pub(super) fn describe(change: &ReleaseChange<'_>) -> (String, String) {
 
 /// `3 restarts, about 1m30s`
 pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
+    if distribution::needs_shutdown(change) {
+        return "full shutdown".to_owned();
+    }
     let restarting = restarting(change);
     if restarting.is_empty() {
         return "no restart".to_owned();

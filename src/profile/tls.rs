@@ -64,6 +64,10 @@ impl Profile {
             "localhost".to_owned(),
         ];
         names.extend(self.expose.as_ref().and_then(|exposure| exposure.ip).map(|ip| ip.to_string()));
+        let advertised = self.builtin_value(&["stream", "brokers"]).and_then(Value::as_array);
+        for host in advertised.into_iter().flatten().filter_map(|broker| broker["host"].as_str()) {
+            names.extend((!host.is_empty()).then(|| host.to_lowercase()));
+        }
         names.extend_from_slice(&self.certificate.names);
         names
     }

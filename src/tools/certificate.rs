@@ -109,7 +109,7 @@ fn parse_elements(mut bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut elements = Vec::new();
     while !bytes.is_empty() {
         let (length, rest) = match &bytes[1..] {
-            [length @ 0..0x80, rest @ ..] | [0x81, length, rest @ ..] => (u16::from(*length), rest),
+            [length @ 0..=0x7f, rest @ ..] | [0x81, length, rest @ ..] => (u16::from(*length), rest),
             [0x82, high, low, rest @ ..] => (u16::from_be_bytes([*high, *low]), rest),
             _ => return None,
         };

@@ -70,6 +70,8 @@ fn own_secret(world: &mut World) {
     write_secret(world, valid, "own.crt middle.crt", "--from-file ca.crt=root.crt");
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&[LOGIN]);
     assert_only_tls(world);
+    let replication = world.namespace.shell("mq-0", "rabbitmqctl eval 'application:get_all_env(osiris).'");
+    assert!(replication.contains("{replication_transport,ssl}") && replication.contains("match_fun"), "{replication}");
 }
 
 fn switched(world: &mut World) {

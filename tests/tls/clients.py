@@ -57,7 +57,8 @@ def mqtt(name="MQTTS", transport="tcp"):
     client.on_message = lambda _client, _data, message: received.append(message.payload)
     client.connect("localhost", port(name))
     while not received:
-        assert client.loop() == 0
+        result = client.loop()
+        assert result == 0, paho.mqtt.client.error_string(result)
     assert received == [b"hello"]
 
 

@@ -73,6 +73,7 @@ fn lists_all_codes() {
     TERMINATING       a deletion does not finish, or will delete a volume
     CONF-NOT-ROLLED   pods run without the latest change
     DIST-OPEN         internal ports of the brokers are open to clients outside
+    CERTIFICATE       the TLS certificate is missing, expires, has the wrong names or no chain
     GENERATED         the chart generates new certificates or passwords at each rendering
     NOT-INSTALLED     the StatefulSet does not exist
     SCALED-TO-ZERO    the cluster was stopped on purpose

@@ -53,7 +53,12 @@ fn doctor_names_expiry_name_and_chain() {
         let findings = page["findings"].as_array().unwrap().iter().filter(|one| one["code"] == "CERTIFICATE");
         lines.extend(findings.map(|one| format!("{arguments}: {}", one["message"])));
     }
-    assert_snapshot!(lines.join("\n"), @"");
+    assert_snapshot!(lines.join("\n"), @r#"
+    root -80 10 subjectAltName=DNS:prodmq.rabbitmq.svc: "the certificate in Secret `mq-tls` expires soon"
+    root -80 -1 subjectAltName=DNS:prodmq.rabbitmq.svc: "the certificate in Secret `mq-tls` has expired"
+    root -1 90 subjectAltName=DNS:*.svc: "the certificate in Secret `mq-tls` does not match the name prodmq.rabbitmq.svc"
+    middle -1 90 subjectAltName=DNS:prodmq.rabbitmq.svc: "the certificate in Secret `mq-tls` has no chain"
+    "#);
 }
 
 #[test]
@@ -147,10 +152,34 @@ fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
 fn tls_between_brokers_needs_a_full_shutdown() {
     let world = with_tls(upgrade::more_memory(), BETWEEN);
     store(&world, "mq-tls", VALID);
-    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"");
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
+    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    summary: memory 512Mi -> 1Gi, 1 other change; full shutdown
+
+      1  reads     save the definitions    to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  reads     check the permission    to delete the StatefulSet, before any broker stops
+      3  changes   announce the shutdown   so that no broker waits for a quorum
+      4  changes   stop prodmq-2
+      5  changes   stop prodmq-1
+      6  changes   stop prodmq-0           last, so that it has the newest metadata
+      7  changes   delete the StatefulSet  keeps volumes and Services; Helm creates it again
+      8  changes   helm upgrade            2 objects changed
+                   ~ ConfigMap/prodmq-config
+                       data.90-configuration.conf: - heartbeat = 60
+                       data.90-configuration.conf: - auth_ldap.dn_lookup_bind.password = (masked)
+                       data.90-configuration.conf: + heartbeat = 30
+                       data.90-configuration.conf: + auth_ldap.dn_lookup_bind.password = (masked)
+                   ~ StatefulSet/prodmq
+                       spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
+      9  waits     3 brokers booted        up to 10m
+     10  reads     login as user           also checks members, alarms and Erlang cookie of each broker
+     11  reads     login over TLS          each broker must show the certificate in Secret mq-tls
+
+    warning: TLS between brokers changes: all brokers stop and start again, and clients cannot connect meanwhile
+    ");
 
     let upgrade = ["upgrade", "prodmq", "--yes"];
-    world.run_killed("after", "kubectl * scale * --replicas 1", &upgrade);
+    world.run_killed("kill/after", "kubectl * scale * --replicas 1", &upgrade);
     world.respond("*ssl:connect*", 0, "mqctl untested proxy_protocol\n", "");
     let resumed = world.run(&upgrade).assert_exit(0);
     assert!(resumed.stderr.contains("prodmq-0 stopped") && !resumed.to_string().contains("--replicas 3"), "{resumed}");
@@ -167,5 +196,11 @@ fn expose_follows_closed_plain_listeners() {
 #[test]
 fn rejects_mistakes_in_the_section() {
     let world = with_tls(World::new(), "secret: a, generate: true, names: [A_B], betweenNodes: 1");
-    assert_snapshot!(world.run(&["profile", "check", "prodmq"]).assert_exit(65).stderr, @"");
+    assert_snapshot!(world.run(&["profile", "check", "prodmq"]).assert_exit(65).stderr, @"
+    error: profiles/prodmq.yaml has 3 mistakes
+      3:18  `tls.generate`       `tls.secret` names a certificate already; keep only one of them
+      3:42  `tls.names.0`        expected a host name in lower case, such as mq.example.com, or an IP address
+      3:62  `tls.betweenNodes`   expected true or false, found `1`
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
 }

@@ -108,10 +108,10 @@ configuration: |
       5:11  `plugins.0`                 unknown plugin `mqtt`; did you mean `rabbitmq_mqtt`?
       5:17  `plugins.1`                 unknown plugin `rabbitmq_shovl`; did you mean `rabbitmq_shovel`?
       5:33  `plugins.2`                 expected a plugin such as rabbitmq_mqtt, found `a b`
-      6:6   `tls`                       expected `tls: {secret: NAME}`, with the name of a Secret of type kubernetes.io/tls
+      6:6   `tls`                       expected `tls: {secret: NAME}` with the name of a Secret, or `tls: {generate: true}`
       9:3   `configuration`             `default_pass`: the password comes from the profile's `credentials`; delete this
      10:3   `configuration`             a profile must not contain secrets; write `ssl_options.password = $(NAME)`, and under `values.extraEnv` `{name: NAME, valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}`
-     11:3   `configuration`             `listeners.tcp`: the built-in chart needs plain AMQP: its Services and its readiness probe use port 5672; delete this, or choose another chart for TLS alone
+     11:3   `configuration`             `listeners.tcp`: the chart's Services and readiness probe use port 5672; write `plainListeners: false` under `tls` instead
     hint: mqctl profile schema   # a JSON Schema, for your editor
     ");
 }
@@ -168,13 +168,15 @@ fn requires_the_tls_secret_before_any_change() {
     error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` does not exist; nothing was changed
     hint: kubectl --context test --namespace rabbitmq create namespace rabbitmq
     hint: kubectl --context test --namespace rabbitmq create secret tls mq-tls --cert tls.crt --key tls.key
+    see: mqctl explain CERTIFICATE
     ");
     world.object("secret.mq-tls", &secret(json!({"tls.key": "CANARY"})));
     let incomplete = install().assert_exit(78);
     incomplete.assert_unchanged();
     assert_snapshot!(incomplete.stderr, @"
-    error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` has no `tls.crt`; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq describe secret mq-tls   # it needs tls.crt and tls.key
+    error: `tls.secret`: Secret `mq-tls` in namespace `rabbitmq` has no certificate in `tls.crt`; nothing was changed
+    hint: correct the Secret, or write `generate: true` instead of `secret`
+    see: mqctl explain CERTIFICATE
     ");
 }
 

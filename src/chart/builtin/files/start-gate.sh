@@ -81,25 +81,25 @@ encrypt_distribution() {
   options='{certfile, "/mqctl/tls/tls.crt"}, {keyfile, "/mqctl/tls/tls.key"}, {cacertfile, "/mqctl/tls/ca.crt"}, {verify, verify_peer}'
   server="[$options, {fail_if_no_peer_cert, true}]"
   client="[$options, {server_name_indication, \"$MQCTL_TLS_PEER_NAME\"}]"
-  echo "[{server, $server}, {client, $client}]." >"$HOME/distribution.config"
+  # Stream replication replaces server_name_indication with the name of the pod.
+  name_check="{customize_hostname_check, [{match_fun, fun(_, Name) -> Name =:= {dNSName, \"$MQCTL_TLS_PEER_NAME\"} end}]}"
+  echo "[{server, $server}, {client, [$name_check | $client]}]." >"$HOME/distribution.config"
   if grep -q inet6_tcp "$HOME/erl.args"; then
     sed -i s/inet6_tcp/inet6_tls/ "$HOME/erl.args"
-    encrypt_ipv6_streams "$server" "$client"
+    encrypt_ipv6_streams "$server" "$client" "$name_check"
   else
     echo '-proto_dist inet_tls' >>"$HOME/erl.args"
   fi
 }
 
-# Streams copy the options of inet_tls, but with inet6_tls they would replicate without TLS. Over IPv6 they also look for
-# the pod's name in the certificate. Only a function can change that, and a .config file cannot contain one.
-encrypt_ipv6_streams() { # SERVER_OPTIONS CLIENT_OPTIONS
+# Streams copy the options of inet_tls, but with inet6_tls they would replicate without TLS. The check of the name is a
+# function, which a .config file cannot contain.
+encrypt_ipv6_streams() { # SERVER_OPTIONS CLIENT_OPTIONS NAME_CHECK
   cat >"$HOME/streams.config" <<END
 [{osiris, [{replication_transport, ssl}, {replication_server_ssl_options, $1}, {replication_client_ssl_options, $2}]}].
 END
   cat >"$HOME/streams.erl" <<END
-IsService = fun(_, Name) -> Name =:= {dNSName, "$MQCTL_TLS_PEER_NAME"} end,
-Options = [{customize_hostname_check, [{match_fun, IsService}]} | $2],
-application:set_env(osiris, replication_client_ssl_options, Options, [{persistent, true}]).
+application:set_env(osiris, replication_client_ssl_options, [$3 | $2], [{persistent, true}]).
 END
   echo "-config $HOME/streams -run file eval $HOME/streams.erl" >>"$HOME/erl.args"
 }
