@@ -44,6 +44,7 @@ mod scaled_to_zero;
 #[cfg(test)]
 mod tests;
 pub mod tls_secret;
+pub mod users;
 mod volume_claim;
 
 /// Whether an object exists. `Unknown` if the user lacks the permission to read it.
@@ -255,6 +256,8 @@ pub struct ClusterState {
     pub leftover_readers: Vec<String>,
     /// The permissions that the plan needs and the user lacks, such as `create statefulsets`.
     pub denied: Vec<String>,
+    /// The state of the profile's `users`. Only `install`, `upgrade` and `plan` fetch it.
+    pub users: Option<users::UserState>,
 }
 
 impl ClusterState {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, distribution, drift, expected_health, expose, notes,
     object_changes, pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials,
-    upgrade, upgrade_path,
+    upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -50,6 +50,8 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     if must_boot {
         steps.push(log_in(change.release));
     }
+    steps.extend(users::write(change)?);
+    steps.extend(users::delete(change));
     steps.extend(replaced_secrets::delete(change));
     steps.extend(upgrade_path::later_steps(change));
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
@@ -80,6 +82,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(distribution::warnings(change));
     warnings.extend(preconditions::password_warning(change));
+    warnings.extend(users::warning(change));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
     // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other commands wait for it.
     if let Some(lease) = change.state.lease.as_ref().filter(|lease| !lease.is_expired) {

@@ -54,6 +54,7 @@ pub mod transfer;
 pub(crate) mod unlock;
 pub(crate) mod upgrade;
 pub(crate) mod upgrade_path;
+mod users;
 pub(crate) mod version_check;
 
 /// Returns a number with its noun: `1 volume`, `3 volumes`.

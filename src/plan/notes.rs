@@ -29,8 +29,8 @@ impl PlanNotes {
     /// `drift`. `by_helm` says whether one of the steps runs Helm.
     pub(super) fn new(change: &ReleaseChange<'_>, by_helm: bool) -> Self {
         let is_fixed = |one: &Difference| match one.kind {
-            // The external Service has its own step.
-            DriftKind::Exposure => true,
+            // The external Service and the users have their own steps.
+            DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
             DriftKind::FeatureFlags => change.verb.enables_flags() || upgrade_path::series_to_prepare(change).is_some(),
             DriftKind::Definitions => change.import.is_some(),
             DriftKind::PodManagementPolicy | DriftKind::Storage => recreate_statefulset::recreates(change),

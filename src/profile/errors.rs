@@ -148,13 +148,17 @@ fn parent_paths(path: &str) -> impl Iterator<Item = &str> {
 const CREDENTIAL_WORDS: [&str; 9] =
     ["username", "password", "erlangCookie", "env", "file", "command", "secret", "name", "key"];
 
-/// Shortens a path below `credentials`: removes the first step that does not resemble a known key, and all steps after
-/// it. In `password: {hunter2}`, the password is a key, and a message with the full path would print it.
+/// Shortens a path below `credentials` or a user's password: removes the first step that does not resemble a known
+/// key, and all steps after it. In `password: {hunter2}`, the password is a key, and the full path would print it.
 fn redact_path(path: &mut String) {
-    let Some(rest) = path.strip_prefix("credentials.") else { return };
+    let section = match path.split_once(".password.") {
+        Some((user, _)) if user.starts_with("users.") => format!("{user}.password"),
+        _ => "credentials".to_owned(),
+    };
+    let Some(rest) = path.strip_prefix(&format!("{section}.")) else { return };
     let is_known = |step: &&str| step.parse::<u8>().is_ok_and(|n| n < 10) || nearest(step, &CREDENTIAL_WORDS).is_some();
     let kept: Vec<&str> = rest.split('.').take_while(is_known).collect();
-    *path = [&["credentials"], &kept[..]].concat().join(".");
+    *path = [&[section.as_str()], &kept[..]].concat().join(".");
 }
 
 /// Returns the known word that the user probably meant. At most one letter, or one letter in three, may differ.

@@ -6,8 +6,10 @@ use serde_json::Value;
 /// Returns the JSON Schema, draft 2020-12. It cannot express the limits of sizes and times, and does not refuse words
 /// that YAML readers interpret differently.
 pub fn schema() -> Value {
-    // A test parses this file.
-    serde_json::from_str(include_str!("schema.json")).unwrap_or_default()
+    // A test parses these files.
+    let mut schema: Value = serde_json::from_str(include_str!("schema.json")).unwrap_or_default();
+    schema["properties"]["users"] = serde_json::from_str(include_str!("users.schema.json")).unwrap_or_default();
+    schema
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::tls::CertificateOptions;
 use crate::chart::{ChartRef, ExportedChart};
 use crate::profile::exposure::Exposure;
 use crate::profile::shortcuts::Shortcut;
+use crate::tools::rabbitmq::users::ApplicationUser;
 use crate::tools::units::{DnsLabel, Quantity, ReleaseName};
 
 /// The version of the file format that this program reads: `format: 1`.
@@ -39,6 +40,8 @@ pub struct Profile {
     pub storage: Storage,
     pub credentials: Credentials,
     pub certificate: CertificateOptions,
+    /// The users of applications. Default: none.
+    pub users: Vec<ApplicationUser>,
     /// The Service for clients outside the cluster. Default: none.
     pub expose: Option<Exposure>,
     /// The definitions file that mqctl imports after the first installation. Its path is joined to the profile's

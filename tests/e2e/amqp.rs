@@ -59,6 +59,11 @@ impl Broker {
         Self { url, _forward: forward }
     }
 
+    /// Logs in as another user than the administrator.
+    pub(crate) fn with_user(self, name: &str) -> Self {
+        Self { url: self.url.replacen("//user:", &format!("//{name}:"), 1), ..self }
+    }
+
     /// Selects another virtual host of the same broker.
     pub(crate) fn at(self, vhost: &'static str) -> Self {
         Self { url: format!("{}/{vhost}", self.url), ..self }
@@ -130,6 +135,11 @@ impl Broker {
     }
 
     pub(crate) fn session<T>(&self, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> T {
+        self.try_session(work).expect("the AMQP session succeeds")
+    }
+
+    /// Returns the error if the broker refuses the login or the work.
+    pub(crate) fn try_session<T>(&self, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> lapin::Result<T> {
         let address = self.url.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
@@ -140,7 +150,7 @@ impl Broker {
             Ok::<T, lapin::Error>(answer)
         };
         let ended = runtime.block_on(async { tokio::time::timeout(LIMIT, session).await });
-        ended.expect("the broker answers in time").expect("the AMQP session succeeds")
+        ended.expect("the broker answers in time")
     }
 }
 

@@ -80,6 +80,7 @@ mod unpermitted;
 mod unready;
 mod upgrade;
 mod upgrade_repairs;
+mod users;
 mod watch;
 mod whole_life;
 mod wizard;
@@ -105,6 +106,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(drift::tests());
     tests.extend(pipelines::tests());
     tests.extend(rotate::tests());
+    tests.extend(users::tests());
     tests.extend(adopt::tests());
     tests.extend(refusals::tests());
     tests.extend(outages::tests());

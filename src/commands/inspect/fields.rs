@@ -121,6 +121,10 @@ impl Page<'_> {
             self.field("timeouts.install", format_duration(p.timeouts.install).into(), helm("--timeout")),
             self.field("timeouts.boot", format_duration(p.timeouts.boot).into(), Destination::None),
         ]);
+        if !p.users.is_empty() {
+            let names = p.users.iter().map(|user| user.name.as_str()).collect();
+            fields.push(self.field("users", names, Destination::Broker));
+        }
         fields.extend(self.exposure());
         let definitions = p.definitions.as_ref().map(|file| file.display().to_string());
         fields.push(self.field("definitions", definitions.into(), Destination::Broker));

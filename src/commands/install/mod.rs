@@ -16,7 +16,7 @@ use crate::cluster::observe::{
 };
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
 use crate::cluster::preview::require_accepted;
-use crate::cluster::{ClusterState, chart_match};
+use crate::cluster::{ClusterState, chart_match, users};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
@@ -106,6 +106,7 @@ pub(super) fn prepare_for(
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
     let mut state = read_to_change(context, release, verb.is_none(), opt_ins)?;
+    state.users = users::fetch(&context.tools, release, &state)?;
     if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Difference, DriftInput, DriftKind, Remedy};
 use crate::profile::definitions::DefinitionsDiff;
+use crate::tools::rabbitmq::users::owner_tag;
 use crate::tools::rabbitmq::{BrokerStatus, BrokerUser};
 
 /// Returns a `rabbitmqctl` command that runs in a broker's container, for the user to paste.
@@ -24,6 +25,7 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     if let Some((pod, users)) = running.iter().find_map(|(pod, answer)| Some((*pod, answer.users.as_deref()?))) {
         found.extend(first_user(input, pod, users));
         found.extend(guest(input, pod, users));
+        found.extend(application_users(input, users));
     }
     found.extend(definitions(input, &running));
     found
@@ -95,6 +97,31 @@ fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Diff
     let message = "the brokers have the user `guest` with its well-known password";
     let remedy = Remedy::Command(rabbitmqctl(input, "exec", pod, &["delete_user", GUEST]));
     Some(Difference::new(DriftKind::Guest, "user/guest", message, remedy).between("no such user", GUEST))
+}
+
+/// Reports entries that were added to `users` or removed from it. A user that has moved to the definitions file stays.
+fn application_users(input: &DriftInput<'_>, existing: &[BrokerUser]) -> Vec<Difference> {
+    let (profile, owner) = (&input.release.profile, owner_tag(&input.release.target));
+    let difference = |kind, name: &str, message: String| {
+        let remedy = Remedy::Command(format!("mqctl upgrade {}", profile.name));
+        Difference::new(kind, format!("user/{name}"), message, remedy)
+    };
+    let mut found = Vec::new();
+    for name in profile.users.iter().map(|user| &user.name) {
+        if !existing.iter().any(|user| user.name == *name) {
+            found.push(difference(DriftKind::MissingUser, name, format!("mqctl has not created `{name}` of `users`")));
+        }
+    }
+    for BrokerUser { name, tags } in existing {
+        let is_desired = *name == profile.credentials.username
+            || profile.users.iter().any(|user| user.name == *name)
+            || input.definitions.as_ref().is_some_and(|content| content.has_user(name));
+        if tags.contains(&owner) && !is_desired {
+            let message = format!("user `{name}` is no longer in `users`, but can still log in");
+            found.push(difference(DriftKind::RemovedUser, name, message).between("no such user", name));
+        }
+    }
+    found
 }
 
 /// Reports definitions that the brokers lack, or have with other values. The fix is an upgrade, which imports them all:

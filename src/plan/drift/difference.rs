@@ -34,6 +34,10 @@ pub enum DriftKind {
     Guest,
     FeatureFlags,
     Definitions,
+    /// An entry of `users` that mqctl has not created yet.
+    MissingUser,
+    /// A user that mqctl has created, and that `users` no longer lists. `found` is its name.
+    RemovedUser,
 }
 
 impl DriftKind {
@@ -41,7 +45,13 @@ impl DriftKind {
     pub(crate) fn side(self) -> &'static str {
         match self {
             Self::Values | Self::Username => "release",
-            Self::Versions | Self::User | Self::Guest | Self::FeatureFlags | Self::Definitions => "broker",
+            Self::Versions
+            | Self::User
+            | Self::Guest
+            | Self::FeatureFlags
+            | Self::Definitions
+            | Self::MissingUser
+            | Self::RemovedUser => "broker",
             _ => "objects",
         }
     }

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value};
 
+use super::content::entries;
 use super::faults::{self, Fault};
 use super::{Definitions, DefinitionsDiff, DefinitionsFile, Import, KINDS, LeftOut, position};
 use crate::error::Failure;
@@ -27,10 +28,14 @@ impl DefinitionsFile {
     /// Reads the file and finds all faults that it would have on the profile's cluster.
     ///
     /// # Errors
-    /// The file cannot be read, or it is not a JSON object with definitions. Exit code 65.
+    /// The file cannot be read, is not a JSON object with definitions, or conflicts with `users`. Exit code 65.
     pub(crate) fn examine(self, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
         let text = self.text()?;
         let map = self.parsed(&text)?;
+        // Any other file may be a backup, which contains all users.
+        if profile.definitions.as_ref() == Some(&self.file) {
+            self.require_other_users(profile, &map, &text)?;
+        }
         let (mut faults, mut plugins) = (find_malformed_entries(&map), None);
         if faults.is_empty() {
             (faults, plugins) = faults::find(&map, &self.excluded_user, profile);
@@ -40,6 +45,24 @@ impl DefinitionsFile {
             |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(&text)).collect());
         let (mistakes, warnings) = (locate(errors), locate(warnings));
         Ok(CheckedDefinitions { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
+    }
+
+    /// Refuses entries for the profile's `users`. Otherwise the file and the profile would overwrite each other.
+    fn require_other_users(&self, profile: &Profile, map: &Map<String, Value>, text: &str) -> Result<(), Failure> {
+        let mut mistakes = Vec::new();
+        for (kind, field) in [("users", "name"), ("permissions", "user")] {
+            for (n, entry) in entries(map, kind).iter().enumerate() {
+                if let Some(user) = profile.users.iter().find(|user| entry[field] == user.name) {
+                    let message = format!("`{}` is also in `users` of the profile: keep it in one place", user.name);
+                    mistakes.push(Fault::error(&format!("{kind}/{n}/{field}"), message).into_diagnostic(text));
+                }
+            }
+        }
+        if mistakes.is_empty() {
+            return Ok(());
+        }
+        let error = InvalidProfile { path: self.file.clone(), mistakes: yaml::sorted(mistakes), warnings: Vec::new() };
+        Err(Failure::new(ExitCode::InvalidProfile, error.to_string()))
     }
 }
 

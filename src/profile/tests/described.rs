@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use boon::{Compiler, SchemaIndex, Schemas};
 
 use super::*;
-use crate::profile::validate::{custom_chart, raw};
+use crate::profile::validate::{custom_chart, raw, users};
 
 /// Mistakes that a schema cannot express: limits of sizes and times, and words that YAML readers interpret differently.
 pub(super) const BEYOND: [&str; 6] = [
@@ -59,6 +59,8 @@ fn schema_has_the_keys_of_the_parser() {
     assert_eq!(keys("/properties/tls"), sorted(raw::TLS));
     assert_eq!(keys("/properties/storage"), sorted(raw::STORAGE));
     assert_eq!(keys("/properties/credentials"), sorted(raw::CREDENTIALS));
+    assert_eq!(keys("/properties/users/items"), sorted(users::USER));
+    assert_eq!(keys("/properties/users/items/properties/permissions/items"), sorted(users::PERMISSION));
     assert_eq!(keys("/properties/expose"), sorted(raw::EXPOSE));
     assert_eq!(keys("/properties/timeouts"), sorted(raw::TIMEOUTS));
     assert_eq!(keys("/$defs/source"), sorted(raw::SOURCES));

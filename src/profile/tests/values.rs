@@ -87,7 +87,7 @@ fn rejects_keys_unknown_to_the_built_in_chart() {
     let said = |values: &str| mistakes(&format!("{GOOD}values: {values}\n"));
     let users = said("{users: [{secret: orders, loginKey: AMQP_USER, passwordKey: AMQP_PASSWORD}]}");
     assert!(users.len() == 1 && users[0].starts_with("3:10 values.users: unknown key; "), "{users:?}");
-    assert!(users[0].contains("rabbitmqctl add_user USER"), "{users:?}");
+    assert!(users[0].contains("`users:` at the top level"), "{users:?}");
     for (values, expected) in [
         ("{podLabel: {a: b}}", "3:10 values.podLabel: unknown key; did you mean `podLabels`?"),
         (

@@ -66,7 +66,7 @@ impl Section<'_> {
         Some(SecretSource::Command(words.into_iter().map(str::to_owned).collect()))
     }
 
-    fn secret(&self, errors: &mut Diagnostics) -> Option<SecretSource> {
+    pub(super) fn secret(&self, errors: &mut Diagnostics) -> Option<SecretSource> {
         if !self.get("secret")?.is_object() {
             errors.at_value(&self.path("secret"), "expected a mapping with `name` and `key`");
             return None;

@@ -12,6 +12,7 @@ pub(crate) mod secrets;
 pub(crate) mod settings;
 mod shortcuts;
 mod tls;
+pub(crate) mod users;
 pub(crate) mod values;
 
 use std::path::Path;
@@ -80,6 +81,7 @@ pub(super) fn check(
         },
         warnings: Vec::new(),
         certificate: file.tls.certificate.clone(),
+        users: file.users.clone(),
         expose: file.expose.clone(),
         definitions: file.definitions.clone(),
         chart,

@@ -23,8 +23,11 @@ pub(crate) fn refuse(document: &Document, errors: &mut Diagnostics) {
 }
 
 /// Returns whether such a text is allowed here. A chart may have any address, and the source `env` contains the name of
-/// a variable.
+/// a variable. In a permission, `((a|b))` is a regular expression.
 fn is_allowed(path: &[&str], text: &str) -> bool {
+    if matches!(path, ["users", _, "permissions", _, "configure" | "write" | "read"]) {
+        return !text.contains("${") && !text.contains("{{");
+    }
     path == ["chart", "ref"] || (path.last() == Some(&"env") && is_variable(text))
 }
 
@@ -34,6 +37,7 @@ fn fix(path: &[&str], source: &str) -> String {
         ["credentials", "username"] => {
             format!("write the name itself. Only a secret can have a source: `password: {source}`")
         }
+        ["users", _, "password"] => "write `password: {secret: {name: NAME, key: KEY}}`".to_owned(),
         _ => "write the value itself".to_owned(),
     }
 }

@@ -14,6 +14,7 @@ use crate::chart::builtin_contents;
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
 use crate::profile::{SecretSource, Timeouts};
+use crate::tools::rabbitmq::users::ApplicationUser;
 use crate::tools::units::{self, DnsLabel, ParseError, ReleaseName};
 use crate::tools::yaml::{self, Document};
 
@@ -42,13 +43,14 @@ pub(crate) struct RawProfile<'a> {
     pub(super) username: Option<&'a str>,
     pub(super) password: Option<SecretSource>,
     pub(super) erlang_cookie: Option<SecretSource>,
+    pub(super) users: Vec<ApplicationUser>,
     pub(super) expose: Option<Exposure>,
     pub(super) definitions: Option<PathBuf>,
     pub(super) values: Map<String, Value>,
     pub(super) timeouts: Timeouts,
 }
 
-pub(crate) const KEYS: [&str; 19] = [
+pub(crate) const KEYS: [&str; 20] = [
     "format",
     "release",
     "namespace",
@@ -64,6 +66,7 @@ pub(crate) const KEYS: [&str; 19] = [
     "tls",
     "storage",
     "credentials",
+    "users",
     "expose",
     "definitions",
     "values",
@@ -137,6 +140,7 @@ impl<'a> RawProfile<'a> {
             username: credentials.text("username", Text::Free, errors),
             password: credentials.source("password", path, errors),
             erlang_cookie: credentials.source("erlangCookie", path, errors),
+            users: top.users(errors),
             expose: top.expose(errors),
             definitions: top.file("definitions", path, errors),
             values: top.map("values", errors).cloned().unwrap_or_default(),
@@ -148,12 +152,15 @@ impl<'a> RawProfile<'a> {
 /// A mapping of the file, and its path. If `map` is `None`, all keys of the mapping are missing.
 pub(super) struct Section<'a> {
     document: &'a Document,
-    at: Vec<&'static str>,
+    at: Vec<&'a str>,
     pub(super) map: Option<&'a Map<String, Value>>,
 }
 
 impl<'a> Section<'a> {
-    pub(super) fn path<'k>(&self, key: &'k str) -> Vec<&'k str> {
+    pub(super) fn path<'k>(&self, key: &'k str) -> Vec<&'k str>
+    where
+        'a: 'k,
+    {
         [&self.at[..], &[key]].concat()
     }
 
@@ -197,6 +204,29 @@ impl<'a> Section<'a> {
         let section = Self { document: self.document, at: self.path(key), map: self.map(key, errors) };
         section.refuse_unknown(known, errors);
         section
+    }
+
+    /// Passes each mapping of a list to `read`. A list whose entries are all commented out counts as empty.
+    pub(super) fn each_entry(
+        &self,
+        key: &str,
+        known: &[&str],
+        errors: &mut Diagnostics,
+        read: &mut dyn FnMut(&Section<'_>, &mut Diagnostics),
+    ) {
+        let Some(value) = self.get(key).filter(|value| !value.is_null()) else { return };
+        let Some(items) = value.as_array().or_else(|| self.wrong_type(key, "a list", value, errors)) else { return };
+        for (index, item) in items.iter().enumerate() {
+            let index = index.to_string();
+            let at = [&self.path(key)[..], &[&index]].concat();
+            if item.is_object() {
+                let entry = Section { document: self.document, at, map: item.as_object() };
+                entry.refuse_unknown(known, errors);
+                read(&entry, errors);
+            } else {
+                errors.at_value(&at, format!("expected a mapping with {}", known.join(", ")));
+            }
+        }
     }
 
     pub(super) fn text(&self, key: &str, expected: Text<'_>, errors: &mut Diagnostics) -> Option<&'a str> {
@@ -260,8 +290,8 @@ impl<'a> Section<'a> {
         None
     }
 
-    /// Returns a value for a message. Below `credentials` and in the keys of a custom chart, returns only the type of
-    /// the value, because a user may have written a secret there.
+    /// Returns a value for a message. Below `credentials`, `users` and the keys of a custom chart, returns only the
+    /// type of the value, because a user may have written a secret there.
     fn found(&self, key: &str, value: &Value) -> String {
         let kind = match value {
             Value::Null => return "nothing".to_owned(),
@@ -272,7 +302,7 @@ impl<'a> Section<'a> {
             Value::String(_) => "text",
         };
         let path = self.path(key);
-        if path.first() == Some(&"credentials") || path.starts_with(&["chart", "custom", "keys"]) {
+        if matches!(path[0], "credentials" | "users") || path.starts_with(&["chart", "custom", "keys"]) {
             return kind.to_owned();
         }
         let written = self.document.plain(&self.path(key)).or(value.as_str());

@@ -172,7 +172,7 @@ fn unknown(chart: &ChartRef, path: &[String], known: &[String]) -> String {
     let (key, dotted) = (path.last().copied().unwrap_or_default(), path.join("."));
     let builtin = *chart == ChartRef::Builtin;
     if builtin && matches!(dotted.as_str(), "users" | "extraUsers") {
-        return USERS.to_owned();
+        return "unknown key; list them under `users:` at the top level of the profile".to_owned();
     }
     if builtin && DEFINITION_KEYS.contains(&dotted.as_str()) {
         return "unknown key; the profile's `definitions: FILE` imports users, queues and policies".to_owned();
@@ -194,10 +194,3 @@ fn unknown(chart: &ChartRef, path: &[String], known: &[String]) -> String {
         None => "unknown key".to_owned(),
     }
 }
-
-/// The commands pass the password through a pipe, so that no file and no argument contains it.
-const USERS: &str = "unknown key; the built-in chart creates one user. Add others when the brokers run, each with the \
-     password of its Secret:\n\
-     \x20          kubectl get secret SECRET --output go-template='{{.data.KEY | base64decode}}' |\n\
-     \x20            kubectl exec --stdin POD --container rabbitmq -- rabbitmqctl add_user USER\n\
-     \x20          kubectl exec POD --container rabbitmq -- rabbitmqctl set_permissions USER '.*' '.*' '.*'";

@@ -24,6 +24,7 @@ pub(crate) mod open_users;
 pub mod queues;
 pub mod shovels;
 pub(crate) mod tls_login;
+pub mod users;
 pub mod versions;
 pub(crate) mod well_known_passwords;
 
@@ -69,10 +70,13 @@ const FIELDS: &str = r#"
     binary:encode_hex(crypto:hash(sha256, re:replace(F, "[\r\n]+$", "", [{return, binary}]))) end),
 "#;
 
-/// The field `users`. It contains only the profile's user and `guest`, because a cluster may have many users.
+/// The field `users`. A cluster may have many users, so it contains only the profile's administrator, `guest`, and the
+/// users that mqctl has created.
 const USERS: &str = r#"
     users => case R of true -> T(fun() -> lists:append([case rabbit_auth_backend_internal:lookup_user(X) of
-    {ok, U} -> [#{name => X, tags => N(internal_user:get_tags(U))}]; _ -> [] end || X <- [base64:decode("USERNAME"), <<"guest">>]]) end); _ -> null end,
+    {ok, U} -> [#{name => X, tags => N(internal_user:get_tags(U))}]; _ -> [] end || X <- [base64:decode("USERNAME"), <<"guest">>]
+    ++ lists:usort([proplists:get_value(user, Row) || Row <- rabbit_auth_backend_internal:list_users(),
+    Tag <- proplists:get_value(tags, Row), lists:prefix("mqctl:", rabbit_data_coercion:to_list(Tag))])]) end); _ -> null end,
 "#;
 
 /// An optional field of the status: names of virtual hosts and users, and all policies, in the format of an export.
@@ -188,7 +192,7 @@ pub struct BrokerStatus {
     pub login: Option<bool>,
     /// The authentication backends, such as `rabbit_auth_backend_ldap`.
     pub auth_backends: Option<Vec<String>>,
-    /// The profile's user and `guest`, if they exist.
+    /// The profile's administrator and `guest`, if they exist, and the users that mqctl has created.
     #[serde(skip_serializing)]
     pub users: Option<Vec<BrokerUser>>,
     /// The definitions of the cluster in the format of an export; only if the question contained `DEFINED`.

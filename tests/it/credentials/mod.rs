@@ -10,3 +10,4 @@ mod manual_password;
 mod rotate;
 pub mod rotate_login_probes;
 mod show;
+mod users;

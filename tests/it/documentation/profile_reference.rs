@@ -53,6 +53,7 @@ fn rows(mapping: &Value, prefix: &str) -> Vec<String> {
         assert!(kind != "string" || field["pattern"].is_string(), "{prefix}{key} has no pattern");
         lines.push(format!("| `{prefix}{key}` | {kind} | {default} | {example} | {meaning} |"));
         lines.extend(rows(field, &format!("{prefix}{key}.")));
+        lines.extend(rows(&field["items"], &format!("{prefix}{key}[].")));
     }
     lines
 }

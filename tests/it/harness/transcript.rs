@@ -49,7 +49,7 @@ impl Recorded {
     }
 
     pub fn is_read(&self) -> bool {
-        let tells = ["change_password", "import_raw", "src-uri", "parameters:clear"]
+        let tells = ["change_password", "import_raw", "src-uri", "parameters:clear", "Auth:delete_user"]
             .iter()
             .any(|word| self.stdin.contains(word));
         if tells || self.args.iter().any(|arg| arg == "enable_feature_flag") {

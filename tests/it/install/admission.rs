@@ -78,7 +78,7 @@ fn checks_the_values_schema_without_helm() {
     let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(
-        run.stderr.contains("`values.users`   unknown key; ") && run.stderr.contains("rabbitmqctl add_user USER"),
+        run.stderr.contains("`values.users`   unknown key; ") && run.stderr.contains("`users:` at the top level"),
         "{run}"
     );
 }

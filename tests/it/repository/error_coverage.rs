@@ -258,6 +258,8 @@ const LIST: &[(&str, &[&str])] = &[
         "stop and start: killed at any call, the brokers do not come up",
         &["stop_and_start_resume_after_a_kill", "suggests_a_fix_if_the_brokers_do_not_start"],
     ),
+    ("users: invalid entries, conflicts", &["reports_all_mistakes_of_users", "rejects_users_of_the_definitions_file"]),
+    ("users: no usable password, another owner", &["rejects_unusable_passwords", "rejects_a_user_of_another_owner"]),
     ("a killed export: its half is cleared away", &["removes_leftovers_of_a_killed_chart_export"]),
 ];
 

@@ -1,0 +1,222 @@
+//! `users` in the profile. The end-to-end tests run the Erlang code.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::harness::objects::{self, PODS, base64};
+use crate::harness::world::{PROFILE, World};
+
+const PASSWORD: &str = "canary-of-orders";
+const OWNER: &str = "mqctl:rabbitmq/prodmq";
+const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
+const USERS: &str = "users:
+- name: orders
+  password: {secret: {name: apps, key: orders}}
+  tags: [administrator]
+  permissions: [{vhost: shop, read: '^((a|b))'}]
+";
+const QUESTION: &str = "*try Passwords*existing =>*";
+const WRITE: &str = "*try Passwords*Auth:add_user*";
+
+fn with_users(world: World) -> World {
+    world.profile("prodmq", &format!("{PROFILE}{USERS}"));
+    store(&world, "orders", PASSWORD);
+    world
+}
+
+fn store(world: &World, key: &str, password: &str) {
+    let secret = json!({"kind": "Secret", "metadata": {"name": "apps"}, "data": {key: base64(password)}});
+    world.object("secret.apps", &secret);
+}
+
+fn answer(report: &Value) -> String {
+    format!("mqctl {}", base64(&report.to_string()))
+}
+
+fn set_broker_users(world: &World, users: &Value) {
+    for pod in PODS {
+        let mut status = objects::broker_status(pod);
+        status["users"] = users.clone();
+        world.object(&format!("answer.{pod}"), &status);
+    }
+}
+
+fn has_password(text: &str) -> bool {
+    text.contains(PASSWORD) || text.contains(base64(PASSWORD).trim_end_matches('='))
+}
+
+#[test]
+fn install_sends_passwords_only_to_a_broker() {
+    let world = with_users(World::with_secrets());
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(plan.stdout.contains("+ virtual host `shop`") && plan.stdout.contains("+ user `orders`"), "{plan}");
+    let json = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0);
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
+    assert!(![&plan, &json, &run].iter().any(|run| has_password(&run.output())));
+    assert!(!run.calls.iter().any(|call| has_password(&call.args.join(" "))));
+    assert!(!world.files().values().any(|bytes| has_password(&String::from_utf8_lossy(bytes))));
+    let receivers: Vec<_> = run.calls.iter().filter(|call| has_password(&call.stdin)).collect();
+    assert!(receivers.len() == 1 && receivers[0].verb() == "exec", "{run}");
+}
+
+#[test]
+fn upgrade_writes_only_users_that_differ() {
+    let world = with_users(World::installed());
+    let row = |vhost, read| json!({"vhost": vhost, "configure": "", "write": "", "read": read});
+    let respond =
+        |user: &Value| world.respond_once(QUESTION, &answer(&json!({"vhosts": ["shop"], "existing": [user]})));
+    let mut user = json!({
+        "name": "orders", "login": true, "tags": [OWNER, "administrator"], "permissions": [row("shop", "^((a|b))")],
+    });
+    respond(&user);
+    let same = world.run(&UPGRADE).assert_exit(0);
+    same.assert_unchanged();
+    assert_eq!(same.calls.len(), World::installed().run(&UPGRADE).calls.len() + 2);
+
+    user["login"] = json!(false);
+    respond(&user);
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.plan_changes().len() == 1 && run.stderr.contains("users written: orders"), "{run}");
+
+    user["tags"] = json!(["mqctl:rabbitmq/old"]);
+    user["permissions"] = json!([row("shop", ".*"), row("/", ".*")]);
+    respond(&user);
+    let plan = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
+    assert_snapshot!(plan.stdout.split_once("\n\n").unwrap().1, @"
+    1  changes   write 1 user  needs no restart
+                 ~ user `orders`: password from Secret apps; the old one stops working
+                 ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
+                 ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
+                 - user `orders` in `/`: configure '', write '', read '.*'
+    ");
+}
+
+#[test]
+fn deletes_only_its_own_users_and_only_with_consent() {
+    let world = World::installed();
+    let users = json!([
+        {"name": "user", "tags": ["administrator", OWNER]}, {"name": "orders", "tags": [OWNER]},
+        {"name": "imported", "tags": ["mqctl:rabbitmq/old"]},
+    ]);
+    set_broker_users(&world, &users);
+    assert!(world.run(&["status", "prodmq"]).stdout.contains("user `orders` is no longer in `users`"));
+    assert!(refused(&world.run(&UPGRADE), 64).contains("--confirm prodmq"));
+    let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(run.plan_changes()[0].stdin.contains(&base64(r#"["orders"]"#)), "{run}");
+
+    let definitions = json!({"users": [{"name": "orders", "tags": [OWNER], "password_hash": ""}]});
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    world.write("work/profiles/d.json", &definitions.to_string());
+    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTROYS"));
+}
+
+#[test]
+fn status_reports_a_missing_user() {
+    let world = with_users(World::installed());
+    set_broker_users(&world, &json!([{"name": "user", "tags": ["administrator"]}]));
+    assert!(world.run(&["status", "prodmq"]).stdout.contains("mqctl has not created `orders` of `users`"));
+}
+
+#[test]
+fn reports_a_failing_broker_without_the_password() {
+    let world = with_users(World::installed());
+    world.respond("*try Passwords*", 70, "", &format!("Error: bad input {PASSWORD} {}", base64(PASSWORD)));
+    let output = world.run(&UPGRADE).assert_exit(1).output();
+    assert!(output.contains("`users` was not compared with the brokers: bad input"), "{output}");
+    assert!(output.contains("write 1 user: bad input") && !has_password(&output), "{output}");
+}
+
+#[test]
+fn rejects_a_user_of_another_owner() {
+    let problem = answer(&json!({"problem": {"user": "orders", "kind": "foreign", "detail": "monitoring"}}));
+    let world = with_users(World::installed());
+    world.respond(QUESTION, 0, &problem, "");
+    assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: `users`: the brokers have a user `orders` that mqctl did not create; nothing was changed
+    hint: choose another name, or let mqctl change and delete this user: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags orders mqctl:rabbitmq/prodmq monitoring
+    ");
+
+    let world = with_users(World::with_secrets());
+    world.respond(WRITE, 70, &problem, "");
+    assert!(world.run(&["install", "prodmq", "--yes"]).assert_exit(78).stderr.contains("mqctl did not create"));
+}
+
+#[test]
+fn rejects_unusable_passwords() {
+    let world = with_users(World::with_secrets());
+    for (key, password, reason) in [
+        ("other", PASSWORD, "has no key `orders`"),
+        ("orders", "", "it is empty"),
+        ("orders", "long-enough\n", "ends with a line break"),
+        ("orders", "long\tenough", "control character"),
+        ("orders", "${ORDERS_PASSWORD}", "was not replaced"),
+        ("orders", "Orders", "the user name"),
+        ("orders", "changeme", "well-known default"),
+        ("orders", "x7Gq2Lp", "an administrator needs at least 8 characters"),
+    ] {
+        store(&world, key, password);
+        let output = refused(&world.run(&["install", "prodmq", "--yes"]), 78);
+        assert!(output.contains(reason), "{output}");
+    }
+    world.remove("cluster/secret.apps");
+    assert_snapshot!(refused(&world.run(&["install", "prodmq", "--yes"]), 78), @r"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: `users`: Secret `apps` of user `orders` does not exist in namespace `rabbitmq`; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq create namespace rabbitmq
+    hint: openssl rand -hex 16 | tr -d '\n' | kubectl --context test --namespace rabbitmq create secret generic apps --from-file=orders=/dev/stdin
+    ");
+}
+
+#[test]
+fn rejects_users_of_the_definitions_file() {
+    let world = with_users(World::installed());
+    let definitions = json!({
+        "users": [{"name": "orders", "tags": [], "password_hash": ""}],
+        "permissions": [{"user": "orders", "vhost": "/", "configure": "", "write": "", "read": ""}],
+    });
+    world.write("work/profiles/d.json", &definitions.to_string());
+    world.run(&["definitions", "import", "prodmq", "--file", "profiles/d.json", "--dry-run"]).assert_exit(0);
+    world.profile("prodmq", &format!("{PROFILE}{USERS}definitions: d.json\n"));
+    world.run(&["profile", "check", "prodmq"]).assert_exit(65);
+    assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
+    $ mqctl upgrade prodmq --yes   [exit 65]
+    error: profiles/d.json has 2 mistakes
+      1:50  `permissions[0].user`   `orders` is also in `users` of the profile: keep it in one place
+      1:101 `users[0].name`         `orders` is also in `users` of the profile: keep it in one place
+    ");
+}
+
+#[test]
+fn reports_all_mistakes_of_users() {
+    let world = World::new();
+    let more = "- {name: orders, password: canary, permissions: [{read: '*'}, {vhost: /}, {vhost: ''}]}
+- {name: user, password: {canary}, tags: [admin, 'mqctl:a/b']}
+- {name: guest, password: {secret: {name: a, canary}}, permissions: all}
+- orders:canary
+";
+    world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
+    let output = refused_at_once(&world.run(&UPGRADE), 65);
+    assert!(!output.contains("canary"), "{output}");
+    assert_snapshot!(output, @"
+    $ mqctl upgrade prodmq --yes   [exit 65]
+    error: profiles/prodmq.yaml has 15 mistakes
+      8:10  `users.1.name`                 an earlier entry has the same name
+      8:28  `users.1.password`             expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
+      8:57  `users.1.permissions.0.read`   expected a regular expression on one line; '.*' matches all names
+      8:71  `users.1.permissions.1.vhost`   an earlier entry has the same virtual host
+      8:83  `users.1.permissions.2.vhost`   expected the name of a virtual host, 1 to 255 bytes
+      9:3   `users.2.permissions`          missing; for example `permissions: [{vhost: /, configure: '.*', write: '.*', read: '.*'}]`
+      9:10  `users.2.name`                 this is the administrator in `credentials`; choose another name
+      9:26  `users.2.password`             expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
+      9:42  `users.2.tags`                 RabbitMQ ignores `admin`; did you mean `administrator`?
+      9:42  `users.2.tags`                 expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`
+     10:10  `users.3.name`                 RabbitMQ lets this user log in only from the broker's own host; choose another name
+     10:36  `users.3.password.secret.key`   missing; expected a key of the Secret
+     10:46  `users.3.password.secret`      unknown key; known here: name, key
+     10:69  `users.3.permissions`          expected a list, found text
+     11:3   `users.4`                      expected a mapping with name, password, permissions, tags
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
