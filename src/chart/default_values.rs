@@ -56,7 +56,7 @@ fn remove_equal(values: &mut Map<String, Value>, defaults: &Value) {
 }
 
 /// Returns whether a value is null, an empty text or list, or a mapping of such values.
-fn is_empty(value: &Value) -> bool {
+pub(crate) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.is_empty(),

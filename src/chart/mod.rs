@@ -8,7 +8,7 @@ pub use crate::chart::names::{CONTAINER, ResourceNames};
 pub(crate) use crate::chart::names::{PARALLEL, POLICY};
 pub use custom::{CustomChart, ValuePath};
 pub use default_values::Contents;
-pub(crate) use default_values::find_in;
+pub(crate) use default_values::{find_in, is_empty};
 pub(crate) use embedded::{builtin_contents, builtin_values, builtin_variables, cache_dir};
 pub use embedded::{builtin_digest, export, extract, files, require_empty};
 pub(crate) use exported::BUILTIN_NAME;

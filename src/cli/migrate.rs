@@ -11,6 +11,9 @@ use clap::Args;
 /// RabbitMQ version. It copies the definitions, and shovels move the messages of all durable queues. Both releases
 /// serve clients meanwhile. Streams and queues that are not durable are not moved.
 ///
+/// For the built-in chart, mqctl translates the values of the old chart. The plan names each setting that is left
+/// behind.
+///
 /// The same command resumes an interrupted migration; --to-chart is optional then. Exit code 75 means that messages are
 /// left or that clients still use the old release. Exit code 3 means that queues or messages are missing in the new
 /// release.
@@ -36,6 +39,15 @@ pub struct Migrate {
     /// Name the new profile and release (default: NAME-next)
     #[arg(long = "as", value_name = "NEW")]
     pub new: Option<String>,
+    /// Run this image tag in the new release (default: the old version)
+    #[arg(long, value_name = "TAG", requires = "to_chart")]
+    pub image_tag: Option<String>,
+    /// Turn classic and mirrored queues into this type (default: keep)
+    ///
+    /// The plan names the arguments and policy keys that quorum queues do not take. Clients can declare their queues as
+    /// before. The new release needs RabbitMQ 3.12 or newer.
+    #[arg(long, value_name = "TYPE", value_parser = ["quorum"], conflicts_with = "retire")]
+    pub queues: Option<String>,
     /// Uninstall the old release if no message and no client is left
     #[arg(long)]
     pub retire: bool,

@@ -146,7 +146,8 @@ fn require_no_clients(run: &mut Execution<'_>, check: &TransferCheck) -> Result<
     let inventory = complete_inventory(run, &check.old)?;
     let clients = inventory.clients.as_deref().unwrap_or_default();
     if clients.is_empty() {
-        return Ok(());
+        // The last client may have published more messages before it disconnected.
+        return if inventory.is_unused() { Ok(()) } else { until_empty(run, check) };
     }
     let (old, new) = (&check.old.name, &check.new.name);
     let text = format!(

@@ -10,6 +10,7 @@ use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use super::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
 use crate::profile::Profile;
 use crate::profile::definitions::DefinitionsFile;
+use crate::profile::definitions::queue_types::QueueTypes;
 use crate::profile::helm::chart_change::LayoutComparison;
 use crate::tools::kubectl;
 use crate::tools::kubectl::annotations::Migration;
@@ -17,6 +18,14 @@ use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
 use crate::tools::rabbitmq::{self, shovels};
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration, named, show_clients, show_messages, show_queues};
+
+/// What a migration does to the types of the queues.
+pub struct QueueChange {
+    pub types: QueueTypes,
+    /// The number of queues that become quorum queues.
+    pub converted: usize,
+    pub warnings: Vec<String>,
+}
 
 /// The input of the planner.
 pub struct MigrationInput<'a> {
@@ -40,6 +49,7 @@ pub struct MigrationInput<'a> {
     pub install: Plan,
     /// The properties that both charts must share if the new one is to use the existing volumes.
     pub rows: &'a [LayoutComparison],
+    pub queues: QueueChange,
     /// Definitions that the new release lacks.
     pub missing: &'a [String],
     /// The file that the definitions of the old release are saved to.
@@ -135,6 +145,7 @@ fn warnings(input: &MigrationInput<'_>) -> Vec<String> {
             old_inventory.other_links
         ));
     }
+    warnings.extend(input.queues.warnings.iter().cloned());
     warnings.extend(input.install.warnings.iter().cloned());
     warnings
 }
@@ -151,12 +162,16 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
         format!("the new chart cannot use the volumes of {old}: {}", misfits.join(", "))
     };
     let (brokers, size) = (format_brokers(input.profile.replicas), &input.profile.storage.size);
-    let address = input.new.address();
+    let (address, memory) = (input.new.address(), memory_limit(input.profile).unwrap_or_default());
     let mut lines = vec![
         ("side by side", reason),
-        ("costs", format!("{brokers} more, each with a volume of {size}, until {old} is retired")),
+        ("costs", format!("{brokers} more, each with a volume of {size}{memory}, until {old} is retired")),
         ("clients", format!("keep using {old}; point them to {address} when all is moved, consumers first")),
     ];
+    if input.queues.types == QueueTypes::Quorum {
+        let queues = show_queues(input.queues.converted);
+        lines.push(("queues", format!("{queues} converted from classic to quorum, the default type in {new}")));
+    }
     if let Some(service) = input.external {
         let line = format!("clients use Service {service} of {old}; mqctl expose {new} creates an address for {new}");
         lines.push(("from outside", line));
@@ -170,6 +185,13 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
     lines
 }
 
+/// Describes the memory limit, because the new chart may have a default where the old one had none.
+fn memory_limit(profile: &Profile) -> Option<String> {
+    let defaults = profile.chart.contents().defaults;
+    let own = crate::chart::find_in(&profile.values, &["resources", "limits", "memory"]);
+    Some(format!(" and at most {} of memory", own.or(defaults.pointer("/resources/limits/memory"))?.as_str()?))
+}
+
 fn count(input: &MigrationInput<'_>) -> Step {
     let (old, old_inventory) = (&input.old.name, input.old_inventory);
     let (queues, messages) = (show_queues(old_inventory.queues.len()), show_messages(old_inventory.messages()));
@@ -181,10 +203,10 @@ fn count(input: &MigrationInput<'_>) -> Step {
 
 fn mark(input: &MigrationInput<'_>) -> Option<Step> {
     let (old, new) = (&input.old.name, &input.new.name);
-    if input.mark.is_some_and(|mark| mark.to == *new && !mark.retired) {
+    let to = Migration { to: new.clone(), retired: false, to_quorum: input.queues.types == QueueTypes::Quorum };
+    if input.mark == Some(&to) {
         return None;
     }
-    let to = Migration { to: new.clone(), retired: false };
     let detail = format!("mqctl refuses to delete it until its messages are in {new}");
     let step = Step::changes(format!("mark {old}"), detail);
     Some(step.run(kubectl::mark_migration(&input.old.target, &to)).done(format!("{old} marked")))
@@ -200,6 +222,7 @@ fn import(input: &MigrationInput<'_>) -> Option<Step> {
         excluded_user: input.new.user.clone(),
         with_auto_delete: true,
         only: None,
+        queue_types: input.queues.types,
     };
     let save = kubectl::export_definitions(&input.old.target, &input.old.pod);
     let code = rabbitmq::import(definitions.clone());
@@ -290,7 +313,7 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
 /// Returns the step that marks the old release as retired. It must run before the first broker stops, because the
 /// remaining brokers cannot report the messages of the stopped ones.
 pub fn mark_retired(name: &str, target: &Target, to: &str) -> Step {
-    let retired = Migration { to: to.to_owned(), retired: true };
+    let retired = Migration { to: to.to_owned(), retired: true, to_quorum: false };
     Step::changes(format!("mark {name}"), "as retired")
         .run(kubectl::mark_migration(target, &retired))
         .done(format!("{name} marked"))

@@ -75,6 +75,7 @@ pub struct ProfileDraft {
 pub struct InitAnswers {
     fields: BTreeMap<InitField, String>,
     imported: Option<ImportedRelease>,
+    last_lines: String,
 }
 
 /// The part of a profile that does not come from answers. It describes an existing Helm release, or the new release of
@@ -106,6 +107,13 @@ impl InitAnswers {
     #[must_use]
     pub fn with_release(mut self, imported: ImportedRelease) -> Self {
         self.imported = Some(imported);
+        self
+    }
+
+    /// Adds lines to the end of the profile.
+    #[must_use]
+    pub fn with_lines(mut self, lines: &str) -> Self {
+        self.last_lines.push_str(lines);
         self
     }
 
@@ -188,7 +196,7 @@ impl InitAnswers {
             "# The RabbitMQ cluster `{name}`. This file contains no secrets, so you can commit it.\n\
              # Lines that are commented out show defaults and examples.\n\n"
         );
-        head + &lines.collect::<String>()
+        head + &lines.collect::<String>() + &self.last_lines
     }
 }
 

@@ -23,6 +23,7 @@ pub mod spec;
 #[cfg(test)]
 mod tests;
 pub mod tls;
+pub mod translate;
 mod unnamed;
 mod validate;
 

@@ -50,6 +50,7 @@ mod lost;
 mod makefile;
 mod migrate;
 mod migrate_charts;
+mod migrate_load;
 mod objects;
 mod outages;
 mod pipelines;

@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::amqp::{Broker, Kind, messages, queue};
-use crate::environment::{Helm, MNESIA};
+use crate::environment::{Helm, MNESIA, OLD};
 use crate::family::{CHARTS, Family};
+use crate::migrate_load::{Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load};
 use crate::runner::Test;
 use crate::running::becomes;
 use crate::world::{NAME, World};
@@ -46,12 +47,16 @@ pub(crate) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Installs a release with a chart of this family, publishes messages to both kinds of queues, and returns the
-/// password.
-pub(crate) fn left_behind(name: &str, helm: Helm, family: Family, count: usize) -> (World, String) {
+/// Writes the profile of a release with a chart of this family.
+pub(crate) fn old_release(name: &str, helm: Helm, family: Family) -> World {
     let mut world = World::new(name, helm, MNESIA, 3);
     world.set_field("/chart", json!({"ref": format!("{CHARTS}/{}-like", family.word())}));
     world.set_field("/values", family.values());
+    world
+}
+
+/// Installs the release, publishes messages to both kinds of queues, and returns the password.
+pub(crate) fn install_and_fill(world: &World, count: usize) -> String {
     world.install();
     let password = world.credentials().agree().password().to_owned();
     let broker = Broker::of(&world.namespace, "mq-0", &password);
@@ -61,7 +66,7 @@ pub(crate) fn left_behind(name: &str, helm: Helm, family: Family, count: usize) 
     world
         .namespace
         .shell("mq-0", "rabbitmqctl add_user shop shop-password && rabbitmqctl set_permissions shop '.*' '.*' '.*'");
-    (world, password)
+    password
 }
 
 /// Checks that the new cluster has all messages in order.
@@ -104,8 +109,32 @@ pub(crate) fn assert_healthy(world: &World) {
     assert_eq!((&status["verdict"], &status["credentialsAgree"]), (&json!("healthy"), &json!(true)), "{status:#}");
 }
 
+fn add_settings(world: &mut World) {
+    create_certificate(world, NEW);
+    let image = format!("{}:{MNESIA}", crate::environment::image());
+    let mounts = json!([{"name": "config", "mountPath": "/shared"}]);
+    let command = ["sh", "-c", "echo sidecar >/shared/note; trap exit TERM; sleep infinity & wait"];
+    world.set_field("/values/auth", json!({"tls": {"enabled": true, "existingSecret": "mq-tls"}}));
+    world.set_field("/values/extraConfiguration", json!(SETTING));
+    world.set_field("/values/extraVolumes", json!([{"name": "config", "emptyDir": {}}]));
+    world.set_field(
+        "/values/sidecars",
+        json!([{"name": "note", "image": image, "command": command, "volumeMounts": mounts}]),
+    );
+    world.set_field("/values/extraVolumeMounts", mounts);
+}
+
+fn assert_settings(world: &World) {
+    assert_configured(world, "mq-next-0");
+    assert_eq!(world.namespace.shell("mq-next-0", "cat /shared/note").trim(), "sidecar");
+    assert!(accepts_tls(world, NEW, "-cert tls.crt -key tls.key"));
+    assert!(!accepts_tls(world, NEW, ""), "clients still need a certificate");
+}
+
 fn moved() {
-    let (world, password) = left_behind("migrate: bitnami", Helm::Four, Family::Bitnami, HALF);
+    let mut world = old_release("migrate: bitnami", Helm::Four, Family::Bitnami);
+    add_settings(&mut world);
+    let password = install_and_fill(&world, HALF);
     let plan = world.mqctl(&["migrate", NAME, "--to-chart", "builtin", "--dry-run"]).expect(0);
     for words in ["user id 1001 would become 999", "10000 messages", "2 shovels"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
@@ -126,6 +155,8 @@ fn moved() {
     assert!(users.contains("shop"), "{users}");
     let image = world.namespace.object("pod", "mq-next-0").pointer("/spec/containers/0/image").cloned();
     assert!(image.as_ref().and_then(Value::as_str).is_some_and(|image| image.ends_with(MNESIA)), "{image:?}");
+    assert_settings(&world);
+    under_load(&world, &password, &Move { command: &MOVE, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Classic });
     held_by_a_client(&world, &password);
     drained(&world, "mq-next-0", &password, HALF);
     retired(&world);
@@ -207,13 +238,23 @@ fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     assert!(ran.code == Some(0) || (said && ran.signal == Some(9)), "none of {words:?}: {}", ran.summary());
 }
 
-/// Each run gets at least one step further than the previous one.
+/// Turns mirrored queues of RabbitMQ 3.10 into quorum queues. Each run gets at least one step further than the previous
+/// one.
 fn killed() {
-    let (world, password) = left_behind("migrate: killed", Helm::Three, Family::Bitnami, HALF);
+    let mut world = old_release("migrate: killed", Helm::Three, Family::Stable);
+    world.set_field("/image/tag", json!(OLD));
+    world.set_field("/values/rabbitmq/extraConfiguration", json!(SETTING));
+    let password = install_and_fill(&world, HALF);
+    world
+        .namespace
+        .shell("mq-0", r#"rabbitmqctl set_policy mirror ^e2e '{"ha-mode":"all","ha-sync-mode":"automatic"}'"#);
+    let convert = [&MOVE[..], &["--queues", "quorum", "--image-tag", MNESIA]].concat();
     for n in 0..STEPS.len() {
-        kill_after_next(&world, &MOVE, &STEPS[n..]);
+        kill_after_next(&world, &convert, &STEPS[n..]);
     }
-    world.mqctl(&MOVE).expect(0);
+    world.mqctl(&convert).expect(0);
+    assert_configured(&world, "mq-next-0");
+    under_load(&world, &password, &Move { command: &GO_ON, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Quorum });
     let done = world.mqctl(&MOVE).expect(0);
     assert!(done.stdout.contains("nothing to move"), "{}", done.summary());
     assert_nothing_of_a_move(&world, "mq-next-0");

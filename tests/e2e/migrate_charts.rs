@@ -9,8 +9,10 @@ use crate::environment::Helm;
 use crate::family::{CHARTS, Family};
 use crate::killed::{MESSAGES, with_messages};
 use crate::migrate::{
-    NEW, RETIRE, assert_empty, assert_healthy, assert_nothing_of_a_move, drained, left_behind, retired,
+    NEW, RETIRE, assert_empty, assert_healthy, assert_nothing_of_a_move, drained, install_and_fill, old_release,
+    retired,
 };
+use crate::migrate_load::{Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load};
 use crate::recover::drain;
 use crate::runner::Test;
 use crate::running::becomes;
@@ -19,6 +21,8 @@ use crate::world::{NAME, World};
 /// The number of messages in each of two queues.
 const COUNT: usize = 500;
 const POD: &str = "mq-next-rabbitmq-0";
+/// Moves the new release on to the built-in chart.
+const MOVE_ON: [&str; 7] = ["migrate", NEW, "--to-chart", "builtin", "--as", "last", "--yes"];
 const BOOT: Duration = Duration::from_secs(300);
 
 pub(crate) fn tests() -> Vec<Test> {
@@ -54,7 +58,8 @@ fn foreign(world: &World, password: &str) {
 }
 
 fn to_cloudpirates() {
-    let (world, password) = left_behind("migrate: stable", Helm::Three, Family::Stable, COUNT);
+    let world = old_release("migrate: stable", Helm::Three, Family::Stable);
+    let password = install_and_fill(&world, COUNT);
     foreign(&world, &password);
     let mut run = world.start(&["migrate", NAME, "--to-chart", &like(Family::CloudPirates), "--yes", "-v"]);
     becomes(BOOT, || run.stderr().contains("helm release installed") || run.status().is_some());
@@ -74,6 +79,8 @@ fn to_cloudpirates() {
     world.namespace.shell(POD, "rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'");
     let broker = Broker::of(&world.namespace, POD, &password).at("shop");
     assert_eq!(broker.empty("e2e.foreign"), messages(Kind::Quorum, COUNT));
+    under_load(&world, &password, &Move { command: &MOVE_ON, old_pod: POD, new_pod: "last-0", kind: Kind::Classic });
+    assert_settled(&world, "last", "mqctl-rabbitmq-");
 }
 
 /// Writes a small profile for the new cluster in advance.
@@ -82,12 +89,18 @@ fn written(world: &World) {
     profile["chart"] = json!({"ref": like(Family::Groundhog2k)});
     profile["values"] = Family::Groundhog2k.values();
     profile["values"]["fullnameOverride"] = json!(NEW);
-    profile["values"]["plugins"] = json!(["rabbitmq_shovel"]);
+    profile["values"]["plugins"] = json!(["rabbitmq_shovel", "rabbitmq_stomp"]);
+    create_certificate(world, "last");
+    profile["values"]["options"] = json!({"ssl": {"enabled": true}});
+    profile["values"]["extraSecrets"] = json!([{"name": "mq-tls", "mountPath": "/ssl"}]);
+    profile["values"]["customConfig"] =
+        json!(format!("{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key"));
     std::fs::write(world.work().join(format!("profiles/{NEW}.yaml")), profile.to_string()).expect("the profile");
 }
 
 fn to_groundhog2k() {
-    let (world, password) = left_behind("migrate: to groundhog2k", Helm::Four, Family::Bitnami, COUNT);
+    let world = old_release("migrate: to groundhog2k", Helm::Four, Family::Bitnami);
+    let password = install_and_fill(&world, COUNT);
     written(&world);
     let migrate = ["migrate", NAME, "--to-chart", &like(Family::Groundhog2k), "--yes", "-v"];
     let report = world.mqctl(&[&migrate[..], &["-o", "json"]].concat()).expect(0).json();
@@ -98,7 +111,13 @@ fn to_groundhog2k() {
     assert_settled(&world, NEW, "rabbitmq-2.");
     uncounted(&world);
     assert_healthy(&world);
-    drained(&world, "mq-next-0", &password, COUNT);
+    let command = &[&MOVE_ON[..], &["--queues", "quorum"]].concat();
+    under_load(&world, &password, &Move { command, old_pod: "mq-next-0", new_pod: "last-0", kind: Kind::Quorum });
+    assert_configured(&world, "last-0");
+    assert!(accepts_tls(&world, "last", ""));
+    let listeners = world.namespace.shell("last-0", "rabbitmq-diagnostics -q listeners");
+    assert!(listeners.contains("61613"), "{listeners}");
+    drained(&world, "last-0", &password, COUNT);
 }
 
 /// mqctl cannot count the remaining messages if no broker of the old cluster runs.

@@ -1,13 +1,15 @@
 //! The answer if the new chart can use the existing volumes: the reasons, the steps, the downtime and the rollback.
 //! mqctl changes nothing here, because the user edits the profile.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::OldRelease;
+use super::new_release::new_values;
 use crate::chart::{ChartLocation, ChartRef};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
+use crate::profile::translate::Translation;
 use crate::profile::{Profile, relative_to_profile};
 use crate::terminal::{command_name, output};
 
@@ -20,7 +22,12 @@ pub(super) fn show(
     rows: &[LayoutComparison],
 ) -> ExitCode {
     let profile = chart_change::with_chart(&old.release.profile, &new.chart);
-    let (chart, values) = (chart_entry(&old.release.profile, new, reference), values_entry(old, &profile));
+    let chart = chart_entry(&old.release.profile, new, reference);
+    let Translation { mut values, warnings, .. } = new_values(old, &profile, false);
+    values.extend(profile.values.clone());
+    for warning in warnings {
+        output::print_status(&format!("warning: {warning}"));
+    }
     if context.json() {
         let row = |row: &LayoutComparison| json!({"what": row.what, "old": row.old, "new": row.new});
         output::print_result(&output::to_json_text(&json!({
@@ -62,14 +69,4 @@ fn chart_entry(old: &Profile, new: &Profile, reference: &str) -> Value {
         }
         _ => json!({"ref": reference}),
     }
-}
-
-/// Returns the values with which the new chart keeps the object names and runs the plugins that clients need.
-fn values_entry(old: &OldRelease<'_>, profile: &Profile) -> Map<String, Value> {
-    let mut values = profile.values.clone();
-    let plugins = chart_change::needed(&old.inventory.plugins);
-    if !plugins.is_empty() {
-        values.extend(chart_change::with_plugins(&profile.chart, &plugins));
-    }
-    values
 }

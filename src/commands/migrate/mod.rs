@@ -13,12 +13,10 @@ use crate::execute::backup;
 use crate::execute::transfer::still_in_use;
 use crate::plan::migrate::{self, MigrationInput, RetirementCheck};
 use crate::plan::release_change::{Operation, OptIns};
-use crate::plan::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
-use crate::profile::definitions::Definitions;
+use crate::plan::transfer::{TransferCheck, TransferStage};
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::secret::SecretStore;
-use crate::tools::{kubectl, rabbitmq};
 use new_release::NewRelease;
 use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
 
@@ -27,6 +25,7 @@ pub(crate) use old_release::first_step_of_delete;
 mod in_place;
 mod new_release;
 mod old_release;
+mod queues;
 
 pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
@@ -34,58 +33,61 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     if args.retire {
         return retire(args, context, &release);
     }
-    if let Some(chart) = &args.to_chart {
-        require_listeners(&release.profile, chart == "builtin")?;
+    if args.to_chart.is_some() {
+        require_plain_listener(&release.profile)?;
     }
     let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
     let rows = chart_change::compare_layouts(&release.profile, &new.release.profile.chart);
-    let may_stay = args.new.is_none() && old.state.migration().is_none() && new.draft.is_some();
+    let only_changes_chart = args.new.is_none() && args.queues.is_none() && args.image_tag.is_none();
+    let may_stay = only_changes_chart && old.state.migration().is_none() && new.draft.is_some();
     if may_stay && rows.iter().all(LayoutComparison::fits) {
         let reference = args.to_chart.as_deref().unwrap_or_default();
         return Ok(in_place::show(context, &old, &new.release.profile, reference, &rows));
     }
-    side_by_side(context, old, &new, &rows)
+    side_by_side(args, context, old, &new, &rows)
 }
 
-/// Refuses a migration if clients could not connect to the new brokers as before, or if messages could not be moved.
-fn require_listeners(old: &Profile, to_builtin: bool) -> Result<()> {
-    let (name, listeners) = (&old.name, listeners::Listeners::from_profile(old));
-    let (text, hint) = if to_builtin && listeners.have_tls() {
-        (
-            format!("`{name}` has listeners with TLS, which mqctl cannot migrate to the built-in chart"),
-            "choose another chart: --to-chart groundhog2k",
-        )
-    } else if listeners.plain_is_off() {
-        (
-            format!("`{name}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move messages"),
-            "enable it during the migration, then run the same command again",
-        )
-    } else {
+/// Refuses a migration if the shovels could not connect to the old brokers.
+fn require_plain_listener(old: &Profile) -> Result<()> {
+    if !listeners::Listeners::from_profile(old).plain_is_off() {
         return Ok(());
-    };
+    }
+    let name = &old.name;
+    let text =
+        format!("`{name}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move messages");
+    let hint = "enable it during the migration, then run the same command again";
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
 }
 
 /// Installs the new release and moves all messages to it.
 fn side_by_side(
+    args: &Migrate,
     context: &Context,
-    old: OldRelease<'_>,
+    mut old: OldRelease<'_>,
     new: &NewRelease,
     rows: &[LayoutComparison],
 ) -> Result<ExitCode> {
     let (lease, external) = (old.lease(), old.external_service());
     // The new release gets all users, except for a `guest` that anyone can log in as.
     let warning = open_users::refuse(context, &old.release.target, &old.state, &["guest"])?;
-    let local = new.credentials(context, old.credentials)?;
+    let local = new.credentials(context, &mut old.credentials)?;
     let mut installation =
         install::prepare_for(context, &new.release, local, Some(Operation::Install), OptIns::default())?;
 
     let endpoint = endpoint(&new.release, &new.release.names.pods[0]);
-    let (mut inventory, mut missing) = (None, Vec::new());
-    if installation.plan.steps.is_empty() {
-        inventory = Some(fetch_inventory(context, &endpoint)?);
-        missing = missing_definitions(context, &old.endpoint, &endpoint)?;
+    let is_installed = installation.plan.steps.is_empty();
+    let inventory = if is_installed { Some(fetch_inventory(context, &endpoint)?) } else { None };
+    let queues = if queues::wants_quorum(args, &old) {
+        queues::convert(context, &old, &new.release.profile, inventory.as_ref())?
+    } else {
+        queues::keep(context, &old, &new.release.profile)?
+    };
+    let mut missing = Vec::new();
+    if is_installed {
+        let mut desired = old.fetch_definitions(context, &new.release.profile)?;
+        queues.types.apply(&mut desired.map);
+        missing = desired.missing(&Value::from(backup::fetch(context, &endpoint.target, &endpoint.pod)?));
     }
     let mut plan = migrate::migrate(MigrationInput {
         mark: old.state.migration(),
@@ -99,27 +101,13 @@ fn side_by_side(
         files: new.draft.as_ref().map(|draft| read_files(draft, false)).transpose()?,
         install: installation.plan,
         rows,
+        queues,
         missing: &missing,
         backup: backup::file(&context.state_folder()?, old.release.name(), context.now()),
         timeout: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
-    plan.warnings.extend(warning);
+    plan.warnings.extend(new.warnings.iter().cloned().chain(warning));
     context.run_plan(&plan, &mut installation.found.secrets)
-}
-
-/// Returns the definitions that the old release exports and the new one lacks.
-fn missing_definitions(context: &Context, old: &ClusterEndpoint, new: &ClusterEndpoint) -> Result<Vec<String>> {
-    let export = |cluster: &ClusterEndpoint| -> Result<Value> {
-        let call = kubectl::export_definitions(&cluster.target, &cluster.pod);
-        let reply = context.tools.run(&call, &SecretStore::default())?;
-        match serde_json::from_str(rabbitmq::definitions_json(&reply.stdout)) {
-            Ok(definitions) if reply.success() => Ok(definitions),
-            _ => Err(kubectl::from_output("rabbitmqctl export_definitions", &reply).into()),
-        }
-    };
-    let (desired, existing) = (export(old)?, export(new)?);
-    let definitions = Definitions::from_export(desired, &new.user);
-    Ok(definitions.map_or_else(Vec::new, |definitions| definitions.missing(&existing)))
 }
 
 /// Deletes the old release after its messages have moved. Its volumes stay.
@@ -136,6 +124,7 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
     let plan = match state.migration() {
         Some(mark) if !is_half_stopped(profile, &state) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
+            let ingress = ingress_reminder(&new);
             let new = context.release(new)?;
             let new = endpoint(&new, &new.names.pods[0]);
             let old = ready_endpoint(release, &state)?;
@@ -144,9 +133,19 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
             if let Some(failure) = still_in_use(&transfer, &old, &new) {
                 return Err(failure.into());
             }
-            migrate::retire(deletion, profile, Some(&RetirementCheck { transfer, old: &old, new: &new }))
+            let mut plan =
+                migrate::retire(deletion, profile, Some(&RetirementCheck { transfer, old: &old, new: &new }));
+            plan.next_steps.extend(ingress);
+            plan
         }
         _ => migrate::retire(deletion, profile, None),
     };
     context.run_plan(&plan, &mut SecretStore::default())
+}
+
+/// Returns how to turn on an Ingress that had to wait for the host name of the old release.
+fn ingress_reminder(new: &Profile) -> Option<String> {
+    let (ingress, path) = (new.values.get("ingress")?, new.path.display());
+    (ingress["enabled"] == false && ingress["host"].is_string())
+        .then(|| format!("set `values.ingress.enabled: true` in {path}, then: mqctl upgrade {}", new.name))
 }

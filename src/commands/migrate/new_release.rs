@@ -3,9 +3,9 @@
 use std::io::ErrorKind;
 
 use anyhow::Result;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::OldRelease;
+use super::{OldRelease, queues};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::cli::Migrate;
@@ -15,6 +15,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
+use crate::profile::translate::{Translation, translate};
 use crate::profile::{self, LoadError, Profile, Release, relative_to_profile};
 use crate::terminal::prompt::Interactivity;
 use crate::tools::rabbitmq::shovels;
@@ -28,6 +29,8 @@ pub(super) struct NewRelease {
     pub(super) release: Release,
     /// The draft of the profile, if its file does not exist yet.
     pub(super) draft: Option<ProfileDraft>,
+    /// The settings of the old release that the draft lacks.
+    pub(super) warnings: Vec<String>,
 }
 
 impl NewRelease {
@@ -37,17 +40,21 @@ impl NewRelease {
     /// The chart is no target for a migration, the name is invalid, or the existing profile is for something else.
     pub(super) fn find(args: &Migrate, context: &Context, old: &OldRelease<'_>) -> Result<Self> {
         let (name, own) = (new_name(args, old)?, &old.release.profile.name);
-        let mut draft = None;
+        let (mut draft, mut warnings) = (None, Vec::new());
         let profile = if let Some(chart) = &args.to_chart {
-            let new = draft_profile(chart, args.chart_version.as_deref(), context, old, &name)?;
+            // The names of the values depend on the chart, which only a first draft tells.
+            let new = draft_profile(args, context, old, &name, &Translation::default())?;
             require_supported_change(&old.release.profile, &new.profile, chart)?;
-            match load_existing(context, &old.release.profile, &name)? {
-                Some(profile) => {
-                    require_same_place(&profile, &new.profile)?;
-                    require_shovel_plugin(&profile)?;
-                    profile
-                }
-                None => draft.insert(new).profile.clone(),
+            if let Some(profile) = load_existing(context, &old.release.profile, &name)? {
+                require_same_place(&profile, &new.profile)?;
+                require_tag(&profile, args.image_tag.as_deref())?;
+                require_shovel_plugin(&profile)?;
+                profile
+            } else {
+                let translation = new_values(old, &new.profile, queues::wants_quorum(args, old));
+                require_tls(&translation, &new.profile, own)?;
+                warnings.clone_from(&translation.warnings);
+                draft.insert(draft_profile(args, context, old, &name, &translation)?).profile.clone()
             }
         } else if old.state.migration().is_some() {
             let profile = load(context, &old.release.profile, &name)?;
@@ -58,14 +65,14 @@ impl NewRelease {
             let hint = format!("mqctl migrate {own} --to-chart builtin");
             return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
         };
-        Ok(Self { release: context.release(profile)?, draft })
+        Ok(Self { release: context.release(profile)?, draft, warnings })
     }
 
     /// Returns the credentials of the new release, which are those of the old one.
     ///
     /// # Errors
     /// The new release already has other credentials: exit 78, nothing changed.
-    pub(super) fn credentials(&self, context: &Context, mut old: ResolvedCredentials) -> Result<ResolvedCredentials> {
+    pub(super) fn credentials(&self, context: &Context, old: &mut ResolvedCredentials) -> Result<ResolvedCredentials> {
         let mut found = credentials::local(context, &self.release.profile)?;
         for name in SecretKind::BOTH {
             let Some(secret) = old.secrets.remove(name) else { continue };
@@ -110,11 +117,11 @@ fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
 
 /// Drafts the new profile. It has the settings of the old one, on the other chart.
 fn draft_profile(
-    chart: &str,
-    version: Option<&str>,
+    args: &Migrate,
     context: &Context,
     old: &OldRelease<'_>,
     name: &str,
+    translation: &Translation,
 ) -> Result<ProfileDraft> {
     let profile = &old.release.profile;
     let path = profile.path.with_file_name(format!("{name}.yaml"));
@@ -122,7 +129,7 @@ fn draft_profile(
     let mut answers = InitAnswers::default()
         .with(InitField::Namespace, &old.release.target.namespace)
         .with(InitField::Repository, repository)
-        .with(InitField::Tag, tag)
+        .with(InitField::Tag, args.image_tag.clone().unwrap_or(tag))
         .with(InitField::Replicas, profile.replicas.to_string())
         .with(InitField::Size, profile.storage.size.as_str())
         .with(InitField::Username, &profile.credentials.username);
@@ -132,28 +139,59 @@ fn draft_profile(
         }
     }
     let lookup = chart_lookup(context);
-    let draft = |values: Map<String, Value>| {
-        let release = ImportedRelease {
-            release: name.to_owned(),
-            chart: relative_to_profile(&path, chart),
-            version: version.map(str::to_owned),
-            dialect: None,
-            values,
-        };
-        let draft =
-            answers.clone().with_release(release).draft(&path, &|request: &ChartRequest| lookup.metadata(request));
-        draft.map_err(|error| invalid_draft(&error, chart))
+    let chart = args.to_chart.as_deref().unwrap_or_default();
+    let release = ImportedRelease {
+        release: name.to_owned(),
+        chart: relative_to_profile(&path, chart),
+        version: args.chart_version.clone(),
+        dialect: None,
+        values: translation.values.clone(),
     };
-    // The names of the values depend on the chart, which only a first draft tells.
-    let chart = draft(Map::new())?.profile.chart;
-    let mut plugins = chart_change::needed(&old.inventory.plugins);
-    plugins.push(shovels::PLUGIN);
-    let mut values = chart_change::with_plugins(&chart, &plugins);
-    // Without a CPU request, the new brokers get almost no CPU on a busy node.
-    if let Some(resources) = profile.values.get("resources").filter(|_| chart.external().is_some()) {
-        values.insert("resources".to_owned(), resources.clone());
+    let answers = answers.with_release(release).with_lines(&translation.fields);
+    let draft = answers.draft(&path, &|request: &ChartRequest| lookup.metadata(request));
+    Ok(draft.map_err(|error| invalid_draft(&error, chart))?)
+}
+
+/// Returns the values with which the chart of `new` serves the clients of the old release.
+pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
+    let (profile, active) = (&old.release.profile, &old.inventory.plugins);
+    let mut translation = translate(profile, &new.chart, new.release.as_str());
+    let mut plugins = chart_change::needed(active);
+    for plugin in chart_change::community_plugins(active) {
+        if chart_change::keeps_community_plugins(profile, new) {
+            plugins.push(plugin);
+        } else {
+            let why = "use an image that contains it, and add it to `plugins`";
+            translation.warnings.push(format!("not carried over: plugin `{plugin}`: {why}"));
+        }
     }
-    Ok(draft(values)?)
+    if new.release != profile.release || active.iter().any(|plugin| plugin == shovels::PLUGIN) {
+        plugins.push(shovels::PLUGIN);
+    }
+    if !plugins.is_empty() {
+        translation.values.extend(chart_change::with_plugins(&new.chart, &plugins));
+    }
+    queues::add_values(&mut translation.values, new, to_quorum);
+    translation
+}
+
+/// Refuses a new release that clients with TLS could not use.
+fn require_tls(translation: &Translation, new: &Profile, old: &str) -> Result<()> {
+    if !translation.loses_tls {
+        return Ok(());
+    }
+    let text =
+        format!("`{old}` has listeners with TLS, but its values name no Secret with a certificate and a plain key");
+    Err(Failure::before_changes(ExitCode::Mismatch, text)
+        .hint(format!("put both into a Secret of type kubernetes.io/tls, and name it in the values of `{old}`"))
+        .hint(format!("or write {} yourself, with `tls`", new.path.display()))
+        .into())
+}
+
+fn require_tag(existing: &Profile, tag: Option<&str>) -> Result<()> {
+    let Some(tag) = tag.filter(|tag| *tag != existing.image.tag) else { return Ok(()) };
+    let text = format!("`{}` has the image tag {}, not {tag}", existing.path.display(), existing.image.tag);
+    Err(Failure::before_changes(ExitCode::Usage, text).hint("change the profile, or omit --image-tag").into())
 }
 
 fn chart_lookup(context: &Context) -> ChartLookup<'_> {

@@ -9,11 +9,12 @@ use crate::credentials::{self, ResolvedCredentials, broker_check};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{Failure, failure_of};
-use crate::execute::lease;
 use crate::execute::transfer::silent;
+use crate::execute::{backup, lease};
 use crate::plan::preconditions::require_brokers;
 use crate::plan::transfer::ClusterEndpoint;
 use crate::plan::{AdditionalLease, LeaseRequest, Step, migrate};
+use crate::profile::definitions::Definitions;
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::kubectl::Permission;
 use crate::tools::kubectl::objects::Service;
@@ -53,6 +54,12 @@ impl<'a> OldRelease<'a> {
     pub(super) fn external_service(&self) -> Option<String> {
         let has_service = self.state.external.as_ref().is_some_and(Service::is_managed_by_mqctl);
         has_service.then(|| self.release.names.external_service.clone())
+    }
+
+    /// Returns the definitions that the new release gets.
+    pub(super) fn fetch_definitions(&self, context: &Context, new: &Profile) -> Result<Definitions> {
+        let exported = backup::fetch(context, &self.endpoint.target, &self.endpoint.pod)?;
+        Ok(Definitions::select(exported, &new.credentials.username, true))
     }
 
     pub(super) fn lease(&self) -> AdditionalLease {

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
+use crate::profile::definitions::queue_types::QueueTypes;
 use crate::profile::definitions::{DefinitionsDiff, LeftOut, diff, left_out};
 use crate::terminal::output;
 use crate::tools::input_file;
@@ -28,6 +29,7 @@ pub struct DefinitionsFile {
     pub with_auto_delete: bool,
     /// The names of the entries to import. `None` imports all entries.
     pub only: Option<BTreeSet<String>>,
+    pub queue_types: QueueTypes,
 }
 
 /// An import of definitions, with the data that the plan shows.
@@ -83,7 +85,7 @@ pub(crate) const KINDS: [Kind; 10] = [
 
 /// The definitions to import, without the entries that mqctl leaves out.
 pub struct Definitions {
-    map: Map<String, Value>,
+    pub(crate) map: Map<String, Value>,
     pub(crate) left_out: LeftOut,
 }
 
@@ -106,7 +108,13 @@ impl StdinSource for DefinitionsFile {
 
 impl DefinitionsFile {
     pub(crate) fn new(file: PathBuf, profile: &Profile) -> Self {
-        Self { file, excluded_user: profile.credentials.username.clone(), with_auto_delete: false, only: None }
+        Self {
+            file,
+            excluded_user: profile.credentials.username.clone(),
+            with_auto_delete: false,
+            only: None,
+            queue_types: QueueTypes::AsExported,
+        }
     }
 
     /// Returns `None` if the profile names no definitions file.
@@ -152,6 +160,7 @@ impl DefinitionsFile {
     /// Returns the definitions to import from the content of the file.
     pub(crate) fn selected(&self, map: Map<String, Value>) -> Definitions {
         let mut content = Definitions::select(map, &self.excluded_user, self.with_auto_delete);
+        self.queue_types.apply(&mut content.map);
         if let Some(only) = &self.only {
             content.keep(only);
         }
@@ -224,13 +233,6 @@ impl Definitions {
                 entries.retain(|entry| names.contains(&kind.describe(entry)));
             }
         }
-    }
-
-    /// Returns the definitions that a migration imports from a broker's export, without `excluded_user`. Returns `None`
-    /// if the value is not an export.
-    pub(crate) fn from_export(exported: Value, excluded_user: &str) -> Option<Self> {
-        let Value::Object(map) = exported else { return None };
-        Some(Self::select(map, excluded_user, true))
     }
 
     pub(crate) fn entries(&self, kind: &Kind) -> &[Value] {

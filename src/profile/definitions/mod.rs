@@ -15,6 +15,7 @@ mod faults;
 mod known;
 mod left_out;
 mod position;
+pub mod queue_types;
 mod refusal;
 mod users;
 

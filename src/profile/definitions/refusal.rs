@@ -116,7 +116,13 @@ mod tests {
 
     fn refused(reason: &str) -> Failure {
         let file = PathBuf::from("shop.json");
-        let definitions = DefinitionsFile { file, excluded_user: String::new(), with_auto_delete: false, only: None };
+        let definitions = DefinitionsFile {
+            file,
+            excluded_user: String::new(),
+            with_auto_delete: false,
+            only: None,
+            queue_types: super::super::queue_types::QueueTypes::AsExported,
+        };
         definitions.refusal(&reply(69, "", &format!("Error:\n{reason}\ncommand terminated with exit code 69\n")))
     }
 

@@ -117,9 +117,42 @@ pub(crate) const NEEDED: [&str; 15] = [
     "rabbitmq_web_stomp",
 ];
 
-/// Returns which of the old cluster's plugins the new cluster needs, too.
-pub fn needed(active: &[String]) -> Vec<&'static str> {
-    NEEDED.into_iter().filter(|plugin| active.iter().any(|one| one == plugin)).collect()
+/// The beginnings of the other plugins of the distribution that users enable themselves.
+const OPTIONAL: [&str; 9] = [
+    "rabbitmq_auth_backend_cache",
+    "rabbitmq_auth_backend_http",
+    "rabbitmq_auth_backend_ldap",
+    "rabbitmq_auth_backend_oauth2",
+    "rabbitmq_auth_mechanism_ssl",
+    "rabbitmq_shovel_",
+    "rabbitmq_top",
+    "rabbitmq_tracing",
+    "rabbitmq_trust_store",
+];
+
+/// Parts of the names of plugins that a chart or another plugin enables.
+const IMPLIED: &str =
+    "_amqp_client _aws _common _federation _management _peer_discovery _prelaunch _prometheus _shovel _web_";
+
+/// Returns which of the old cluster's official plugins the new cluster needs, too.
+pub fn needed(active: &[String]) -> Vec<&str> {
+    active.iter().map(String::as_str).filter(|plugin| is_needed(plugin)).collect()
+}
+
+fn is_needed(plugin: &str) -> bool {
+    NEEDED.contains(&plugin) || OPTIONAL.iter().any(|start| plugin.starts_with(start))
+}
+
+/// Returns the old cluster's plugins that the official image lacks.
+pub fn community_plugins(active: &[String]) -> Vec<&str> {
+    let is_official = |plugin: &str| is_needed(plugin) || IMPLIED.split(' ').any(|part| plugin.contains(part));
+    active.iter().map(String::as_str).filter(|plugin| plugin.starts_with("rabbitmq_") && !is_official(plugin)).collect()
+}
+
+/// Returns whether both profiles run the same image, and no value downloads or mounts plugins.
+pub fn keeps_community_plugins(old: &Profile, new: &Profile) -> bool {
+    let values = Value::Object(old.values.clone()).to_string();
+    old.image == new.image && !values.contains(".ez") && !values.contains("/plugins")
 }
 
 #[cfg(test)]

@@ -17,19 +17,23 @@ pub struct Migration {
     pub to: String,
     /// The old cluster is being stopped for good, or has been stopped.
     pub retired: bool,
+    /// Whether classic queues become quorum queues.
+    pub to_quorum: bool,
 }
 
 impl Migration {
     const RETIRED: &str = " retired";
+    const QUORUM: &str = " quorum";
 
     pub(crate) fn read(note: &str) -> Self {
-        let to = note.strip_suffix(Self::RETIRED);
-        Self { to: to.unwrap_or(note).to_owned(), retired: to.is_some() }
+        let to = note.split(' ').next().unwrap_or(note).to_owned();
+        Self { to, retired: note.contains(Self::RETIRED), to_quorum: note.contains(Self::QUORUM) }
     }
 
     /// Returns the value of the annotation.
     pub fn note(&self) -> String {
-        format!("{}{}", self.to, if self.retired { Self::RETIRED } else { "" })
+        let quorum = if self.to_quorum { Self::QUORUM } else { "" };
+        format!("{}{quorum}{}", self.to, if self.retired { Self::RETIRED } else { "" })
     }
 }
 
@@ -40,7 +44,7 @@ mod tests {
     #[test]
     fn reads_back_written_annotations() {
         for retired in [false, true] {
-            let migration = Migration { to: "prodmq-next".to_owned(), retired };
+            let migration = Migration { to: "prodmq-next".to_owned(), retired, to_quorum: !retired };
             assert_eq!(Migration::read(&migration.note()), migration);
         }
     }

@@ -31,7 +31,7 @@ fn secret(name: &str, arguments: &str) -> Value {
     json!({"kind": "Secret", "metadata": {"name": name}, "data": data})
 }
 
-fn store(world: &World, name: &str, arguments: &str) {
+pub fn store(world: &World, name: &str, arguments: &str) {
     world.object(&format!("secret.{name}"), &secret(name, arguments));
 }
 

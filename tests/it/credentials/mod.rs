@@ -3,7 +3,7 @@
 pub mod adopt;
 mod adopt_chart_secret;
 mod adopt_new_password;
-mod certificate;
+pub mod certificate;
 mod command_approval;
 pub mod leaks;
 mod manual_password;

@@ -117,12 +117,11 @@ fn prints_the_address_of_the_enabled_listener() {
 }
 
 #[test]
-fn rejects_moving_tls_listeners_to_the_built_in_chart() {
+fn rejects_a_migration_without_a_plain_listener() {
     let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(
-        run.stderr
-            .contains("has listeners with TLS, which mqctl cannot migrate to the built-in chart; nothing was changed"),
+        run.stderr.contains("(`listeners.tcp = none`), which mqctl needs to move messages; nothing was changed"),
         "{run}"
     );
 }

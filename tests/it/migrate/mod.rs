@@ -1,7 +1,9 @@
 //! `mqctl migrate`: the plan, the transfer of messages, obstacles, and the end of the old release.
 
+mod queues;
 mod rejected;
 mod resume;
+mod settings;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -118,6 +120,10 @@ pub fn without_secrets(run: &Transcript) {
     }
 }
 
+fn warnings(run: &Transcript) -> String {
+    run.output().lines().filter(|line| line.starts_with("warning: ")).collect::<Vec<_>>().join("\n")
+}
+
 fn said(run: &Transcript) -> String {
     run.output().replace("~/home/.local/state", "~/.local/state")
 }
@@ -147,7 +153,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
      13  changes   delete the shovels                    and their user, once no client is connected to prodmq
 
     side by side  the new chart cannot use the volumes of prodmq: data on the volume (the volume itself) would become mnesia, user id 1001 would become 999
-    costs         3 brokers more, each with a volume of 8Gi, until prodmq is retired
+    costs         3 brokers more, each with a volume of 8Gi and at most 1Gi of memory, until prodmq is retired
     clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
     rollback      prodmq runs until --retire and keeps its volumes (mqctl install prodmq); moved messages are only in prodmq-next
     ");
@@ -239,6 +245,7 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
     credentials:                         # sources of the secrets, never the secrets themselves
       username: user                     # first user of the brokers
     values:                              # other values of the chart
+      defaultQueueType: classic
       plugins:
       - rabbitmq_management
       - rabbitmq_prometheus
@@ -302,8 +309,7 @@ fn warns_about_streams_and_transient_messages() {
     (old["passing"], old["links"]) = (json!(12), json!(1));
     world.object("census.prodmq", &old);
     let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
-    let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
-    assert_snapshot!(warnings.join("\n"), @"
+    assert_snapshot!(warnings(&run), @"
     warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
     warning: 12 messages in transient or exclusive queues are not moved
     warning: shovels and federation upstreams of prodmq (1) are imported too, and then run in both clusters

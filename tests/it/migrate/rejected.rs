@@ -107,14 +107,14 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
       1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
       2  in profiles/prodmq.yaml, replace `chart` and the `values` of the old chart with:
          chart: {"ref":"builtin"}
-         values: {}
+         values: {"defaultQueueType":"classic"}
       3  mqctl install prodmq     # uses the same volumes; clients can connect again, at the same address
     the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps
     to migrate without downtime, run the same command with --as prodmq-next
     "#);
     let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)));
-    assert_eq!(fit["profile"], json!({"chart": {"ref": "builtin"}, "values": {}}));
+    assert_eq!(fit["profile"], json!({"chart": {"ref": "builtin"}, "values": {"defaultQueueType": "classic"}}));
     let beside =
         world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"]).assert_exit(0);
     assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");

@@ -36,6 +36,11 @@ const ABOUT: &str = "algorithm algorithms audience backend claim claims class co
     length manager max mechanism method min mode module mount name names namespace path paths policy \
     prefix provider ref refs reload seconds store timeout ttl type validator version";
 
+/// Values of the public charts that contain the name of a Secret.
+const SECRET_NAMES: &str = "advancedConfigurationExistingSecret certificatesSecret configurationExistingSecret \
+    extraConfigurationExistingSecret extraEnvSecrets extraEnvVarsSecret extraSecretAdvancedConfigs extraSecretConfigs \
+    initScriptsSecret";
+
 /// Returns whether the value of this key is a secret: `default_pass`, `bindPassword`, `LDAP_PASSWORD`, `--api-key`.
 pub(crate) fn names_secret(key: &str) -> bool {
     let key = key.rsplit('/').next().unwrap_or(key);
@@ -64,6 +69,7 @@ pub(crate) fn refers(key: &str) -> bool {
         || key == "tlsSecret"
         || PLAIN.contains(&lower.as_str())
         || words.iter().any(|word| word == "pull" || word == "inject")
+        || is_listed(SECRET_NAMES, key)
         || (is_camel(key) && words.last().is_some_and(|word| is_listed(ABOUT, word) || names_a_key(&words)))
 }
 

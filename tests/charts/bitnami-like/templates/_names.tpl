@@ -64,6 +64,8 @@ loopback_users.guest = false
 {{ .Values.extraConfiguration }}
 {{- if .Values.auth.tls.enabled }}
 listeners.ssl.default = 5671
+ssl_options.certfile = /opt/bitnami/rabbitmq/certs/tls.crt
+ssl_options.keyfile = /opt/bitnami/rabbitmq/certs/tls.key
 {{- end }}
 {{- end }}
 

@@ -1,0 +1,164 @@
+//! Sets the types of the queues in definitions that a migration imports. Pure.
+//!
+//! Source: `rabbit_quorum_queue:capabilities`, and `augment_declare_args` and `assert_equivalence` in `rabbit_amqqueue`.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use super::content::entries;
+use crate::chart::set;
+
+/// Lets a client declare an existing quorum queue with `x-queue-type: classic`.
+pub const RELAXED_CHECKS: &str = "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true";
+
+/// Keys that only classic queues take: in policies, and with `x-` as arguments.
+const CLASSIC_KEYS: [&str; 4] = ["max-priority", "queue-master-locator", "queue-mode", "queue-version"];
+
+/// The types that imported queues get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueueTypes {
+    /// The default queue type of the new brokers applies wherever the definitions name no type.
+    AsExported,
+    /// Classic queues stay classic, and clients can declare them, even if the new brokers have another default.
+    KeepClassic,
+    /// Durable classic queues become quorum queues.
+    Quorum,
+}
+
+/// The queues and policies that behave differently afterwards, by the description of the difference.
+type Differences = BTreeMap<String, Vec<String>>;
+
+impl QueueTypes {
+    /// Changes the definitions, and returns a warning for each difference that clients may notice.
+    pub(crate) fn apply(self, definitions: &mut Map<String, Value>) -> Vec<String> {
+        let mut differences = Differences::new();
+        match self {
+            Self::AsExported => {}
+            Self::KeepClassic => keep_classic(definitions),
+            Self::Quorum => convert(definitions, &mut differences),
+        }
+        differences.into_iter().map(|(what, names)| format!("{what}: {}", names.join(", "))).collect()
+    }
+}
+
+/// Returns virtual host and name of the queues that `QueueTypes::Quorum` converts.
+pub(crate) fn convertible_queues(definitions: &Map<String, Value>) -> Vec<String> {
+    entries(definitions, "queues").iter().filter(|queue| is_convertible(queue)).map(shown).collect()
+}
+
+/// Returns virtual host and name of the policies that mirror classic queues.
+pub(crate) fn mirroring_policies(definitions: &Map<String, Value>) -> Vec<String> {
+    entries(definitions, "policies")
+        .iter()
+        .filter(|policy| !policy["definition"]["ha-mode"].is_null())
+        .map(shown)
+        .collect()
+}
+
+fn keep_classic(definitions: &mut Map<String, Value>) {
+    for vhost in entries_mut(definitions, "vhosts") {
+        if vhost["metadata"]["default_queue_type"].is_null() {
+            set(vhost, &["metadata", "default_queue_type"], "classic".into());
+        }
+    }
+    for queue in entries_mut(definitions, "queues").iter_mut().filter(|queue| is_classic(queue)) {
+        set(queue, &["arguments", "x-queue-type"], "classic".into());
+    }
+}
+
+fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) {
+    // A client that names no type declares the default type of its virtual host, which must be the type of the queue.
+    for vhost in entries_mut(definitions, "vhosts") {
+        if vhost["metadata"]["default_queue_type"] != "stream" {
+            set(vhost, &["metadata", "default_queue_type"], "quorum".into());
+        }
+    }
+    for queue in entries_mut(definitions, "queues") {
+        let name = shown(queue);
+        for what in convert_queue(queue) {
+            differences.entry(what).or_default().push(name.clone());
+        }
+    }
+    for kind in ["policies", "parameters"] {
+        for entry in entries_mut(definitions, kind) {
+            let name = shown(entry);
+            for what in convert_policy(entry) {
+                differences.entry(what).or_default().push(name.clone());
+            }
+        }
+    }
+    if let Some(Value::Array(parameters)) = definitions.get_mut("parameters") {
+        parameters.retain(|entry| !entry["value"]["definition"].as_object().is_some_and(Map::is_empty));
+    }
+}
+
+fn convert_queue(queue: &mut Value) -> Vec<String> {
+    let mut differences = Vec::new();
+    if !is_convertible(queue) {
+        if is_classic(queue) && queue["auto_delete"] == true {
+            differences.push("auto-delete queues stay classic".to_owned());
+        }
+        return differences;
+    }
+    set(queue, &["type"], "quorum".into());
+    set(queue, &["arguments", "x-queue-type"], "quorum".into());
+    let Value::Object(arguments) = &mut queue["arguments"] else { return differences };
+    for key in CLASSIC_KEYS {
+        if arguments.remove(&format!("x-{key}")).is_some() {
+            differences.push(format!("quorum queues do not take `x-{key}`, so these queues lose it"));
+        }
+    }
+    // The argument stays, because brokers compare it when a client declares the queue.
+    differences.extend(overflow(arguments.get("x-overflow")));
+    differences
+}
+
+/// Makes a policy or an operator policy apply to quorum queues. They ignore a whole policy for one unsupported key.
+fn convert_policy(entry: &mut Value) -> Vec<String> {
+    let mut differences = Vec::new();
+    let is_operator_policy = entry["component"] == "operator_policy";
+    let policy = if is_operator_policy { &mut entry["value"] } else { entry };
+    if policy["apply-to"] == "classic_queues" {
+        policy["apply-to"] = "queues".into();
+        differences.push("these policies for classic queues apply to all queues that match".to_owned());
+    } else if policy["apply-to"] == "quorum_queues" {
+        differences.push("these policies for quorum queues also apply to converted queues that match".to_owned());
+    }
+    let Some(Value::Object(definition)) = policy.get_mut("definition") else { return differences };
+    let is_classic_key = |key: &String| key.starts_with("ha-") || CLASSIC_KEYS.contains(&key.as_str());
+    let removed: Vec<String> = definition.keys().filter(|key| is_classic_key(key)).cloned().collect();
+    if !removed.is_empty() {
+        definition.retain(|key, _| !is_classic_key(key));
+        let keys = removed.join("`, `");
+        differences.push(format!("these policies lose `{keys}`, and then apply to all quorum queues that match"));
+    }
+    // A policy needs a key. Without the policy, one of lower priority would apply, and it might drop messages.
+    if definition.is_empty() && !is_operator_policy {
+        definition.insert("queue-leader-locator".to_owned(), "balanced".into());
+    }
+    differences.extend(overflow(definition.get("overflow")));
+    differences
+}
+
+fn overflow(strategy: Option<&Value>) -> Option<String> {
+    (strategy? == "reject-publish-dlx")
+        .then(|| "quorum queues do not take `reject-publish-dlx`; a full queue drops its oldest message".to_owned())
+}
+
+fn is_classic(queue: &Value) -> bool {
+    let kind = queue["arguments"]["x-queue-type"].as_str().or(queue["type"].as_str());
+    matches!(kind, None | Some("classic" | "rabbit_classic_queue"))
+}
+
+fn is_convertible(queue: &Value) -> bool {
+    is_classic(queue) && queue["durable"] != false && queue["auto_delete"] != true
+}
+
+fn shown(entry: &Value) -> String {
+    format!("{} {}", entry["vhost"].as_str().unwrap_or_default(), entry["name"].as_str().unwrap_or_default())
+}
+
+fn entries_mut<'a>(definitions: &'a mut Map<String, Value>, kind: &str) -> &'a mut [Value] {
+    definitions.get_mut(kind).and_then(Value::as_array_mut).map_or(&mut [], Vec::as_mut_slice)
+}

@@ -1,0 +1,258 @@
+//! Translates the values of a profile for another chart, and names each setting that is left behind. Pure.
+
+mod configuration;
+mod network;
+mod pod;
+mod table;
+mod tls;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+
+use super::Profile;
+use crate::chart::{self, ChartFamily, ChartRef};
+use crate::tools::yaml;
+use table::Rule;
+
+const NO_VALUE: &str = "mqctl knows no value of the new chart for this";
+const REFUSED: &str = "the new chart sets this itself, or does not accept the value";
+const TEMPLATE: &str = "only the old chart can render this template";
+
+/// What tells a template of Helm from one of Prometheus or Vault, and from Erlang terms.
+const HELM_WORDS: [&str; 8] = [".Values", ".Release", ".Chart", "include ", "template ", "{{`", "{{ `", r#"\"{{\""#];
+
+/// The values for the new chart.
+#[derive(Debug, Default)]
+pub struct Translation {
+    pub values: Map<String, Value>,
+    /// Lines for the top level of the new profile.
+    pub fields: String,
+    /// What is left behind, and what the user must do. They name keys, but never values.
+    pub warnings: Vec<String>,
+    /// Whether the old brokers serve TLS with a certificate that the new ones do not get.
+    pub loses_tls: bool,
+}
+
+/// Translates the values of `old` for the release `release` with another chart. If that is the old release, the chart
+/// changes in place.
+pub fn translate(old: &Profile, chart: &ChartRef, release: &str) -> Translation {
+    let mut translator = Translator::new(old, release);
+    let mut loses_tls = false;
+    for path in table::PORTABLE.split(' ') {
+        translator.apply(path, Rule::To(path));
+    }
+    translator.selectors();
+    translator.admit_shovels();
+    if *chart == ChartRef::Builtin {
+        if let Some(family) = old.chart.family() {
+            translator.family_values(family);
+        }
+        translator.memory_limit();
+        loses_tls = !translator.keeps_tls();
+        translator.write_configuration();
+    }
+    translator.report_rest();
+    let mut fields = if old.protected { "protected: true\n" } else { "" }.to_owned();
+    if translator.generates_certificate {
+        fields.push_str("tls: {generate: true}\n");
+    }
+    let Translator { values, left, notes, .. } = translator;
+    let line = |(why, names): (&str, Vec<String>)| format!("not carried over: {}: {why}", names.join(", "));
+    let warnings = left.into_iter().map(line).chain(notes).collect();
+    Translation { values: values.as_object().cloned().unwrap_or_default(), fields, warnings, loses_tls }
+}
+
+struct Translator<'a> {
+    old: &'a Profile,
+    /// The name of the new release.
+    release: &'a str,
+    /// The old values that are not translated yet.
+    rest: Map<String, Value>,
+    values: Value,
+    /// The settings for rabbitmq.conf.
+    settings: BTreeMap<String, String>,
+    /// The names of what is left behind, by reason.
+    left: BTreeMap<&'static str, Vec<String>>,
+    notes: Vec<String>,
+    generates_certificate: bool,
+}
+
+impl<'a> Translator<'a> {
+    fn new(old: &'a Profile, release: &'a str) -> Self {
+        let text = Value::Object(old.values.clone()).to_string();
+        let text = text.replace("{{ .Release.Name }}", old.release.as_str());
+        let text = text.replace("{{ .Release.Namespace }}", old.namespace.as_str());
+        let rest = serde_json::from_str(&text).unwrap_or_else(|_| old.values.clone());
+        let (settings, left, notes) = Default::default();
+        let mut translator =
+            Self { old, release, rest, values: json!({}), settings, left, notes, generates_certificate: false };
+        // In a custom chart, these keys may mean something else.
+        if old.chart.custom().is_none() {
+            translator.remove_unneeded();
+        }
+        translator
+    }
+
+    fn remove_unneeded(&mut self) {
+        for section in table::OPTIONAL.split(' ') {
+            if self.old_value(section)["enabled"] != true {
+                self.take(section);
+            }
+        }
+        for path in table::REPLACED.split(' ') {
+            self.take(path);
+        }
+    }
+
+    fn family_values(&mut self, family: ChartFamily) {
+        self.tls_switches();
+        self.ldap();
+        self.memory_watermark();
+        self.schedulers();
+        for (path, rule) in table::SHARED.iter().chain(table::rows(family)) {
+            self.apply(path, *rule);
+        }
+        for path in table::IMPLIED.split(' ') {
+            if self.old_value(path) == true {
+                self.take(path);
+            }
+        }
+        self.grace_period();
+        self.affinity_presets();
+        self.mounted_certificate();
+        self.volumes();
+        self.remove_missing_files();
+        self.listener_ports();
+        self.service();
+        self.ingress();
+        self.scrape_annotations();
+        self.network_policy();
+    }
+
+    fn apply(&mut self, from: &str, rule: Rule) {
+        let Some(value) = self.take(from) else { return };
+        match rule {
+            Rule::To(path) => self.carry(from, path, value),
+            Rule::Line(key) => self.set_line(key, &text(&value)),
+            Rule::Configuration => self.read_configuration(from, &value),
+            Rule::Environment => self.environment(from, &value),
+            Rule::EnvironmentFrom(kind) => {
+                for name in items(&value) {
+                    self.carry(from, "extraEnvFrom", json!([{kind: {"name": name}}]));
+                }
+            }
+            Rule::Mounts(kind) => self.mounts(kind, &value),
+            Rule::Ports => self.ports(from, &value),
+        }
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.release == self.old.release.as_str()
+    }
+
+    /// Returns a value of the old profile, also if it is translated already.
+    fn old_value(&self, path: &str) -> &'a Value {
+        chart::find_in(&self.old.values, &keys(path)).unwrap_or(&Value::Null)
+    }
+
+    /// Marks an old value as translated, and returns it unless it is empty.
+    fn take(&mut self, path: &str) -> Option<Value> {
+        let value = chart::find_in(&self.rest, &keys(path))?.clone();
+        super::remove(&mut self.rest, &keys(path));
+        (!chart::is_empty(&value)).then_some(value)
+    }
+
+    fn take_switch(&mut self, path: &str) -> bool {
+        self.take(path) == Some(Value::Bool(true))
+    }
+
+    /// Adds a value if the new chart accepts it, and reports the old value `from` otherwise.
+    fn carry(&mut self, from: &str, path: &str, value: Value) {
+        match refusal(path, &value) {
+            Some(why) => self.leave(from, why),
+            None => self.add(path, value),
+        }
+    }
+
+    /// Sets a value. It extends an existing list or mapping, and a switch that is on stays on.
+    fn add(&mut self, path: &str, value: Value) {
+        match (self.values.pointer_mut(&format!("/{}", path.replace('.', "/"))), value) {
+            (Some(Value::Array(list)), Value::Array(more)) => list.extend(more),
+            (Some(Value::Object(map)), Value::Object(more)) => map.extend(more),
+            (Some(Value::Bool(true)), _) => {}
+            (_, value) => chart::set(&mut self.values, &keys(path), value),
+        }
+    }
+
+    /// Removes a list from the new values, so that the caller can add the entries that it keeps.
+    fn remove_list(&mut self, key: &str) -> Vec<Value> {
+        let list = self.values.as_object_mut().and_then(|values| values.remove(key));
+        items(&list.unwrap_or_default()).to_vec()
+    }
+
+    fn leave(&mut self, name: &str, why: &'static str) {
+        let (names, name) = (self.left.entry(why).or_default(), format!("`{}`", name.escape_debug()));
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+
+    /// Reports the values that nothing has translated, unless they only repeat a default of the old chart.
+    fn report_rest(&mut self) {
+        let contents = self.old.chart.contents();
+        for (path, value) in yaml::leaves("values", &self.rest) {
+            let path: Vec<&str> = path[1..].iter().map(String::as_str).collect();
+            if contents.is_default(&path, &value) {
+                continue;
+            }
+            match known_reason(&path) {
+                Some((section, why)) => self.leave(section, why),
+                None => self.leave(&path.join("."), NO_VALUE),
+            }
+        }
+        if !self.is_in_place() && self.old.definitions.is_some() {
+            self.leave("definitions", table::DEFINITIONS);
+        }
+    }
+}
+
+/// Returns the section that contains this value, and why it is not translated.
+fn known_reason(path: &[&str]) -> Option<(&'static str, &'static str)> {
+    for (sections, why) in table::REASONS {
+        if let Some(section) = sections.split(' ').find(|section| path.starts_with(&keys(section))) {
+            return Some((section, why));
+        }
+    }
+    None
+}
+
+/// Returns why a profile for the built-in chart cannot have this value.
+fn refusal(path: &str, value: &Value) -> Option<&'static str> {
+    let text = value.to_string();
+    if text.contains("{{") && HELM_WORDS.iter().any(|word| text.contains(word)) {
+        return Some(TEMPLATE);
+    }
+    let mut profile = json!({"format": super::FORMAT, "namespace": "draft"});
+    chart::set(&mut profile["values"], &keys(path), value.clone());
+    super::read(&profile.to_string(), Path::new("draft.yaml")).is_err().then_some(REFUSED)
+}
+
+fn keys(path: &str) -> Vec<&str> {
+    path.split('.').collect()
+}
+
+/// Returns a value as a template prints it.
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Returns the entries of a list. A single value counts as a list with one entry.
+fn items(value: &Value) -> &[Value] {
+    match value {
+        Value::Array(list) => list,
+        Value::Null => &[],
+        single => std::slice::from_ref(single),
+    }
+}

@@ -1,0 +1,150 @@
+//! The types of the queues in the new release.
+
+use base64::Engine as _;
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{MOVE, QUEUES, census, leaving, moved, warnings};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+fn with_classic_queues() -> World {
+    let world = leaving();
+    let queue = |name, arguments| json!({"name": name, "vhost": "/", "type": "classic", "arguments": arguments});
+    let policy = |name, to, keys| json!({"name": name, "vhost": "/", "apply-to": to, "definition": keys});
+    let definitions = json!({
+        "vhosts": [{"name": "/"}],
+        "queues": [
+            queue("bills", json!({"x-max-priority": 5, "x-queue-mode": "lazy", "x-message-ttl": 9})),
+            queue("full", json!({"x-overflow": "reject-publish-dlx"})),
+            {"name": "replies", "vhost": "/", "type": "classic", "auto_delete": true},
+            {"name": "audit", "vhost": "/", "type": "stream", "arguments": {"x-queue-type": "stream"}},
+        ],
+        "policies": [
+            policy("mirror", "all", json!({"ha-mode": "all"})),
+            policy("short", "classic_queues", json!({"queue-version": 2, "max-length": 9})),
+        ],
+        "parameters": [
+            {"name": "cap", "vhost": "/", "component": "operator_policy", "value": {"definition": {"ha-mode": "all"}}},
+        ],
+    });
+    world.object("definitions.json", &definitions);
+    world
+}
+
+fn migrate(world: &World, flags: &[&str]) -> Transcript {
+    world.run(&[&MOVE[..], flags].concat())
+}
+
+fn imported(run: &Transcript) -> Value {
+    let call = run.calls.iter().find(|call| call.stdin.contains("import_raw")).unwrap();
+    let json = base64::engine::general_purpose::STANDARD.decode(call.stdin.split('"').nth(1).unwrap()).unwrap();
+    serde_json::from_slice(&json).unwrap()
+}
+
+#[test]
+fn keeps_classic_queues_and_their_default() {
+    let definitions = imported(&migrate(&with_classic_queues(), &[]).assert_exit(0));
+    assert_eq!(definitions["vhosts"][0]["metadata"]["default_queue_type"], "classic");
+    assert_eq!(definitions["queues"][0]["arguments"]["x-queue-type"], "classic");
+    assert_eq!(definitions["queues"][0]["arguments"]["x-max-priority"], 5);
+}
+
+#[test]
+fn converts_classic_queues_and_names_the_differences() {
+    let run = migrate(&with_classic_queues(), &["--queues", "quorum"]).assert_exit(0);
+    assert_snapshot!(warnings(&run), @"
+    warning: auto-delete queues stay classic: / replies
+    warning: quorum queues do not take `reject-publish-dlx`; a full queue drops its oldest message: / full
+    warning: quorum queues do not take `x-max-priority`, so these queues lose it: / bills
+    warning: quorum queues do not take `x-queue-mode`, so these queues lose it: / bills
+    warning: these policies for classic queues apply to all queues that match: / short
+    warning: these policies lose `ha-mode`, and then apply to all quorum queues that match: / mirror, / cap
+    warning: these policies lose `queue-version`, and then apply to all quorum queues that match: / short
+    warning: quorum queues refuse consumers that use a global prefetch
+    warning: quorum queues drop or dead-letter a message after 20 redeliveries; the policy key is `delivery-limit`
+    ");
+    assert_snapshot!(serde_yaml::to_string(&imported(&run)).unwrap(), @"
+    parameters: []
+    policies:
+    - apply-to: all
+      definition:
+        queue-leader-locator: balanced
+      name: mirror
+      vhost: /
+    - apply-to: queues
+      definition:
+        max-length: 9
+      name: short
+      vhost: /
+    queues:
+    - arguments:
+        x-message-ttl: 9
+        x-queue-type: quorum
+      name: bills
+      type: quorum
+      vhost: /
+    - arguments:
+        x-overflow: reject-publish-dlx
+        x-queue-type: quorum
+      name: full
+      type: quorum
+      vhost: /
+    - auto_delete: true
+      name: replies
+      type: classic
+      vhost: /
+    - arguments:
+        x-queue-type: stream
+      name: audit
+      type: stream
+      vhost: /
+    vhosts:
+    - metadata:
+        default_queue_type: quorum
+      name: /
+    ");
+    assert!(run.calls.iter().any(|call| call.stdin.contains("relaxed_checks_on_redeclaration = true")), "{run}");
+}
+
+#[test]
+fn resumes_a_conversion_without_the_flag() {
+    let world = with_classic_queues();
+    migrate(&world, &["--queues", "quorum"]).assert_exit(0);
+    world.respond_once("*prodmq-next-0*export_definitions*", "{}");
+    world.object("census.prodmq-next", &census(&[], &[]));
+    let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(imported(&run)["queues"][0]["arguments"]["x-queue-type"], "quorum");
+}
+
+#[test]
+fn rejects_queue_types_that_the_new_release_cannot_have() {
+    let (old, moved) = (with_classic_queues(), moved());
+    let mut inventory = census(&QUEUES, &[1, 1]);
+    inventory["version"] = "3.10.8".into();
+    old.object("census.prodmq", &inventory);
+    let runs = [
+        migrate(&old, &[]),
+        migrate(&old, &["--queues", "quorum", "--image-tag", "3.10.8-management"]),
+        migrate(&moved, &["--queues", "quorum"]),
+        migrate(&moved, &["--image-tag", "4.0.5-management"]),
+    ];
+    runs.iter().for_each(Transcript::assert_unchanged);
+    assert_snapshot!(runs.map(|run| run.output()).join("\n"), @"
+    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 78]
+    error: RabbitMQ 4 has no mirrored queues, but policies ask for them: / mirror; nothing was changed
+    hint: add --queues quorum to turn them into quorum queues
+
+    $ mqctl migrate prodmq --to-chart builtin --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
+    error: --queues quorum needs RabbitMQ 3.12 or newer in `prodmq-next`, not 3.10.8-management; nothing was changed
+    hint: choose a newer version: --image-tag 4.3.6-management
+
+    $ mqctl migrate prodmq --to-chart builtin --yes --queues quorum   [exit 78]
+    error: `prodmq-next` has these queues as classic queues already: / bills; nothing was changed
+    hint: omit --queues: a queue cannot change its type
+
+    $ mqctl migrate prodmq --to-chart builtin --yes --image-tag 4.0.5-management   [exit 64]
+    error: `profiles/prodmq-next.yaml` has the image tag 4.3.6-management, not 4.0.5-management; nothing was changed
+    hint: change the profile, or omit --image-tag
+    ");
+}
