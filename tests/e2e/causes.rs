@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::dialects;
-use crate::doctor::{DOCTOR, assert_cause, codes};
+use crate::doctor::{DOCTOR, assert_cause, codes, current_codes};
 use crate::environment::{Helm, KHEPRI, MNESIA};
 use crate::family::Family;
 use crate::killed::{finish_install, with_messages};
@@ -162,13 +162,13 @@ fn left_on(world: &mut World, family: Family) {
     world.helm(&["upgrade", NAME, &chart, "--reuse-values", "--set", &setting]).expect(0);
     rolled(world, &before);
     let found = world.mqctl(&DOCTOR).expect(0).json();
-    assert_eq!(codes(&found), ["FORCEBOOT-ON"], "{found:#}");
+    assert_eq!(current_codes(&found), ["FORCEBOOT-ON"], "{found:#}");
     assert_eq!(found["findings"][0]["subjects"], json!(PODS), "{found:#}");
     let before = revision(world);
     follow(world, found["findings"][0]["fix"].as_str().expect("a command"));
     rolled(world, &before);
     let found = world.mqctl(&DOCTOR).expect(0).json();
-    assert_eq!((&found["healthy"], codes(&found)), (&json!(true), vec![]), "{found:#}");
+    assert_eq!((&found["healthy"], current_codes(&found)), (&json!(true), vec![]), "{found:#}");
     world.assert_healthy();
 }
 

@@ -54,6 +54,13 @@ pub(crate) fn codes(found: &Value) -> Vec<String> {
     found["findings"].as_array().expect("findings").iter().filter(serious).map(of).collect()
 }
 
+/// Returns the same codes without the forecasts, which the defaults of some charts always cause.
+pub(crate) fn current_codes(found: &Value) -> Vec<String> {
+    let mut found = found.clone();
+    found["findings"].as_array_mut().expect("findings").retain(|finding| finding["forecast"] != true);
+    codes(&found)
+}
+
 /// Returns the findings, and checks that the output has no secret and that no pod was touched.
 #[track_caller]
 fn doctor(world: &World, exit: i32) -> Value {
@@ -176,7 +183,7 @@ fn names(world: &World) {
         "{found:#}"
     );
     let fix = found["findings"][0]["fix"].as_str().expect("a command");
-    let words: Vec<&str> = fix.split_whitespace().take(4).skip(1).collect();
+    let words: Vec<&str> = fix.split_whitespace().skip(1).collect();
     world.helm(&words).expect(0);
     world.mqctl(&["doctor", NAME, "--wait", "--timeout", "6m"]).expect(0);
 }

@@ -149,7 +149,8 @@ fn stopped_by_delete(world: &World) {
 
     // The next stop takes the place of the one that is kept, where somebody agrees; then the winner's volume is lost.
     world.delete();
-    world.mqctl(&["recover", NAME, "--evidence-only"]).expect(3).assert_stderr(&["pass --yes"]);
+    let page = world.mqctl(&["recover", NAME, "--evidence-only"]).expect(3).stdout;
+    assert!(page.contains("pass --yes"), "{page}");
     world.mqctl(&RECOVER).expect(0);
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-0"]);
     let found = evidence(world);

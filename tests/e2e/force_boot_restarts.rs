@@ -1,7 +1,6 @@
 //! Force boots while the container of the broker restarts repeatedly.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -13,10 +12,6 @@ use crate::recover::BOOT;
 use crate::runner::{Test, figure};
 use crate::running::Running;
 use crate::world::{NAME, World};
-
-/// Kubernetes doubles the delay between restarts, starting with 10 seconds.
-const MOST: usize = 4;
-const PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
@@ -76,13 +71,13 @@ fn outrun(world: &World, run: &mut Running) {
     run.signal("CONT");
 }
 
-/// Kills `mq-2` each time it waits for its peers, until the force boot value is set.
+/// Ends the container of `mq-2` after it has started with the force boot value. mqctl is paused meanwhile.
 fn ended_again(world: &World, run: &mut Running) {
-    let mut times = 0;
-    while run.status().is_none() && !run.stderr().contains("starts with the chart's force boot") {
-        times += usize::from(times < MOST && ended(&world.namespace));
-        std::thread::sleep(PAUSE);
-    }
-    figure(format!("its container was ended {times} times"));
-    assert!(times > 0, "nothing was raced: {}", run.stderr());
+    run.wait_for_stderr("starts with the chart's force boot", BOOT);
+    run.signal("STOP");
+    world.namespace.until("its container boots, and is ended", BOOT, ended);
+    world.namespace.until("its container has restarted", BOOT, |namespace| {
+        namespace.object("pod", "mq-2")["status"]["containerStatuses"][0]["restartCount"].as_u64() >= Some(1)
+    });
+    run.signal("CONT");
 }

@@ -141,15 +141,20 @@ pub(crate) fn assert_members_of_the_quorum_queue(world: &World) {
     assert!(PODS.iter().all(|pod| status.contains(&format!("rabbit@{pod}."))), "{status}");
 }
 
-/// The empty broker started as a new cluster behind the same Service.
-fn beside_running_nodes(world: &World) {
-    let (password, homes) = filled(world);
+/// Deletes the volume of `mq-2`. The broker tries to join for about three minutes, and then starts as a new cluster.
+pub(crate) fn replace_with_empty_broker(world: &World) {
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-2", "--wait=false"]);
     world.namespace.kubectl(&["delete", "pod", "mq-2", "--force", "--grace-period", "0"]);
     world.namespace.until("the doctor finds an empty broker", BOOT, |_| {
         let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
         found["findings"].as_array().is_some_and(|all| all.iter().any(|finding| finding["code"] == "EMPTY-BROKER"))
     });
+}
+
+/// The empty broker started as a new cluster behind the same Service.
+fn beside_running_nodes(world: &World) {
+    let (password, homes) = filled(world);
+    replace_with_empty_broker(world);
     let stated = stated(&world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"]).stderr);
     assert_eq!(stated.homes, pods(&[2]).into_iter().collect());
     let ran = world.mqctl(&[&CONFIRMED[..], &["-o", "json"]].concat()).expect(0).assert_stderr(&["recover (forget)"]);

@@ -6,12 +6,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::dialects;
-use crate::doctor::{DOCTOR, assert_cause, codes};
+use crate::doctor::{DOCTOR, assert_cause, current_codes};
 use crate::environment::{Helm, KHEPRI, MNESIA};
 use crate::evidence::{cut, hold};
 use crate::family::Family;
 use crate::killed::with_messages;
-use crate::lost::{assert_members_of_the_quorum_queue, lose_volume};
+use crate::lost::{self, assert_members_of_the_quorum_queue, lose_volume};
 use crate::recover::{
     AUTO, BOOT, CONFIRMED, NEWEST_FIRST, assert_back, in_order, no_pod_is_left, prepared, ready, users,
 };
@@ -257,7 +257,7 @@ fn changing(stderr: &str) -> usize {
 #[track_caller]
 fn assert_no_finding(world: &World) {
     let found = world.mqctl(&DOCTOR).expect(0).json();
-    assert_eq!(codes(&found), [""; 0], "{found:#}");
+    assert_eq!(current_codes(&found), [""; 0], "{found:#}");
 }
 
 /// Returns the StatefulSet of the release with parallel pods.
@@ -314,8 +314,7 @@ fn at_one_moment(world: &World) -> String {
 /// `mq-2` has lost its volume and serves clients as an empty broker.
 fn began_anew(world: &World) -> String {
     let password = with_messages(world);
-    world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-2", "--wait=false"]);
-    world.namespace.kubectl(&["delete", "pod", "mq-2", "--force", "--grace-period", "0"]);
+    lost::replace_with_empty_broker(world);
     assert_cause(world, "EMPTY-BROKER");
     password
 }

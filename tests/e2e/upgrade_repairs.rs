@@ -307,7 +307,7 @@ fn died(helm: Helm) {
     assert_eq!(world.releases(), [("pending-upgrade".to_owned(), "2".to_owned())]);
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
     assert_eq!(world.releases()[0].0, "deployed");
-    world.namespace.until("mq-0 is ready as it was before", BY_HAND, |namespace| {
+    world.namespace.until("mq-0 is ready as it was before", BOOT, |namespace| {
         let (set, pod) = (namespace.object("statefulset", NAME), namespace.object("pod", "mq-0"));
         let settled = set["status"]["observedGeneration"] == set["metadata"]["generation"];
         let old = pod["metadata"]["labels"]["controller-revision-hash"] == set["status"]["updateRevision"];
