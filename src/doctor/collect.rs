@@ -124,18 +124,19 @@ fn fetch_unready_details(
     let held: Vec<usize> = (0..pods.len()).filter(|&n| pods[n].state == PodState::HeldBack).collect();
     let unready = state.stateful_set.is_some() && pods.iter().any(|pod| pod.state != PodState::Ready);
     // An earlier container only matters if its pod is not ready now. For a healthy pod, the call would be wasted.
-    let has_restarted = pods.iter().any(|pod| pod.restarts > 0 && pod.state != PodState::Ready);
+    // A running container may have restarted since its pod was read.
+    let needs_previous = pods.iter().any(|pod| pod.state != PodState::Ready && (pod.restarts > 0 || pod.is_running()));
     let mut calls: Vec<CommandSpec> =
         held.iter().map(|&n| probe_held_back_pod(&input.release.target, &input.release.names, &pods[n].name)).collect();
-    calls.extend(has_restarted.then(|| kubectl::previous_logs(&input.release.target, Some(LOG_LINES))));
-    calls.extend((unready || has_restarted).then(|| kubectl::list_all(&input.release.target, "events")));
+    calls.extend(needs_previous.then(|| kubectl::previous_logs(&input.release.target, Some(LOG_LINES))));
+    calls.extend((unready || needs_previous).then(|| kubectl::list_all(&input.release.target, "events")));
     let replies =
         context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<CommandOutput>>>()?;
     let mut replies = replies.iter();
     for n in held {
         outputs.probes[n] = replies.next().map(|reply| ProbeOutput::new(&pods[n], reply));
     }
-    if let Some(logs) = has_restarted.then(|| replies.next()).flatten() {
+    if let Some(logs) = needs_previous.then(|| replies.next()).flatten() {
         outputs.logs[1] = logs.stdout.to_string();
     }
     for events in replies {

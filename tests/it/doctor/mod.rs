@@ -106,6 +106,19 @@ fn needs_no_more_processes_after_an_old_restart() {
 }
 
 #[test]
+fn reads_the_log_of_a_container_that_ends_during_the_check() {
+    let world = healthy();
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
+    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", false));
+    world.write("cluster/log.prodmq-1", "");
+    let run = world.run(&DOCTOR).assert_exit(4);
+    assert!(run.stdout.contains("next: mqctl doctor prodmq --wait"), "{run}");
+    world.write("cluster/previous.prodmq-1", "[pod/prodmq-1/rabbitmq] exit:timeout_waiting_for_leader\n");
+    let run = world.run(&DOCTOR).assert_exit(4);
+    assert!(run.stdout.contains("KHEPRI-LEADER"), "{run}");
+}
+
+#[test]
 fn shows_the_cause_and_its_consequences() {
     let run = without_image().run(&DOCTOR).assert_exit(4);
     run.assert_unchanged();
