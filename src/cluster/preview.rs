@@ -178,9 +178,12 @@ fn is_caused_by_old_field(tools: &CommandRunner, target: &Target, objects: &str,
 
 /// Returns whether Helm uses server-side apply. Helm 4 does, unless Helm 3 has installed the release.
 fn uses_server_side_apply(tools: &CommandRunner, target: &Target) -> Result<bool> {
-    // Helm before 3.13 does not know this command.
     let reply = tools.run(&helm::metadata(target), &SecretStore::default())?;
-    Ok(serde_json::from_str::<Value>(&reply.stdout).unwrap_or_default()["applyMethod"] == "ssa")
+    // Helm before 3.13 does not know this command, and complains about its `--output`.
+    if reply.stderr.contains("unknown flag") {
+        return Ok(false);
+    }
+    Ok(helm::parse_json::<Value>("helm get metadata", &reply)?["applyMethod"] == "ssa")
 }
 
 /// Checks that the API server accepts the objects of a first installation, and a pod of their StatefulSet: quotas and

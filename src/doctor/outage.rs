@@ -100,9 +100,11 @@ impl Outage {
     /// Replaces the version in the loaded profile by that of the pods, so that a Helm revision of the recovery is no
     /// version step. The profile may already have the version of the next upgrade.
     pub(crate) fn keep_running_version(&mut self) {
-        let tags = self.state.pods.iter().filter_map(Pod::tag).chain(self.state.volume_image());
         let desired = &mut self.release.profile.image.tag;
-        if let Some(tag) = tags.max_by_key(|tag| Series::parse(tag))
+        // A pod with a newer version than the profile is left from a version step that the user has taken back.
+        let of_pods =
+            self.state.pods.iter().filter_map(Pod::tag).filter(|tag| Series::parse(tag) <= Series::parse(desired));
+        if let Some(tag) = of_pods.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag))
             && Series::parse(tag) != Series::parse(desired)
         {
             tag.clone_into(desired);

@@ -65,7 +65,7 @@ pub(super) fn stop(target: &Target, state: &ClusterState) -> Vec<Step> {
 pub(super) fn stop_order_warning(release: &Release, state: &ClusterState) -> Option<String> {
     state.stateful_set.as_ref().filter(|set| set.replicas > 1)?;
     let first = format!("{}-0", release.target.stateful_set);
-    let has_khepri = Series::parse(state.image_tag()?).is_some_and(|series| series > LAST_WITH_MNESIA);
+    let has_khepri = Series::parse(state.volume_image()?).is_some_and(|series| series > LAST_WITH_MNESIA);
     if has_khepri || state.ready().any(|pod| pod == first) {
         return None;
     }

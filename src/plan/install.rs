@@ -198,10 +198,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     notes.extend(reused_volumes(change));
     notes.extend(notes::unseen(change).map(|one| format!("~ {}", one.message)));
     notes.extend(replaced_secrets::why(change));
-    let mut step = Step::changes(title, detail).notes(notes);
-    if change.release.profile.uses_embedded_chart() {
-        step = step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)));
-    }
+    let mut step = with_chart(Step::changes(title, detail).notes(notes), change);
     if change.scaled() && !distribution::needs_shutdown(change) {
         // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set, unless both numbers
         // are equal.
@@ -271,4 +268,12 @@ pub(super) fn log_in(release: &Release) -> Step {
     Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
         .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
         .action(Action::VerifyHealth(expected))
+}
+
+/// Lets the step write the built-in chart to the folder that Helm reads it from, if the release uses that chart.
+pub(super) fn with_chart(step: Step, change: &ReleaseChange<'_>) -> Step {
+    if !change.release.profile.uses_embedded_chart() {
+        return step;
+    }
+    step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)))
 }

@@ -124,7 +124,8 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
     let values = profile.values_for_stdin(&change.values_of(profile));
-    Step::changes("helm upgrade", format!("image {tag}; restarts {}", format_brokers(profile.replicas)))
+    let step = Step::changes("helm upgrade", format!("image {tag}; restarts {}", format_brokers(profile.replicas)));
+    install::with_chart(step, change)
         .run(kubectl::apply(target, CredentialsSecret { release, tag, next: None, ahead: None }.manifest()))
         .run(helm::upgrade_install(target, &change.chart, values, profile.timeouts.install))
         .wait(Condition::AllReady)

@@ -1,5 +1,6 @@
 //! Checks whether the profile's RabbitMQ version may use the existing volumes. Pure.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde_json::Value;
@@ -77,8 +78,7 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     };
     if brokers.is_empty() || brokers.len() != change.state.pods.len() {
         let reason = "not every broker answers, and the upgrade path depends on their metadata store";
-        let hint = format!("mqctl status {}", change.release.profile.name);
-        return Some(refuse(change, brokers, reason).hint(hint).code(ErrorCode::NotWhole));
+        return Some(unknown(change, brokers, reason));
     }
     let nodes: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(change) {
         Some(_) => brokers.iter().map(|broker| broker.node().with_all_flags()).collect(),
@@ -94,6 +94,12 @@ fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Displ
     refusal(ErrorCode::VersionStep, &format!("`{}`: {}: {reason}", field(change), from_to(change, brokers)))
 }
 
+/// Refuses the upgrade because a check lacks the answer of the brokers.
+fn unknown(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
+    let hint = format!("mqctl status {}", change.release.profile.name);
+    refuse(change, brokers, reason).hint(hint).code(ErrorCode::NotWhole)
+}
+
 /// The first series that refuses to boot while a queue is neither durable nor exclusive, unless its configuration
 /// permits such queues.
 /// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
@@ -104,7 +110,7 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 const ENDS_MIRRORING: Series = Series(4, 0);
 
 /// Returns the additional queries for the brokers, which are needed before this upgrade.
-pub(crate) fn question(change: &ReleaseChange<'_>) -> String {
+pub(crate) fn questions(change: &ReleaseChange<'_>) -> BTreeSet<&'static str> {
     let queries = [(ENDS_MIRRORING, DEFINED), (DENIES_TRANSIENT, queues::TRANSIENT)];
     queries.into_iter().filter(|(series, _)| reaches(change, *series)).map(|(_, query)| query).collect()
 }
@@ -121,7 +127,10 @@ fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option
     if !reaches(change, ENDS_MIRRORING) || brokers.iter().any(|broker| broker.series >= ENDS_MIRRORING) {
         return None;
     }
-    let policies = brokers.iter().find_map(|broker| broker.answer.defined.as_ref()?["policies"].as_array())?;
+    let Some(policies) = brokers.iter().find_map(|broker| broker.answer.defined.as_ref()?["policies"].as_array())
+    else {
+        return Some(unknown(change, brokers, "no broker lists its policies, and RabbitMQ 4 does not mirror queues"));
+    };
     let mirroring = policies.iter().filter(|policy| !policy["definition"]["ha-mode"].is_null());
     let names: Vec<String> = mirroring.filter_map(|policy| Some(format!("`{}`", policy["name"].as_str()?))).collect();
     if names.is_empty() {
@@ -136,8 +145,11 @@ fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option
 
 fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     let values = Value::Object(change.release.profile.values.clone()).to_string().replace(' ', "");
-    if values.contains(&PERMIT.replace(' ', "")) {
+    if !reaches(change, DENIES_TRANSIENT) || values.contains(&PERMIT.replace(' ', "")) {
         return None;
+    }
+    if brokers.iter().all(|broker| broker.answer.transient.is_none()) {
+        return Some(unknown(change, brokers, "no broker lists its queues, and RabbitMQ 4.3 refuses transient ones"));
     }
     let queues = brokers.iter().find_map(|broker| broker.answer.transient.as_ref().filter(|all| !all.is_empty()))?;
     let queues: Vec<String> = queues.iter().map(|name| format!("`{name}`")).collect();

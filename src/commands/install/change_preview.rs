@@ -113,7 +113,9 @@ fn next_revision(
     let changes = install::might_change(change);
     let (secrets, user) = (&change.credentials.secrets, &change.release.profile.credentials.username);
     let asked: Vec<&str> = change.state.running().collect();
-    let more = format!("{}{}", drift::questions(definitions), version_check::question(change));
+    let mut questions = version_check::questions(change);
+    questions.insert(drift::questions(definitions));
+    let more = String::from_iter(questions);
     let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     let cannot_grow = preview.as_ref().map(|preview| growth(context, change, preview)).transpose()?.flatten();

@@ -126,7 +126,7 @@ pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<HelmRelease>> {
 }
 
 /// Parses the output of a successful command. The error quotes nothing, because the output may contain secrets.
-fn parse_json<T: for<'a> Deserialize<'a>>(command: &str, reply: &CommandOutput) -> Result<T> {
+pub(crate) fn parse_json<T: for<'a> Deserialize<'a>>(command: &str, reply: &CommandOutput) -> Result<T> {
     if !reply.success() {
         return Err(kubectl::from_output(command, reply).into());
     }

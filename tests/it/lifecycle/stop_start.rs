@@ -349,3 +349,15 @@ fn rejects_a_start_without_volumes_or_secret() {
         assert!(run.stderr.contains(words) && run.stderr.contains("mqctl install prodmq"), "{run}");
     }
 }
+
+#[test]
+fn warns_if_the_first_broker_of_a_mnesia_cluster_is_down() {
+    for (version, warns) in [("4.0.5", true), ("4.3.6", false)] {
+        let world = World::installed();
+        let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+        world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, version));
+        world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
+        let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
+        assert_eq!(run.output().contains("may have old metadata"), warns, "{run}");
+    }
+}

@@ -43,6 +43,16 @@ fn keeps_the_version_of_the_pods() {
 }
 
 #[test]
+fn ignores_a_newer_version_that_never_booted() {
+    let world = stopped("stable");
+    let pod = objects::pod("prodmq-0", &objects::running(false)).to_string();
+    world.write("cluster/pod.prodmq-0", &pod.replace(Image::TAG, "4.9.0"));
+    let run = world.run(&FORCE).assert_exit(0);
+    let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
+    assert_eq!(revisions.map(|call| call.stdin.contains("4.9.0")).collect::<Vec<_>>(), [false, false], "{run}");
+}
+
+#[test]
 fn resets_the_force_boot_value_of_the_chart() {
     let world = stopped("stable");
     assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"

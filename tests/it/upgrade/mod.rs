@@ -162,7 +162,8 @@ fn rejects_immutable_changes_before_running_helm() {
 #[test]
 fn replaces_a_field_unless_helm_would_keep_the_old_one() {
     let accepted = "statefulset.apps/prodmq\n";
-    for (replaced, metadata, code) in [(accepted, "{}", 0), (accepted, r#"{"applyMethod":"ssa"}"#, 78), ("", "{}", 65)]
+    for (replaced, metadata, code) in
+        [(accepted, "{}", 0), (accepted, r#"{"applyMethod":"ssa"}"#, 78), ("", "{}", 65), (accepted, "", 1)]
     {
         let world = more_memory();
         world.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");

@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use super::{UPGRADE, broker_says, brokers_say, from_to, refused};
+use crate::cli::prompts::{at_terminal, to_the_end};
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
@@ -120,7 +121,9 @@ fn accepts_a_supported_version_step() {
 }
 
 fn on_mnesia(version: &str, to: &str) -> World {
-    let world = from_to(version, to, &json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"]}));
+    let answer =
+        json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"], "defined": {"policies": []}});
+    let world = from_to(version, to, &answer);
     for name in objects::PODS {
         let mut pod = objects::pod(name, &objects::running(true));
         pod["spec"]["containers"] = json!([{"name": "rabbitmq", "image": format!("rabbitmq:{version}")}]);
@@ -189,4 +192,25 @@ fn never_rolls_an_interrupted_version_step_back() {
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&UPGRADE).assert_exit(0);
     assert!(!run.changing_verbs().contains(&"rollback") && run.stderr.contains("definitions saved"), "{run}");
+}
+
+#[test]
+fn rejects_a_version_step_if_policies_or_queues_are_unknown() {
+    for (from, to, list) in [("3.13.7", "4.0.5", "policies"), ("4.2.1", "4.3.6", "queues")] {
+        let answer = json!({"version": from, "khepri": false, "flagsOff": [], "transient": null});
+        let text = refused(&from_to(from, to, &answer).run(&WITH_FLAGS), 78);
+        assert!(text.contains(&format!("no broker lists its {list}")), "{text}");
+    }
+}
+
+#[test]
+fn offers_all_version_steps_at_a_terminal() {
+    let world = on_mnesia("4.0.5", "4.3.6");
+    world.object("next", &json!({"manifest": super::DEPLOYED.replace("512Mi", "1Gi")}));
+    let mut session = at_terminal(&world, &["upgrade", "prodmq"]);
+    let page = session.exp_string("Continue?").unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(page.contains("enable flags of 4.2") && page.contains("then 4.3.6 with 3 restarts"), "{page}");
+    session.send_line("n").unwrap();
+    assert_eq!(to_the_end(session).1, 1);
+    assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }
