@@ -16,7 +16,7 @@ use crate::plan::preconditions::require_started;
 use crate::plan::recover::start_first::ForceBootMethod;
 use crate::plan::recover::{RecoveryInput, abandon, recover};
 use crate::plan::script::script;
-use crate::plan::{Impact, Plan, pending_release, replaced_secrets, rotate};
+use crate::plan::{Impact, Plan, pending_release, replaced_secrets};
 use crate::profile::Release;
 use crate::recovery::in_progress::{RecoveryInProgress, clear_note};
 use crate::recovery::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended};
@@ -28,7 +28,7 @@ use crate::terminal::{command_name, output};
 use crate::tools::helm;
 use crate::tools::kubectl::{Permission, recovery};
 use crate::tools::process::Program;
-use crate::tools::secret::{SecretKind, SecretStore};
+use crate::tools::secret::SecretStore;
 use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::Verdict;
 
@@ -285,7 +285,7 @@ fn make_plan(
         noted: noted.as_ref(),
         missing_secrets: &outage.missing_secrets,
         outgoing,
-        is_rotating: outage.is_rotating,
+        rotation: outage.rotation,
         timeout: context.timeout_or(outage.release.profile.timeouts.boot),
     };
     Ok(if chosen.abandons { abandon::abandon(&input) } else { recover(&input) }?)
@@ -328,7 +328,7 @@ pub(super) fn carry_out(
     verb: &'static str,
 ) -> Result<ExitCode> {
     let mut local = credentials::local(context, &outage.release.profile)?;
-    outage.is_rotating = credentials::postpone_password_rotation(&mut local, &mut outage.state);
+    credentials::postpone_password_rotation(&mut local, &mut outage.state);
     let mut found = credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?;
     let by_chart =
         chosen.via == ForceBootMethod::Chart || outage.recovery_in_progress().is_some_and(|noted| noted.by_chart);
@@ -338,15 +338,6 @@ pub(super) fn carry_out(
     let outgoing = if by_chart { fetch_release(context, outage, &found.secrets)? } else { Vec::new() };
     let mut plan = make_plan(context, outage, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;
-    if found.secrets.get(SecretKind::NextPassword).is_some() {
-        let pod = chosen.way.first.first().unwrap_or(&outage.release.names.pods[0]);
-        rotate::set_password_before_ready(&mut plan.steps, &outage.release, pod);
-    }
-    if outage.is_rotating {
-        let finish = format!("mqctl credentials rotate {}", outage.release.profile.name);
-        plan.warnings.push(format!("a rotation of the password is unfinished; after the recovery, run: {finish}"));
-        plan.next_steps.push(format!("finish the rotation of the password: {finish}"));
-    }
     let keep = outage.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
         plan.steps.splice(0..0, keep.steps);

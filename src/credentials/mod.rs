@@ -208,19 +208,34 @@ pub(crate) fn check_against_cluster(
     Ok(found)
 }
 
+/// How far an unfinished rotation of the password has come. The brokers may have the old or the new password.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum UnfinishedRotation {
+    PodsHaveOldPassword,
+    PodsHaveNewPassword,
+}
+
+impl UnfinishedRotation {
+    /// Reads it from the content of mqctl's Secret.
+    pub(crate) fn of(secret: &SecretStore) -> Option<Self> {
+        let next = secret.get(SecretKind::NextPassword)?.fingerprint();
+        let is_active = secret.get(SecretKind::Password).map(Secret::fingerprint) == Some(next);
+        Some(if is_active { Self::PodsHaveNewPassword } else { Self::PodsHaveOldPassword })
+    }
+}
+
 /// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a running broker.
-/// The password in mqctl's Secret counts meanwhile. Returns whether there is such a rotation. Changes only the arguments.
-pub(crate) fn postpone_password_rotation(local: &mut ResolvedCredentials, state: &mut ClusterState) -> bool {
-    let Some(secret) = &mut state.secret else { return false };
-    let Some(next) = secret.remove(SecretKind::NextPassword) else { return false };
-    // If the pods start with the new password already, the brokers need it too.
-    if secret.get(SecretKind::Password).map(Secret::fingerprint) == Some(next.fingerprint()) {
+/// The password in mqctl's Secret counts meanwhile. Changes only the arguments.
+pub(crate) fn postpone_password_rotation(local: &mut ResolvedCredentials, state: &mut ClusterState) {
+    let Some(secret) = &mut state.secret else { return };
+    let rotation = UnfinishedRotation::of(secret);
+    let Some(next) = secret.remove(SecretKind::NextPassword) else { return };
+    if rotation == Some(UnfinishedRotation::PodsHaveNewPassword) {
         local.secrets.insert(SecretKind::NextPassword, next);
     }
     state.secret_annotations.rotating = None;
     local.secrets.remove(SecretKind::Password);
     local.origins.retain(|(kind, _)| *kind != SecretKind::Password);
-    true
 }
 
 /// Returns the secret whose rotation was interrupted. Profile, Secret and brokers may each have the old or the new one.

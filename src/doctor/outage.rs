@@ -12,6 +12,7 @@ use crate::cluster::observe::{StateQuery, fetch_for_recovery, require_permission
 use crate::cluster::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::cluster::{ClusterState, Pod, chart_match};
 use crate::context::Context;
+use crate::credentials::UnfinishedRotation;
 use crate::execute::lease;
 use crate::execute::read_volumes::delete_helper_pods;
 use crate::plan::Plan;
@@ -38,8 +39,7 @@ pub(crate) struct Outage {
     pub(crate) helper_pods: bool,
     /// Secrets that the pods cannot start without, and that do not exist.
     pub(crate) missing_secrets: Vec<String>,
-    /// A rotation of the password is unfinished, so the brokers may have the old or the new one.
-    pub(crate) is_rotating: bool,
+    pub(crate) rotation: Option<UnfinishedRotation>,
     saved: SavedReadings,
 }
 
@@ -76,7 +76,8 @@ impl Outage {
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
         let readings = read_nodes(context, &request)?;
         let missing_secrets = missing_secrets(context, &release, &state)?;
-        Ok(Self { release, state, readings, helper_pods, missing_secrets, is_rotating: false, saved })
+        let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
+        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, saved })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If `is_optional` and

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Action, Condition, ExpectedHealth, Plan, Step};
+use super::{Action, Condition, ExpectedHealth, Plan, Step, rotate};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
+use crate::credentials::UnfinishedRotation;
 use crate::error::Failure;
 use crate::profile::Release;
 use crate::recovery::evidence::Evidence;
@@ -50,8 +51,7 @@ pub struct RecoveryInput<'a> {
     pub missing_secrets: &'a [String],
     /// Secrets that the pods refer to and that a Helm revision within this recovery would delete.
     pub outgoing: &'a [String],
-    /// A rotation of the password is unfinished, so the brokers may have the old or the new one.
-    pub is_rotating: bool,
+    pub rotation: Option<UnfinishedRotation>,
     /// The time limit for each wait.
     pub timeout: Duration,
 }
@@ -146,6 +146,10 @@ impl<'a> Recovery<'a> {
         steps.extend(self.deleted_secrets());
         if self.input.noted.is_some() || steps.iter().any(|step| step.title == self.note_title()) {
             steps.push(self.forget_note());
+        }
+        if self.input.rotation == Some(UnfinishedRotation::PodsHaveNewPassword) {
+            let pod = self.input.way.first.first().unwrap_or(&self.names.pods[0]);
+            rotate::set_password_before_ready(&mut steps, self.input.release, pod);
         }
         Ok(steps)
     }
@@ -243,7 +247,8 @@ impl<'a> Recovery<'a> {
 
     /// Returns the steps that ask the brokers and the queues whether the recovery has worked.
     fn verify(&self) -> [Step; 2] {
-        let desired = ExpectedHealth { any_password: self.input.is_rotating, ..ExpectedHealth::of(self.input.release) };
+        let desired =
+            ExpectedHealth { any_password: self.input.rotation.is_some(), ..ExpectedHealth::of(self.input.release) };
         let detail = "asks each broker for members, alarms and cookie";
         let login = if desired.any_password {
             Step::reads("all brokers agree", detail)
@@ -339,12 +344,16 @@ impl<'a> Recovery<'a> {
         let mut next_steps = vec![format!("{name} is back.   mqctl status {name}")];
         next_steps.extend(self.parallel_notice());
         next_steps.extend(self.backup_notice());
+        let rotate = input.rotation.map(|_| format!("mqctl credentials rotate {name}"));
+        next_steps.extend(rotate.iter().map(|rotate| format!("finish the rotation of the password: {rotate}")));
+        let unfinished = "a rotation of the password is unfinished; after the recovery, run";
         Plan {
             summary: format!("{} ({})", input.verb, input.strategy.word()),
             warnings: interruption
                 .into_iter()
                 .chain(self.image_tag_warning())
                 .chain(self.no_backup_warning())
+                .chain(rotate.map(|rotate| format!("{unfinished}: {rotate}")))
                 .collect(),
             next_steps,
             timeout: input.timeout,
