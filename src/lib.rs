@@ -28,16 +28,20 @@ pub fn main() -> std::process::ExitCode {
     if let Some(code) = process::tied::become_child() {
         return code;
     }
-    std::panic::set_hook(Box::new(output::panic_hook));
+    // mqctl may be killed at any moment, so a bug can end it at once too.
+    std::panic::set_hook(Box::new(|panic| {
+        output::print_panic(panic);
+        std::process::exit(ExitCode::InternalError.code().into());
+    }));
     command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());
     if std::env::args_os().skip(1).eq([self_test::ARGUMENT]) {
         return self_test::main();
     }
-    let run = std::panic::catch_unwind(|| match cli::parse() {
+    let outcome = match cli::parse() {
         Ok(cli) => run(&cli),
         Err(error) => output::print_usage_error(&error),
-    });
-    std::process::ExitCode::from(run.unwrap_or(ExitCode::InternalError).code())
+    };
+    std::process::ExitCode::from(outcome.code())
 }
 
 fn run(cli: &cli::Cli) -> ExitCode {

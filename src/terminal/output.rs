@@ -116,7 +116,7 @@ pub(crate) fn print_usage_error(error: &clap::Error) -> ExitCode {
 
 /// Reports a panic as a bug, with its place in the source. The panic message is left out, because it may contain a
 /// secret.
-pub(crate) fn panic_hook(info: &PanicHookInfo<'_>) {
+pub(crate) fn print_panic(info: &PanicHookInfo<'_>) {
     let place = info.location().map_or_else(String::new, |l| format!(" at {}:{}", l.file(), l.line()));
     let hint =
         command_name::localize("run the same command again, and report the bug with the output of `mqctl version`");
