@@ -24,6 +24,7 @@ pub mod terminal;
 pub mod tools;
 
 /// Runs the program and returns its exit code.
+#[expect(clippy::disallowed_methods, reason = "door: a panic cannot return its exit code")]
 pub fn main() -> std::process::ExitCode {
     if let Some(code) = process::tied::become_child() {
         return code;

@@ -50,11 +50,15 @@ fn comment(text: &str) -> String {
 
 /// Returns the command with its input as a here-document. If the input contains secrets, it returns a comment instead.
 fn with_stdin(call: &CommandSpec) -> String {
-    if call.stdin.0.iter().any(|part| !matches!(part, StdinPart::Text(_))) {
+    if has_secret(call) {
         return comment(&format!("run this by hand, because the script contains no secrets: {call}"));
     }
     let text = call.stdin.to_string();
     if text.is_empty() { call.to_string() } else { format!("{call} {}", here_document(&text)) }
+}
+
+fn has_secret(call: &CommandSpec) -> bool {
+    call.stdin.0.iter().any(|part| !matches!(part, StdinPart::Text(_)))
 }
 
 /// Returns a here-document. Its end marker does not occur in the text, so no line of the text can end it and start
@@ -87,6 +91,7 @@ fn wait(plan: &Plan, condition: &Condition) -> String {
             let seconds = timeout.as_secs();
             format!("{kubectl} wait --for=jsonpath={{.status.phase}}=Succeeded pod/{pod} --timeout={seconds}s")
         }
+        Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call) if has_secret(call) => with_stdin(call),
         Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call) if call.stdin.0.is_empty() => {
             format!("until {call}; do sleep 1; done")
         }

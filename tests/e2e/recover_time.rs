@@ -15,9 +15,9 @@ use crate::world::{NAME, World};
 
 const ROUNDS: usize = 3;
 /// Mnesia brokers that start at the same time may disturb each other: one start fails, and the next one succeeds twelve
-/// seconds later. Such a run is reported and repeated. This happened in three of eight manual starts with RabbitMQ
+/// seconds later. Such a run is reported and repeated. This happens in more than half of the starts with RabbitMQ
 /// 4.0.5.
-const TRIES: usize = 4;
+const TRIES: usize = 12;
 /// The maximum duration of `recover` as a multiple of each manual recovery, including reading the evidence.
 const MOST: f64 = 1.15;
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::amqp::Kind;
 use crate::environment::{Helm, KHEPRI, MNESIA};
 use crate::killed::{kill_after, with_messages};
-use crate::recover::{drain, ready};
+use crate::recover::{BOOT, drain, ready};
 use crate::runner::Test;
 use crate::running::Running;
 use crate::world::{NAME, World};

@@ -264,6 +264,19 @@ fn recovers_during_an_interrupted_rotation() {
 }
 
 #[test]
+fn recovery_script_does_not_set_a_placeholder_as_password() {
+    let world = World::installed();
+    world.write("kill/before", "kubectl * exec *change_password*\n");
+    world.run_with_children(&ROTATE);
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    world.run(&ROTATE).assert_exit(0);
+    let down = crate::recover::trap();
+    down.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&world));
+    let run = down.run(&[&crate::recover::AUTO[..], &["--as-script"]].concat()).assert_exit(0);
+    assert!(run.stdout.contains("run this by hand") && !run.stdout.contains("change_password"), "{run}");
+}
+
+#[test]
 fn rejects_secrets_that_cannot_be_rotated() {
     let refused = |world: &World, args: &[&str]| {
         let run = world.run(args).assert_exit(78);
