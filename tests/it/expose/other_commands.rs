@@ -212,10 +212,10 @@ fn explains_each_rejection() {
     error: `sourceRanges` needs the type LoadBalancer, not NodePort; nothing was changed
     hint: remove `sourceRanges` from the flags and from `expose` in the profile
     ");
-    assert_snapshot!(refused(World::installed(), &["--port", "ampq"], 64), @r"
+    assert_snapshot!(refused(World::installed(), &["--port", "ampq"], 64), @"
     $ mqctl expose prodmq --port ampq   [exit 64]
     error: invalid value 'ampq' for '--port <PORT>'
-      [possible values: amqp, amqps, management, management-tls, prometheus, stream, streams, mqtt, mqtts, stomp, stomps, web-mqtt, web-stomp]
+      [possible values: amqp, amqps, management, management-tls, prometheus, stream, streams, mqtt, mqtts, stomp, stomps, web-mqtt, web-stomp, web-mqtt-tls, web-stomp-tls]
 
       tip: a similar value exists: 'amqp'
 
