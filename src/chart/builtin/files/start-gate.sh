@@ -84,6 +84,11 @@ encrypt_distribution() {
   # Stream replication replaces server_name_indication with the name of the pod.
   name_check="{customize_hostname_check, [{match_fun, fun(_, Name) -> Name =:= {dNSName, \"$MQCTL_TLS_PEER_NAME\"} end}]}"
   echo "[{server, $server}, {client, [$name_check | $client]}]." >"$HOME/distribution.config"
+  # The CLI tools run this first. Later they search their archives for each module, and with little CPU the handshake times out.
+  cat >"$HOME/load-tls.erl" <<END
+[begin application:load(App), {ok, Modules} = application:get_key(App, modules), lists:foreach(fun code:ensure_loaded/1, Modules) end
+ || App <- [crypto, public_key, ssl]].
+END
   if grep -q inet6_tcp "$HOME/erl.args"; then
     sed -i s/inet6_tcp/inet6_tls/ "$HOME/erl.args"
     encrypt_ipv6_streams "$server" "$client" "$name_check"

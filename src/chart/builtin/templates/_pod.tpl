@@ -170,7 +170,7 @@ volumes:
 - {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.domain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}
 # A CLI call is a VM of its own beside the broker: one scheduler that does not spin is enough for it.
-- {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.distributionArguments" . }}}
+- {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.cliTlsArguments" . }}}
 {{- $streams := empty .Values.stream.brokers | ternary "" "-config /mqctl/streams/$(MQCTL_POD_NAME) " }}
 # User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
 - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s%s" (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}

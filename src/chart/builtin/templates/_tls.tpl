@@ -18,6 +18,10 @@ ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and E
 {{ if (.Values.tls).betweenNodes }} -ssl_dist_optfile /mqctl/home/distribution.config{{ end }}
 {{- end }}
 
+{{- define "mqctl-rabbitmq.cliTlsArguments" -}}
+{{ with include "mqctl-rabbitmq.distributionArguments" . }}{{ . }} -run file eval /mqctl/home/load-tls.erl{{ end }}
+{{- end }}
+
 {{/* Erlang looks for a renewed certificate every 10 seconds instead of every 2 minutes. */}}
 {{- define "mqctl-rabbitmq.tlsArguments" -}}
 {{ if include "mqctl-rabbitmq.tlsSecret" . }} -ssl ssl_pem_cache_clean 10000{{ end }}
