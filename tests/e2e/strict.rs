@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use crate::doctor::assert_error;
 use crate::environment::{Helm, OLD};
 use crate::evidence::{cut, hold};
 use crate::killed::with_messages;
@@ -25,6 +24,11 @@ fn under_all_rules() {
     assert_eq!(world.namespace.shell("mq-0", "echo $(id -u):$(id -g)").trim(), format!("{ASSIGNED_ID}:0"));
     world.helm(&["test", NAME]).expect(0);
     assert_doctor_finds_no_problem(&world);
+
+    // The preview of an upgrade has no fixed ids either.
+    world.set_field("/values/annotations", json!({"e2e/changed": "yes"}));
+    let ran = world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    assert!(!ran.everything().contains("securityContext"), "{}", ran.summary());
 
     // Helper pods read the volumes, and one writes the file `force_load`.
     deadlock_two_brokers(&world);
@@ -57,9 +61,8 @@ fn follow_hints_of_check(world: &mut World) {
 }
 
 fn add_pull_secret_after_failed_pull(world: &World) {
-    let ran = world.mqctl(&["install", NAME, "--yes", "--timeout", "20s"]);
-    assert_ne!(ran.code, Some(0), "{}", ran.summary());
-    assert_error(world, "IMG");
+    world.mqctl(&["install", NAME, "--yes", "--timeout", "10s"]).assert_stderr(&["helm release installed"]);
+    wait_for_finding(world, "IMG");
     let server = format!("--docker-server={REGISTRY}");
     world.namespace.kubectl(&[
         "create",
@@ -71,6 +74,14 @@ fn add_pull_secret_after_failed_pull(world: &World) {
         "--docker-password=pull",
     ]);
     world.namespace.kubectl(&["delete", "pods", "--all"]);
+}
+
+#[track_caller]
+fn wait_for_finding(world: &World, code: &str) {
+    world.namespace.until(code, BOOT, |_| {
+        let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
+        found["findings"].as_array().expect("findings").iter().any(|finding| finding["code"] == code)
+    });
 }
 
 /// Checks that `doctor` reports nothing but the number of brokers. Two brokers save time.
@@ -93,5 +104,5 @@ pub(crate) fn deadlock_two_brokers(world: &World) {
     world.namespace.until("no pod is left", BOOT, |namespace| namespace.names("pods").is_empty());
     world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
     world.namespace.apply(&[set]);
-    assert_error(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
+    wait_for_finding(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
 }

@@ -61,7 +61,7 @@ fn valid_container() -> Value {
     let probe = json!({"tcpSocket": {"port": 1}});
     json!({
         "name": "trial", "image": format!("{REGISTRY}/rabbitmq"), "imagePullPolicy": "Always",
-        "livenessProbe": probe, "readinessProbe": probe, "resources": {"limits": {"cpu": 1, "memory": "1Mi"}},
+        "livenessProbe": probe, "readinessProbe": probe, "resources": {"limits": {"cpu": "10m", "memory": "1Mi"}},
         "securityContext": {
             "runAsUser": null, "runAsNonRoot": true, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
             "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},

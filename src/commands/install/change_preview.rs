@@ -58,6 +58,13 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
     }
     extract_chart(change)?;
     let call = helm::dry_run(&change.release.target, &change.chart, without_secrets(change));
+    // Charts detect OpenShift by its APIs. For a first installation, Helm 4 reads them only in a server-side dry run.
+    if state.assigns_users {
+        let reply = context.tools.run(&helm::with_server_lookup(call.clone()), &change.credentials.secrets)?;
+        if !helm::lacks_server_lookup(&reply) {
+            return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
+        }
+    }
     Ok(yaml::parse_documents(&helm::read_rendered(&context.tools.run(&call, &change.credentials.secrets)?)?))
 }
 
@@ -67,7 +74,10 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
 /// Helm cannot be started. If the chart does not render, the result is empty, and Helm reports the reason later.
 pub(super) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
     extract_chart(change)?;
-    let call = helm::template(&change.release.target, &change.chart, without_secrets(change));
+    let mut call = helm::template(&change.release.target, &change.chart, without_secrets(change));
+    if change.state.assigns_users {
+        call = helm::for_openshift(call);
+    }
     let reply = context.tools.run(&call, &change.credentials.secrets)?;
     Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
 }

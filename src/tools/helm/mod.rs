@@ -215,6 +215,11 @@ pub fn with_server_lookup(mut render: CommandSpec) -> CommandSpec {
     render
 }
 
+/// Returns whether Helm is too old for `with_server_lookup`.
+pub fn lacks_server_lookup(reply: &CommandOutput) -> bool {
+    reply.stderr.contains("for \"--dry-run\" flag")
+}
+
 /// Returns whether helm refused to import existing objects that do not belong to the release.
 pub fn is_about_ownership(error: &anyhow::Error) -> bool {
     format!("{error:#}").contains("invalid ownership metadata")
@@ -235,7 +240,7 @@ pub fn read_rendered(reply: &CommandOutput) -> Result<String> {
 }
 
 fn rendering_failure(reply: &CommandOutput) -> Failure {
-    if reply.stderr.contains("for \"--dry-run\" flag") {
+    if lacks_server_lookup(reply) {
         let text = "this chart reads its Secret from the cluster, but a dry run of `helm` before 3.13 cannot";
         return Failure::before_changes(ExitCode::Unreachable, text).hint("install helm 3.13 or later");
     }
