@@ -109,7 +109,8 @@ fn needs_no_more_processes_after_an_old_restart() {
 fn reads_the_log_of_a_container_that_ends_during_the_check() {
     let world = healthy();
     let mut status = objects::running(false);
-    status["containerStatuses"][0]["state"]["running"]["startedAt"] = jiff::Timestamp::now().to_string().into();
+    status["containerStatuses"][0]["state"]["running"]["startedAt"] =
+        crate::status::failed_reads::now_as_rfc3339().into();
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
     world.write("cluster/probe.prodmq-1", &probe("prodmq-1", false));
     world.write("cluster/log.prodmq-1", "");

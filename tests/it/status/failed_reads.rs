@@ -277,7 +277,7 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     assert!(run.stdout.contains("Kubernetes creates the next pod when prodmq-0 is ready"), "{run}");
 }
 
-fn now_as_rfc3339() -> String {
+pub fn now_as_rfc3339() -> String {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     mqctl::tools::timestamp::Timestamp(i64::try_from(since.as_secs()).unwrap()).to_string()
 }

@@ -1,6 +1,6 @@
 //! `mqctl status` reads Helm, the objects and all brokers in parallel.
 
-mod failed_reads;
+pub mod failed_reads;
 mod list;
 mod logs;
 
