@@ -107,6 +107,10 @@ fn side_by_side(
         timeout: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
     plan.warnings.extend(new.warnings.iter().cloned().chain(warning));
+    if !old.release.profile.users.is_empty() && new.release.profile.users.is_empty() {
+        let path = new.release.profile.path.display();
+        plan.warnings.push(format!("all users move; to keep managing them, copy `users` to {path} afterwards"));
+    }
     context.run_plan(&plan, &mut installation.found.secrets)
 }
 

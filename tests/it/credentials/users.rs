@@ -112,6 +112,15 @@ fn deletes_only_its_own_users_and_only_with_consent() {
 }
 
 #[test]
+fn migrate_reports_that_the_new_profile_lacks_the_users() {
+    let world = crate::migrate::leaving();
+    let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
+    world.profile("prodmq", &format!("{profile}\n{USERS}"));
+    let plan = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    assert!(plan.stdout.contains("copy `users` to profiles/prodmq-next.yaml"), "{plan}");
+}
+
+#[test]
 fn status_reports_a_missing_user() {
     let world = with_users(World::installed());
     set_broker_users(&world, &json!([{"name": "user", "tags": ["administrator"]}]));
