@@ -75,6 +75,7 @@ fn two_lines_are_a_valid_profile() {
             replicas: 3,
             storage: Storage { class: None, size: "8Gi".parse().unwrap() },
             credentials: Credentials { username: "user".to_owned(), password: None, erlang_cookie: None },
+            certificate: tls::CertificateOptions::default(),
             users: Vec::new(),
             expose: None,
             definitions: None,
