@@ -89,8 +89,10 @@ fn switched(world: &mut World) {
     let without_certificate = "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
     let refused = world.namespace.shell("mq-0", without_certificate);
     assert!(refused.contains("alert handshake failure"), "{refused}");
-    world.namespace.shell("mq-2", "sh /mqctl/scripts/pre-stop.sh 5");
-    assert!(world.namespace.kubectl(&["logs", "mq-2", "--container", "rabbitmq"]).contains("pre-stop: "));
+    world.namespace.shell("mq-2", "sh /mqctl/scripts/pre-stop.sh 60");
+    world.namespace.until("the hook has reached the broker", BOOT, |namespace| {
+        namespace.kubectl(&["logs", "mq-2", "--container", "rabbitmq"]).contains("pre-stop: ")
+    });
     assert_eq!(findings(world), [""; 0]);
     recover::assert_back(world, &password);
 }
