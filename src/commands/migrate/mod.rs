@@ -16,7 +16,10 @@ use crate::plan::release_change::{Operation, OptIns};
 use crate::plan::transfer::{TransferCheck, TransferStage};
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
+use crate::tools::helm::manifest_diff::{is_kept, object_name};
+use crate::tools::kubectl::objects;
 use crate::tools::secret::SecretStore;
+use crate::tools::{helm, yaml};
 use new_release::NewRelease;
 use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
 
@@ -128,6 +131,7 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
     let plan = match state.migration() {
         Some(mark) if !is_half_stopped(profile, &state) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
+            require_independent(context, release, &new)?;
             let ingress = ingress_reminder(&new);
             let new = context.release(new)?;
             let new = endpoint(&new, &new.names.pods[0]);
@@ -145,6 +149,28 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
         _ => migrate::retire(deletion, profile, None),
     };
     context.run_plan(&plan, &mut SecretStore::default())
+}
+
+/// Refuses to uninstall the old release together with a Secret or ConfigMap that the new profile names.
+fn require_independent(context: &Context, old: &Release, new: &Profile) -> Result<()> {
+    let manifest = helm::read_manifest(&context.tools.run(&helm::manifest(&old.target), &SecretStore::default())?)?;
+    let values = Value::from(new.values.clone()).to_string();
+    for object in yaml::parse_documents(&manifest) {
+        let keys = ["name", "secretName", "existingSecret", "tlsSecret"];
+        let is_named = keys.iter().any(|key| values.contains(&format!("\"{key}\":{}", object["metadata"]["name"])));
+        if is_named && ["Secret", "ConfigMap"].contains(&objects::kind(&object)) && !is_kept(&object) {
+            let text = format!(
+                "`{}` uses `{}`, which Helm would delete with `{}`",
+                new.name,
+                object_name(&object),
+                old.name()
+            );
+            let hint =
+                format!("copy it to a new name, use that in {}, then: mqctl upgrade {}", new.path.display(), new.name);
+            return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
+        }
+    }
+    Ok(())
 }
 
 /// Returns how to turn on an Ingress that had to wait for the host name of the old release.

@@ -109,8 +109,9 @@ fn convert_queue(queue: &mut Value) -> Vec<String> {
             differences.push(format!("quorum queues do not take `x-{key}`, so these queues lose it"));
         }
     }
-    // The argument stays, because brokers compare it when a client declares the queue.
-    differences.extend(overflow(arguments.get("x-overflow")));
+    if replace_overflow(arguments.get_mut("x-overflow")) {
+        differences.push(format!("{NO_DLX}, so clients must declare these queues with `reject-publish`"));
+    }
     differences
 }
 
@@ -137,13 +138,19 @@ fn convert_policy(entry: &mut Value) -> Vec<String> {
     if definition.is_empty() && !is_operator_policy {
         definition.insert("queue-leader-locator".to_owned(), "balanced".into());
     }
-    differences.extend(overflow(definition.get("overflow")));
+    if replace_overflow(definition.get_mut("overflow")) {
+        differences.push(format!("{NO_DLX}, so these policies get `reject-publish`"));
+    }
     differences
 }
 
-fn overflow(strategy: Option<&Value>) -> Option<String> {
-    (strategy? == "reject-publish-dlx")
-        .then(|| "quorum queues do not take `reject-publish-dlx`; a full queue drops its oldest message".to_owned())
+const NO_DLX: &str = "quorum queues do not take `reject-publish-dlx`";
+
+/// Replaces the strategy with which a full quorum queue would drop confirmed messages. Returns whether it was set.
+fn replace_overflow(strategy: Option<&mut Value>) -> bool {
+    let Some(strategy) = strategy.filter(|strategy| **strategy == "reject-publish-dlx") else { return false };
+    *strategy = "reject-publish".into();
+    true
 }
 
 fn is_classic(queue: &Value) -> bool {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Translator, items, table, text};
+use crate::chart::ChartFamily;
 
 /// Parts of the annotations that bind a Service to one address or host name, which two Services cannot share.
 const ADDRESS_ANNOTATIONS: &str = "external-dns loadBalancerIPs eip-allocations -ipv4 /ips -name hostname -id";
@@ -108,7 +109,8 @@ impl Translator<'_> {
     fn client_label(&self) -> Option<Value> {
         let policy = self.old_value("networkPolicy");
         let label = format!("{}-client", self.old.names().stateful_set);
-        (policy["allowExternal"] == false && policy["enabled"] != false).then(|| json!({label: "true"}))
+        let is_enabled = policy["enabled"].as_bool().unwrap_or(self.old.chart.family() != Some(ChartFamily::Stable));
+        (policy["allowExternal"] == false && is_enabled).then(|| json!({label: "true"}))
     }
 
     /// Lets the new brokers, which run the shovels, pass the NetworkPolicy of the old release.

@@ -55,7 +55,7 @@ fn converts_classic_queues_and_names_the_differences() {
     let run = migrate(&with_classic_queues(), &["--queues", "quorum"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
     warning: auto-delete queues stay classic: / replies
-    warning: quorum queues do not take `reject-publish-dlx`; a full queue drops its oldest message: / full
+    warning: quorum queues do not take `reject-publish-dlx`, so clients must declare these queues with `reject-publish`: / full
     warning: quorum queues do not take `x-max-priority`, so these queues lose it: / bills
     warning: quorum queues do not take `x-queue-mode`, so these queues lose it: / bills
     warning: these policies for classic queues apply to all queues that match: / short
@@ -85,7 +85,7 @@ fn converts_classic_queues_and_names_the_differences() {
       type: quorum
       vhost: /
     - arguments:
-        x-overflow: reject-publish-dlx
+        x-overflow: reject-publish
         x-queue-type: quorum
       name: full
       type: quorum

@@ -122,3 +122,19 @@ fn retirement_says_how_to_turn_the_ingress_on() {
     let run = world.run(&super::RETIRE).assert_exit(0);
     assert!(run.stdout.contains("set `values.ingress.enabled: true` in profiles/prodmq-next.yaml"), "{run}");
 }
+
+#[test]
+fn retirement_keeps_a_secret_that_the_new_brokers_use() {
+    let world = leaving("bitnami", "16.0.16", "extraVolumes: [{name: more, secret: {secretName: more-files}}]");
+    world.run(&MOVE).assert_exit(0);
+    world.write("cluster/manifest", "kind: Secret\nmetadata: {name: more-files}\n");
+    let run = world.run(&super::RETIRE).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("uses `Secret/more-files`"), "{run}");
+}
+
+#[test]
+fn ignores_a_network_policy_that_is_off_by_default() {
+    let text = translated(&leaving("stable", "6.18.2", "networkPolicy: {allowExternal: false}"));
+    assert!(!text.contains("-client"), "{text}");
+}

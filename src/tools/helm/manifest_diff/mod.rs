@@ -174,7 +174,7 @@ fn keep_generated(deployed: &Value, new: &mut Value, again: &Value) {
 }
 
 /// Returns whether helm keeps the object although it no longer belongs to the release.
-fn is_kept(object: &Value) -> bool {
+pub(crate) fn is_kept(object: &Value) -> bool {
     objects::annotation(object, RESOURCE_POLICY) == Some("keep")
 }
 
