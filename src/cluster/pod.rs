@@ -85,7 +85,7 @@ impl fmt::Display for PodState {
 impl PodState {
     /// Returns whether the pod does not run and will not start by itself, or only after a back-off. It may start if it
     /// is recreated from another template.
-    pub fn needs_recreation(&self) -> bool {
+    fn needs_recreation(&self) -> bool {
         matches!(self, Self::ImagePullFailed(_) | Self::Unschedulable(_) | Self::Crashed(_) | Self::Unstartable(_))
     }
 
@@ -127,6 +127,17 @@ impl Pod {
 
     pub fn exists(&self) -> bool {
         !matches!(self.state, PodState::Missing | PodState::Rejected(_))
+    }
+
+    /// Returns whether the broker cannot start in this pod, also because of an init container.
+    pub fn needs_recreation(&self) -> bool {
+        let fails = |container: &ContainerStatus| {
+            let has_crashed = container.last_termination().is_some_and(|end| end.exit_code != 0);
+            !container.ready && (has_crashed || container.state.waiting.as_ref().and_then(image_error).is_some())
+        };
+        let is_initializing = matches!(self.state, PodState::Creating(_));
+        self.state.needs_recreation()
+            || (is_initializing && self.object.status.init_container_statuses.iter().any(fails))
     }
 
     pub fn ordinal(&self) -> Option<usize> {

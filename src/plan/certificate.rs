@@ -59,6 +59,12 @@ pub(crate) fn add_to(plan: &mut Plan, release: &Release, state: &ClusterState, n
         for problem in secret.problems(profile, now) {
             plan.warnings.push(format!("{} ({})", problem.message, problem.evidence));
         }
+        let authority = profile.authority_secret();
+        if profile.certificate.is_generated && state.tls_secret(&authority).is_none() {
+            plan.warnings.push(format!(
+                "Secret `{authority}` does not exist; restore it, or mqctl cannot renew the certificate"
+            ));
+        }
     }
     if !plan.steps.is_empty() {
         plan.steps.push(log_in(profile, name, release.names.pods.clone()));

@@ -229,7 +229,7 @@ fn reused_volumes(change: &ReleaseChange<'_>) -> Vec<String> {
 /// highest one and wait until it is ready, while its broker waits for peers that still have the old template.
 /// The controller may replace one of them first. Then its successor is deleted, which has only just started.
 fn replace_stuck(change: &ReleaseChange<'_>) -> Option<Step> {
-    let stuck = |pod: &&Pod| pod.state.needs_recreation();
+    let stuck = |pod: &&Pod| pod.needs_recreation();
     let pods: Vec<String> = change.state.pods.iter().filter(stuck).map(|pod| pod.name.clone()).collect();
     if pods.is_empty() || distribution::needs_shutdown(change) {
         return None;

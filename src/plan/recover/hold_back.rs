@@ -107,8 +107,7 @@ impl Recovery<'_> {
     /// start first are deleted only if they are in back-off or cannot run.
     fn recreate_pods(&self, step: Step) -> Step {
         let first = |pod: &Pod| self.input.way.first.contains(&pod.name);
-        let again =
-            self.pods_where(|pod| pod.state.needs_recreation() || (pod.state != PodState::HeldBack && !first(pod)));
+        let again = self.pods_where(|pod| pod.needs_recreation() || (pod.state != PodState::HeldBack && !first(pod)));
         let mut step = self.delete_pods(step, &again);
         if self.input.state.stateful_set.as_ref().is_some_and(|set| set.replicas < self.replicas()) {
             step = step.run(kubectl::scale(self.target, self.replicas()));

@@ -214,7 +214,7 @@ impl<'a> Recovery<'a> {
     fn recreate_stuck_pods(&self) -> Option<Step> {
         // Brokers that could not find each other do not try again.
         let lost = |pod: &Pod| self.input.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
-        let pods = self.pods_where(|pod| pod.state.needs_recreation() || lost(pod) || self.is_locked(&pod.name));
+        let pods = self.pods_where(|pod| pod.needs_recreation() || lost(pod) || self.is_locked(&pod.name));
         (!pods.is_empty()).then(|| {
             Step::changes(format!("recreate {}", pods.join(", ")), "ends their back-off; volumes stay")
                 .run(recovery::delete_pods_and_wait(self.target, &pods))

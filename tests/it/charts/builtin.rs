@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
-use crate::harness::objects::claim;
+use crate::harness::objects::{claim, pod};
 use crate::harness::world::{PROFILE, World};
+use crate::upgrade::{DEPLOYED, changed, more_memory};
 
 /// Returns `initialQueueType` in the values with which mqctl renders the chart.
 fn initial_queue_type(world: &World) -> Option<String> {
@@ -69,4 +70,27 @@ fn warns_if_outside_clients_cannot_get_through() {
     world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{clients: [podSelector: {{}}]}}}}\n"));
     let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.output().contains("`networkPolicy.clients` may block"), "{run}");
+}
+
+#[test]
+fn default_policy_does_not_cancel_an_existing_one() {
+    let own = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}});
+    let list = |items| json!({"kind": "List", "items": items}).to_string();
+    for (code, policies, exit) in [(0, list(json!([own])), 78), (1, String::new(), 78), (0, list(json!([])), 0)] {
+        let world = changed(&format!("{DEPLOYED}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"));
+        world.respond("kubectl * get networkpolicies *", code, &policies, "");
+        let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(exit);
+        assert_eq!(run.stderr.contains("would admit all clients"), exit == 78, "{run}");
+    }
+}
+
+#[test]
+fn upgrade_replaces_a_pod_whose_init_container_fails() {
+    for state in [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})] {
+        let world = more_memory();
+        let status = json!({"initContainerStatuses": [{"name": "own", "state": state}]});
+        world.object("pod.prodmq-2", &pod("prodmq-2", &status));
+        let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+        assert!(run.stdout.contains("recreate stuck pods"), "{run}");
+    }
 }

@@ -204,3 +204,13 @@ fn rejects_mistakes_in_the_section() {
     hint: mqctl profile schema   # a JSON Schema, for your editor
     ");
 }
+
+#[test]
+fn warns_about_a_lost_authority_before_the_renewal_is_due() {
+    let world = with_tls(World::installed(), "generate: true");
+    let names = "DNS:prodmq,DNS:prodmq.rabbitmq,DNS:prodmq.rabbitmq.svc,DNS:prodmq.rabbitmq.svc.cluster.local,\
+        DNS:*.prodmq-headless.rabbitmq.svc.cluster.local,DNS:localhost";
+    store(&world, "prodmq-mqctl-tls", &format!("root -1 700 subjectAltName={names}"));
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.output().contains("`prodmq-mqctl-ca` does not exist"), "{run}");
+}

@@ -33,6 +33,14 @@ ERL_ZFLAGS cannot hold it: peer discovery passes it on to a VM of its own, and E
 {{- if and $needsCertificate (not (include "mqctl-rabbitmq.tlsSecret" .)) -}}
 {{- fail "tls.existingSecret is empty: tls.betweenNodes=true and tls.plainListeners=false need a Secret with a certificate" -}}
 {{- end -}}
+{{- if not (include "mqctl-rabbitmq.plainListeners" .) -}}
+{{- with regexFind `(?m)^[ \t]*((\w+\.)?listeners\.tcp\.\w+|(management|web_\w+)\.tcp\.port)` .Values.configuration -}}
+{{- fail (printf "tls.plainListeners is false, but configuration opens a plain port: remove %s" (trim .)) -}}
+{{- end -}}
+{{- if and (include "mqctl-rabbitmq.plainManagement" .) (ne .Values.service.type "ClusterIP") -}}
+{{- fail "tls.plainListeners is false, but the Service would publish the plain port of the Ingress or HTTPRoute: set service.type to ClusterIP" -}}
+{{- end -}}
+{{- end -}}
 {{- end }}
 
 {{/* The listeners in rabbitmq.conf. A TLS listener in `configuration` replaces the chart's one for that protocol, because
