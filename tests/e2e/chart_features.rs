@@ -26,7 +26,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
 fn protocols() {
     let mut world = World::new("protocols", Helm::Four, KHEPRI, 3);
-    world.set_field("/plugins", json!(["rabbitmq_web_mqtt", "rabbitmq_stream"]));
+    world.set_field("/plugins", json!(["rabbitmq_stream"]));
     world.set_field("/values/service", json!({"type": "LoadBalancer"}));
     world.set_field("/values/stream", json!({"brokers": [{}, {}, {}]}));
     world.install();
@@ -35,9 +35,11 @@ fn protocols() {
 
     let addresses = ["mq", "mq-stream-0", "mq-stream-1", "mq-stream-2"].map(|name| load_balancer(&world, name));
     create_certificate(&world, &addresses);
+    world.set_field("/plugins", json!(["rabbitmq_web_mqtt", "rabbitmq_stream"]));
     world.set_field("/tls", json!({"secret": "certificate"}));
     world.set_field("/values/stream/brokers", addresses[1..].iter().map(|host| json!({"host": host})).collect());
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    assert_eq!(declare_untyped(&world, credentials.password()), "quorum", "MQTT keeps the default of the virtual host");
     let mut clients = client("protocols");
     clients.arg(world.work().join("tls.crt")).args(&addresses).env("PASSWORD", credentials.password());
     assert_eq!(World::run(&mut clients).expect(0).stdout, "1883\n8883\n15675\n15676\n5552\n5551\n");

@@ -26,8 +26,6 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 fn generated(world: &mut World) {
-    // With quorum as the default, RabbitMQ 4.3 refuses MQTT subscriptions with QoS 1 and a clean session.
-    world.set_field("/values/defaultQueueType", json!("classic"));
     world.set_field("/plugins", json!(PLUGINS));
     world.set_field("/tls", json!({"generate": true, "plainListeners": false, "names": ["192.0.2.1", "fd00::1"]}));
     world.install().assert_stderr(&[LOGIN]);

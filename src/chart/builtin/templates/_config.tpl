@@ -18,7 +18,7 @@ absolute one, whichever comes last: so the chart's own line must go. Argument: l
 log.console = true
 # New queues go where the fewest leaders are, not to the node of the client.
 queue_leader_locator = balanced
-{{- if eq (.Values.defaultQueueType | default (include "mqctl-rabbitmq.initialQueueType" .)) "quorum" }}
+{{- if eq (include "mqctl-rabbitmq.brokerQueueType" .) "quorum" }}
 {{- if regexMatch `^3\.(1[0-2]|13\.[0-2])\b` .Values.image.tag }}
 {{- fail "quorum as the default queue type needs RabbitMQ 3.13.3 or later: set defaultQueueType to classic" }}
 {{- end }}

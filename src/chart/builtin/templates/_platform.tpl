@@ -54,8 +54,21 @@ that declares an existing classic queue without a type once the default is quoru
 {{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) -}}
 {{- dig "metadata" "annotations" "mqctl/initial-queue-type" "classic" . -}}
 {{- else -}}
-{{- regexMatch `^[4-9]\b` .Values.image.tag | ternary "quorum" "classic" -}}
+{{- and (regexMatch `^[4-9]\b` .Values.image.tag) (not (contains "mqtt" (include "mqctl-rabbitmq.plugins" .))) | ternary "quorum" "classic" -}}
 {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* `default_queue_type` of the brokers. With quorum, they refuse MQTT subscriptions with QoS 1 and a clean session. Seen on
+4.0.5 and 4.3.6. Since 4.2, each virtual host stores its default, so the brokers can do without theirs. */}}
+{{- define "mqctl-rabbitmq.brokerQueueType" -}}
+{{- $type := .Values.defaultQueueType | default (include "mqctl-rabbitmq.initialQueueType" .) -}}
+{{- if or .Values.defaultQueueType (eq $type "classic") (not (contains "mqtt" (include "mqctl-rabbitmq.plugins" .))) -}}
+{{- $type -}}
+{{- else if regexMatch `^(3|4\.[01])\b` .Values.image.tag -}}
+{{- fail "MQTT with QoS 1 and clean sessions does not work while quorum queues are the default: upgrade to RabbitMQ 4.2 before you add MQTT, or set defaultQueueType" -}}
+{{- else -}}
+classic
 {{- end -}}
 {{- end }}
 
