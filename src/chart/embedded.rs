@@ -162,7 +162,7 @@ pub fn export(folder: &Path) -> Result<()> {
 pub const VALUES_DIGEST: &str = "mqctl/values";
 
 /// Version of the built-in chart, as in its Chart.yaml.
-pub const BUILTIN_VERSION: &str = "1.0.0";
+pub const BUILTIN_VERSION: &str = "1.1.0";
 
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]

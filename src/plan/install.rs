@@ -123,7 +123,7 @@ fn ways_to_connect(release: &Release) -> Vec<String> {
     ]
 }
 
-/// `builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
+/// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
 pub(super) fn about(profile: &Profile) -> String {
     let class = profile.storage.class.as_deref().unwrap_or("default class");
     let brokers = format_brokers(profile.replicas);

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: mqctl-rabbitmq
-version: 1.0.0
+version: 1.1.0
 # The version of the default image; any official image from 3.10 to 4.3 runs.
 appVersion: "4.3.6"
 kubeVersion: ">=1.25.0-0"

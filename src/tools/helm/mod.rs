@@ -318,7 +318,7 @@ mod tests {
 
     #[test]
     fn reads_a_release_from_the_list() {
-        let answer = r#"[{"name":"q","namespace":"n","revision":"4","updated":"2026-11-22 08:57:17.15775346 +0000 UTC","status":"deployed","chart":"mqctl-rabbitmq-1.0.0","app_version":"4.3"}]"#;
+        let answer = r#"[{"name":"q","namespace":"n","revision":"4","updated":"2026-11-22 08:57:17.15775346 +0000 UTC","status":"deployed","chart":"mqctl-rabbitmq-1.1.0","app_version":"4.3"}]"#;
         let release = read_list(&reply(0, answer, "")).unwrap().unwrap();
         assert_eq!((release.revision.as_str(), release.deployed(), release.pending()), ("4", true, false));
         assert_eq!(read_list(&reply(0, "[]", "")).unwrap(), None);

@@ -72,7 +72,7 @@ fn never_overwrites_files() {
 fn dry_run_writes_nothing() {
     let run = World::new().run(&["chart", "export", "mq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert!(run.stdout.starts_with("chart 1.0.0 would be written to mq: "), "{run}");
+    assert!(run.stdout.starts_with("chart 1.1.0 would be written to mq: "), "{run}");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn prints_the_report_as_json() {
     let answer = World::new().run(&["chart", "export", "mq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(
         (&answer["kind"], &answer["path"], &answer["version"]),
-        (&"ChartExport".into(), &"mq".into(), &"1.0.0".into())
+        (&"ChartExport".into(), &"mq".into(), &"1.1.0".into())
     );
     let files: Vec<PathBuf> = serde_json::from_value(answer["files"].clone()).unwrap();
     let originals: Vec<PathBuf> = originals().into_iter().map(|(name, _)| name).collect();

@@ -17,7 +17,7 @@ fn shows_all_versions() {
     assert_snapshot!(steady(&run.output()), @r"
     $ mqctl version   [exit 0]
     mqctl     VERSION
-    chart     1.0.0 (CHART)
+    chart     1.1.0 (CHART)
     helm      v3.19.0
     kubectl   v1.34.0
     ");
@@ -31,7 +31,7 @@ fn prints_all_versions_as_json() {
       "apiVersion": "mqctl/v1",
       "kind": "Version",
       "versions": {
-        "chart": "1.0.0",
+        "chart": "1.1.0",
         "chartDigest": "CHART",
         "helm": "v3.19.0",
         "kubectl": "v1.34.0",
@@ -48,7 +48,7 @@ fn reports_missing_programs_without_an_error() {
     assert_snapshot!(steady(&world.run(&["version"]).assert_exit(0).output()), @r"
     $ mqctl version   [exit 0]
     mqctl     VERSION
-    chart     1.0.0 (CHART)
+    chart     1.1.0 (CHART)
     helm      not on PATH
     kubectl   not on PATH
     ");

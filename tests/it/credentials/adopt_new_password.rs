@@ -124,7 +124,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     ");
     assert_snapshot!(world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2

@@ -153,7 +153,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     let world = with_tls(upgrade::more_memory(), BETWEEN);
     store(&world, "mq-tls", VALID);
     assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: memory 512Mi -> 1Gi, 1 other change; full shutdown
 
       1  reads     save the definitions    to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included

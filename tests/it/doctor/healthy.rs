@@ -111,7 +111,7 @@ const HEALTHY: [(&str, &str, Change); 29] = [
     ("a helm is at work", "healthy-mnesia", |s| {
         let updated = at(s, -60).replace('T', " ").replace('Z', ".5 +0000 UTC");
         s.release =
-            json!({"revision": "2", "status": "pending-upgrade", "chart": "mqctl-rabbitmq-1.0.0", "updated": updated});
+            json!({"revision": "2", "status": "pending-upgrade", "chart": "mqctl-rabbitmq-1.1.0", "updated": updated});
     }),
     ("an alarm was raised and cleared", "healthy-mnesia", |s| {
         s.logs[0].push_str("\n2026-11-22 15:00:00.0+00:00 [warning] <0.1.0> memory resource limit alarm set on node 'rabbit@rmq-0'.\n2026-11-22 15:00:09.0+00:00 [warning] <0.1.0> memory resource limit alarm cleared on node 'rabbit@rmq-0'.");

@@ -207,7 +207,7 @@ fn reports_who_manages_the_release() {
     let told_of = |n: usize| told(&changed(TROUBLE[n].1, TROUBLE[n].2));
     assert_snapshot!(told_of(11), @"
     client and helm
-      × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.0.0
+      × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.1.0
           helm: the chart of the last revision
           fix:   helm --namespace rabbitmq history rmq
           risk:  none; but `helm uninstall` may delete the only copy of the Erlang cookie and the password

@@ -90,7 +90,7 @@ fn install_creates_the_service_of_the_profile() {
     let run = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq --detailed-exitcode   [exit 2]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Service prodmq-external  endpoints of ready brokers instead of all brokers
       2  waits     external address         up to 2m, then tests a connection
@@ -113,7 +113,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
     assert_eq!(live(&world), before);
     assert_snapshot!(world.run(&["status", "prodmq"]).assert_exit(1).output(), @r"
     $ mqctl status prodmq   [exit 1]
-    test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.0.0 · RabbitMQ 4.3.6-management · no release
+    test / rabbitmq / prodmq     unhealthy: not installed     builtin 1.1.0 · RabbitMQ 4.3.6-management · no release
       kept volumes: data-prodmq-0, data-prodmq-1, data-prodmq-2
       kept Secret: prodmq-mqctl-credentials
       kept Service: prodmq-external

@@ -11,7 +11,7 @@ pub const PODS: [&str; 3] = ["prodmq-0", "prodmq-1", "prodmq-2"];
 pub fn release(status: &str, revision: &str) -> Value {
     json!({
         "name": "prodmq", "namespace": "rabbitmq", "revision": revision, "status": status,
-        "updated": "2026-11-22 08:57:17.15775346 +0000 UTC", "chart": "mqctl-rabbitmq-1.0.0", "app_version": "4.3",
+        "updated": "2026-11-22 08:57:17.15775346 +0000 UTC", "chart": "mqctl-rabbitmq-1.1.0", "app_version": "4.3",
     })
 }
 

@@ -36,7 +36,7 @@ fn reports_missing_programs() {
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
       2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
@@ -97,7 +97,7 @@ fn reports_missing_permissions() {
     let run = told("kubectl * create *", 0, &answers, "", &[]);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
       2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git

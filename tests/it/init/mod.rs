@@ -134,7 +134,7 @@ fn dry_run_prints_the_plan() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run -n shop   [exit 0]
-    test / shop / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / shop / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   profiles/prodmq.yaml  new; explains every field, with defaults commented out
       2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git
@@ -184,7 +184,7 @@ fn keeps_an_existing_profile_with_other_content() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   profiles/prodmq.yaml  replaced with all comments; see the diff below
       2  changes   profiles/.gitignore   keeps *.secrets.yaml out of Git

@@ -97,7 +97,7 @@ fn first_install_uses_existing_secrets() {
       <   ],
       <   "kind": "List"
       < }
-    5. CHANGES helm upgrade --install prodmq '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
+    5. CHANGES helm upgrade --install prodmq '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
       < {
       <   "annotations": {
       <     "mqctl/values": "VALUES"
@@ -228,7 +228,7 @@ fn dry_run_changes_nothing() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl install prodmq --dry-run   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600

@@ -135,7 +135,7 @@ fn plan_explains_the_reason_and_the_message_transfer() {
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
-    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
       2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
@@ -203,7 +203,7 @@ fn moves_and_counts_all_messages() {
         run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
     assert_snapshot!(done.join("\n"), @"
     kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
-    helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
+    helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
     kubectl --context test --namespace rabbitmq annotate secret prodmq-next-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
     kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite 'mqctl/migration=prodmq-next'
     kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 600 rabbitmqctl eval

@@ -98,7 +98,7 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     let run = world.run(&MOVE).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
-    builtin 1.0.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
+    builtin 1.1.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
       √ node                 rabbit@prodmq-0.prodmq-headless
       √ volume claim         data-prodmq-0
       √ data on the volume   mnesia
@@ -131,7 +131,7 @@ fn sets_the_old_object_names_in_the_new_chart() {
     let run = world.run(&["migrate", "prodmq", "--to-chart", "./charts/cloudpirates-like", "--yes"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
-    cloudpirates rabbitmq-0.21.18 can use the volumes of prodmq (builtin 1.0.0); nothing was changed
+    cloudpirates rabbitmq-0.21.18 can use the volumes of prodmq (builtin 1.1.0); nothing was changed
       √ node                 rabbit@prodmq-0.prodmq-headless
       √ volume claim         data-prodmq-0
       √ data on the volume   mnesia

@@ -58,7 +58,7 @@ fn shows_a_complete_profile() {
     stdout | annotations.mqctl/values     0123456789abcdef                   derived: all values    values
     stdout | 
     stdout | profile   profiles/prodmq.yaml
-    stdout | chart     builtin 1.0.0, digest CHART
+    stdout | chart     builtin 1.1.0, digest CHART
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
     stdout | objects, as helm template renders them
@@ -71,7 +71,7 @@ fn shows_a_complete_profile() {
     stdout | Secret                  by mqctl        prodmq-mqctl-credentials
     stdout | Pod                     by Kubernetes   prodmq-0, prodmq-1, prodmq-2, prodmq-3, prodmq-4
     stdout | PersistentVolumeClaim   by Kubernetes   data-prodmq-0, data-prodmq-1, data-prodmq-2, data-prodmq-3, data-prodmq-4
-    1. reads helm template prodmq '~/home/.cache/mqctl/charts/builtin-1.0.0-CHART' --values - HELM_TARGET
+    1. reads helm template prodmq '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - HELM_TARGET
       < {
       <   "annotations": {
       <     "mqctl/values": "VALUES"
@@ -128,7 +128,7 @@ fn shows_a_minimal_profile_without_helm_and_kubectl() {
     annotations.mqctl/values     0123456789abcdef           derived: all values    values
 
     profile   profiles/prodmq.yaml
-    chart     builtin 1.0.0, digest CHART
+    chart     builtin 1.1.0, digest CHART
     image     rabbitmq:4.3.6-management
 
     objects, from mqctl's own list of names: helm is not on PATH
@@ -203,9 +203,9 @@ fn shows_the_values_of_the_chart() {
     run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
     let values = include_str!("../../../src/chart/builtin/values.yaml");
-    assert_eq!(run.stdout, format!("# builtin 1.0.0, digest CHART\n{values}"));
+    assert_eq!(run.stdout, format!("# builtin 1.1.0, digest CHART\n{values}"));
     let json = world.run(&["inspect", "--chart", "-o", "json"]).assert_exit(0).json();
-    assert_eq!(json["chart"], json!({"ref": "builtin", "version": "1.0.0", "digest": "CHART"}));
+    assert_eq!(json["chart"], json!({"ref": "builtin", "version": "1.1.0", "digest": "CHART"}));
     assert_eq!(json["valuesYaml"], values);
 }
 

@@ -18,7 +18,7 @@ fn plans_a_first_install() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
@@ -52,7 +52,7 @@ fn json_plan_contains_commands_and_no_secrets() {
         },
         {
           "calls": [
-            "helm upgrade --install prodmq ~/home/.cache/mqctl/charts/builtin-1.0.0-CHART --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test"
+            "helm upgrade --install prodmq ~/home/.cache/mqctl/charts/builtin-1.1.0-CHART --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test"
           ],
           "danger": "changes",
           "detail": "1 StatefulSet, 2 Services, 4 other objects",
@@ -113,7 +113,7 @@ fn warns_about_risky_settings() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl plan prodmq   [exit 0]
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 2 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600

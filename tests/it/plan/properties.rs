@@ -124,7 +124,7 @@ fn release(status: &str) -> HelmRelease {
         name: "q".to_owned(),
         revision: "3".into(),
         status: status.into(),
-        chart: "mqctl-rabbitmq-1.0.0".into(),
+        chart: "mqctl-rabbitmq-1.1.0".into(),
         updated: String::new(),
     }
 }

@@ -64,7 +64,7 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     assert_eq!(run.calls.len(), 7, "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
     evidence
 
@@ -264,7 +264,7 @@ fn reports_a_tie() {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, ""));
     }
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
     evidence
 
@@ -295,7 +295,7 @@ fn keeps_the_saved_evidence_if_the_files_change() {
     }
     let run = world.run(&RECOVER).assert_exit(0);
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
     evidence (first read at 2026-11-22T11:00:00Z, saved in ConfigMap prodmq-mqctl-evidence)
 
@@ -358,7 +358,7 @@ fn uses_a_running_broker_as_the_source() {
     let run = world.run(&RECOVER).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "delete"], "nothing is kept while a node runs: {run}");
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers run · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers run · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
     evidence
 

@@ -15,7 +15,7 @@ fn helper_pods_need_consent() {
     assert_eq!(run.changing_verbs(), ["apply"], "only the evidence is saved: {run}");
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only   [exit 3]
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 1 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 1 of 3 brokers read
 
     evidence
 

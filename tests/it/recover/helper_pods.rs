@@ -163,7 +163,7 @@ fn names_missing_permissions_for_exec_and_pods() {
     );
     assert_snapshot!(world.run(&RECOVER).assert_exit(3).output(), @r#"
     $ mqctl recover prodmq --evidence-only --yes   [exit 3]
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · 0 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · 0 of 3 brokers read
 
     evidence
 
@@ -209,7 +209,7 @@ fn treats_a_lost_volume_as_empty() {
     let world = waiting();
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
     assert_snapshot!(world.run(&RECOVER).assert_exit(0).stdout, @"
-    test / rabbitmq / prodmq     unhealthy: down · builtin 1.0.0 · Mnesia · 3 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
     evidence
 

@@ -118,7 +118,7 @@ fn shows_the_lost_data_and_its_location() {
 
       1  changes   create a helper pod  deleted afterwards; no data is changed
 
-    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers run · builtin 1.0.0 · Mnesia · 2 of 3 brokers read
+    test / rabbitmq / prodmq     unhealthy: 2 of 3 brokers run · builtin 1.1.0 · Mnesia · 2 of 3 brokers read
 
     evidence
 

@@ -91,7 +91,7 @@ fn lists_one_namespace_as_json() {
 fn ignores_the_profile_of_another_context() {
     let world = with_release();
     let mut builtin = stateful_set("rabbitmq", "prodmq", "rabbitmq:4.3.6");
-    builtin["metadata"]["labels"]["helm.sh/chart"] = "mqctl-rabbitmq-1.0.0".into();
+    builtin["metadata"]["labels"]["helm.sh/chart"] = "mqctl-rabbitmq-1.1.0".into();
     world.object("statefulset.a", &builtin);
     world.profile("prodmq", &format!("{PROFILE}context: other\n"));
     let page = world.run(&["list", "-o", "json"]).assert_exit(0).json();

@@ -57,7 +57,7 @@ fn plan_explains_changes_of_objects_and_pods() {
     let run = more_memory().run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: memory 512Mi -> 1Gi, 1 other change; 3 restarts, about 1m30s
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included

@@ -88,7 +88,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     let size = plan(larger());
     size.assert_unchanged();
     assert_snapshot!(size.stdout, @"
-    test / rabbitmq / prodmq     builtin 1.0.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
     summary: volume size 8Gi -> 16Gi; no restart
 
       1  changes   enlarge 3 volumes   8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
