@@ -254,7 +254,7 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     // If pods cannot run as they are, the change is what repairs them.
     // A pod that a quota or a policy rejects does not exist. Kubernetes restarts no other pod before it is ready.
     let refused = change.state.pods.len() < size;
-    if !change.restarts() || refused || change.state.pods.iter().any(|pod| pod.needs_recreation()) {
+    if !change.restarts() || refused || change.state.pods.iter().any(Pod::needs_recreation) {
         return None;
     }
     let text = format!("{problem}; a rolling upgrade needs all other brokers");

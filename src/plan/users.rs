@@ -102,7 +102,7 @@ fn describe_permissions(user: &ApplicationUser, existing: &[VhostPermission]) ->
         match existing.iter().find(|old| old.vhost == new.vhost) {
             None => lines.push(format!("+ {}: {}", subject(new), patterns(new))),
             Some(old) if old != new => {
-                lines.push(format!("~ {}: {} -> {}", subject(new), patterns(old), patterns(new)))
+                lines.push(format!("~ {}: {} -> {}", subject(new), patterns(old), patterns(new)));
             }
             Some(_) => {}
         }
