@@ -95,7 +95,10 @@ fn rejects_keys_unknown_to_the_built_in_chart() {
             "3:18 values.image.pullpolicy: unknown key; did you mean `image.pullPolicy`?",
         ),
         ("{extraEnvVars: []}", "3:10 values.extraEnvVars: unknown key; did you mean `extraEnv`?"),
-        ("{service: {port: 5672}}", "3:20 values.service.port: unknown key; known here: annotations, extraPorts, type"),
+        (
+            "{service: {port: 5672}}",
+            "3:20 values.service.port: unknown key; known here: annotations, extraPorts, ipFamilyPolicy, type",
+        ),
         (
             "{queues: [a]}",
             "3:10 values.queues: unknown key; the profile's `definitions: FILE` imports users, queues and policies",
