@@ -22,6 +22,7 @@ def use_mqtt(port, transport, tls):
     client.ws_set_options(path="/ws")
     if tls:
         client.tls_set_context(tls)
+    client.on_log = lambda _client, _data, _level, text: print(port, text, file=sys.stderr)
     client.on_connect = lambda *_: client.subscribe(f"test/{port}", qos=1)
     client.on_subscribe = lambda *_: client.publish(f"test/{port}", b"hello", qos=1)
     client.on_message = lambda _client, _data, message: received.put(message.payload)

@@ -28,6 +28,9 @@ kind: Service
 {{ include "mqctl-rabbitmq.metadata" (list $ (printf "-stream-%d" $i) .) }}
 spec:
   type: {{ $stream.serviceType }}
+  {{- with $.Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   {{- with $stream.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
