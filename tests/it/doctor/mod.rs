@@ -72,11 +72,11 @@ fn needs_three_processes_and_one_per_pod() {
     stdout | admission              √ 1 check
     stdout | scheduling, volumes    √ 4 checks
     stdout | image                  √ 2 checks
-    stdout | container start        √ 8 checks
+    stdout | container start        √ 9 checks
     stdout | boot                   √ 8 checks
     stdout | cluster                √ 2 checks
     stdout | broker                 √ 4 checks
-    stdout | access                 √ 3 checks
+    stdout | access                 √ 4 checks
     stdout | deletion               √ 3 checks
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
@@ -140,11 +140,11 @@ fn shows_the_cause_and_its_consequences() {
           fix:   correct `image` in the profile, then: mqctl install prodmq
           risk:  none
           see:   mqctl explain IMG
-    container start        √ 8 checks
+    container start        √ 9 checks
     boot                   √ 8 checks
     cluster                √ 2 checks
     broker                 - 1 consequence, listed above
-    access                 √ 3 checks
+    access                 √ 4 checks
     deletion               √ 3 checks
     "#);
 }
@@ -188,7 +188,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     boot                   √ 8 checks
     cluster                √ 2 checks
     broker                 √ 4 checks
-    access                 √ 3 checks
+    access                 √ 4 checks
     deletion               √ 3 checks
     ");
 }
