@@ -46,7 +46,7 @@ pub(crate) fn require_usable(release: &Release, state: &ClusterState, now: Times
     }
 }
 
-/// Adds the steps and warnings for TLS to the plan of an installation or an upgrade.
+/// Adds the step or the warnings for the certificate to the plan of an installation or an upgrade.
 pub(crate) fn add_to(plan: &mut Plan, release: &Release, state: &ClusterState, now: Timestamp) -> Result<(), Failure> {
     let profile = &release.profile;
     let Some(name) = profile.tls_secret() else { return Ok(()) };
@@ -65,9 +65,6 @@ pub(crate) fn add_to(plan: &mut Plan, release: &Release, state: &ClusterState, n
                 "Secret `{authority}` does not exist; restore it, or mqctl cannot renew the certificate"
             ));
         }
-    }
-    if !plan.steps.is_empty() {
-        plan.steps.push(log_in(profile, name, release.names.pods.clone()));
     }
     Ok(())
 }
@@ -123,7 +120,7 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     Ok(step.action(Action::IssueCertificate(request)).done(format!("{title} written")))
 }
 
-fn log_in(profile: &Profile, secret: &str, pods: Vec<String>) -> Step {
+pub(crate) fn log_in(profile: &Profile, secret: &str, pods: Vec<String>) -> Step {
     let username = profile.credentials.username.clone();
     Step::reads("login over TLS", format!("each broker must show the certificate in Secret {secret}"))
         .done(format!("logged in as {username} over TLS"))

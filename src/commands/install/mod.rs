@@ -30,6 +30,7 @@ use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::helm::HelmRelease;
 use crate::tools::kubectl::objects::stateful_set::StatefulSet;
+use crate::tools::rabbitmq::tls_login::{self, TlsLogin};
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::tools::timestamp::Timestamp;
 use crate::tools::{git, kubectl, rabbitmq};
@@ -173,11 +174,24 @@ fn plan_change(
     let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
     certificate::add_to(&mut plan, release, state, Timestamp(context.now().as_second()))?;
+    add_tls_login(context, &mut plan, release, &found.secrets)?;
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }
     require_permissions_for(plan.calls(), state, target)?;
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
+}
+
+/// Ends the plan with a login over TLS. An empty plan gets it only if a broker refuses that login now, so that a second
+/// run does not hide the failure of the first.
+fn add_tls_login(context: &Context, plan: &mut Plan, release: &Release, secrets: &SecretStore) -> Result<()> {
+    let Release { profile, target, names } = release;
+    let Some(secret) = profile.tls_secret() else { return Ok(()) };
+    let login = tls_login::command(target, &names.pods[0], &profile.credentials.username);
+    if !plan.steps.is_empty() || matches!(tls_login::parse(&context.tools.run(&login, secrets)?), TlsLogin::Failed(_)) {
+        plan.steps.push(certificate::log_in(profile, secret, names.pods.clone()));
+    }
+    Ok(())
 }
 
 /// Returns whether clients outside the cluster may reach the brokers after this change.

@@ -117,6 +117,19 @@ fn install_needs_a_login_with_the_certificate_of_the_secret() {
 }
 
 #[test]
+fn unchanged_release_still_needs_the_login_over_tls() {
+    for (answer, exit) in [("untested proxy_protocol", 0), ("failed econnrefused", 1)] {
+        let world = with_tls(World::installed(), "secret: mq-tls");
+        store(&world, "mq-tls", VALID);
+        world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
+        world.respond("*ssl:connect*", 0, &format!("mqctl {answer}\n"), "");
+        let run = world.run(&INSTALL).assert_exit(exit);
+        assert!(!run.changing_verbs().contains(&"upgrade"), "{run}");
+        assert_eq!(run.stdout.contains("nothing to change"), exit == 0, "{run}");
+    }
+}
+
+#[test]
 fn renewal_keeps_the_authority_and_prints_no_key() {
     let world = with_tls(World::installed(), "generate: true");
     store(&world, "prodmq-mqctl-tls", VALID);
