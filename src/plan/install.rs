@@ -13,6 +13,7 @@ use super::{
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
 use crate::plan::release_change::ReleaseChange;
+use crate::profile::exposure::ExposedPort;
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release, listeners};
 use crate::tools::target::Target;
@@ -109,7 +110,11 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
 fn ways_to_connect(release: &Release) -> Vec<String> {
     let Release { profile, target, names } = release;
     let name = &profile.name;
-    let (amqp, port) = listeners::Listeners::from_profile(profile).amqp();
+    let listeners = listeners::Listeners::from_profile(profile);
+    let (amqp, port) = match listeners.amqps().filter(|_| profile.tls_secret().is_some()) {
+        Some(port) => (ExposedPort::AMQPS, port),
+        None => listeners.amqp(),
+    };
     let host = format!("{}.{}.svc", names.client_service(), target.namespace);
     let address = amqp.url(&profile.credentials.username, &host, port);
     let outside =

@@ -51,7 +51,12 @@ pub(super) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 pub(super) fn warning(change: &ReleaseChange<'_>) -> Option<String> {
-    if let Err(reason) = &change.state.users.as_ref()?.report {
+    let Some(state) = &change.state.users else {
+        let reason = change.answers().next()?.1.as_ref().err()?;
+        let is_unknown = change.answers().all(|(_, answer)| answer.is_err());
+        return is_unknown.then(|| format!("no broker answered, so the plan may lack changes of users: {reason}"));
+    };
+    if let Err(reason) = &state.report {
         return Some(format!("`users` was not compared with the brokers: {reason}"));
     }
     let backends = change.answers().find_map(|(_, answer)| answer.as_ref().ok()?.external_login())?;

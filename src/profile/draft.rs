@@ -241,7 +241,7 @@ const LINES: [(&str, &str); 36] = [
     ("# plugins: [rabbitmq_mqtt]", "in addition to management and Prometheus; the Service gets their ports"),
     ("# configuration: heartbeat = 30", "lines of rabbitmq.conf; write several lines below `configuration: |`"),
     ("# tls:", "TLS listeners beside the plain ones; default: none"),
-    ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls in the namespace"),
+    ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls; or instead generate: true"),
     ("# storage:", "volume of each broker"),
     ("#   class: standard", "StorageClass; default: the default class of the cluster"),
     ("#   size: 8Gi", "at least 64Mi"),

@@ -84,15 +84,16 @@ impl Listeners {
 
     /// Returns the port for AMQP that clients use. It is the TLS port only if the port without TLS is closed.
     pub(crate) fn amqp(&self) -> (ExposedPort, u16) {
-        let tls = self
-            .opened
-            .iter()
-            .find(|listener| listener.setting.starts_with("listeners.ssl"))
-            .map(|listener| listener.port);
-        match tls.or_else(|| self.by_chart.then_some(ExposedPort::AMQPS.number())) {
+        match self.amqps() {
             Some(port) if self.plain_is_off => (ExposedPort::AMQPS, port),
             _ => (ExposedPort::AMQP, self.service.unwrap_or(ExposedPort::AMQP.number())),
         }
+    }
+
+    /// Returns the port for AMQP over TLS, if the brokers have one.
+    pub(crate) fn amqps(&self) -> Option<u16> {
+        let configured = self.opened.iter().find(|listener| listener.setting.starts_with("listeners.ssl"));
+        configured.map(|listener| listener.port).or_else(|| self.by_chart.then_some(ExposedPort::AMQPS.number()))
     }
 
     pub(crate) fn plain_is_off(&self) -> bool {

@@ -207,6 +207,7 @@ fn warnings(profile: &Profile) -> Vec<Warning> {
     }
     warnings.extend(profile.expose.iter().flat_map(expose::warnings));
     warnings.extend(expose::stream_warning(profile));
+    warnings.extend(values::not_enabled(profile));
     warnings.extend(profile.chart.plain_secrets().into_iter().map(|name| Warning {
         path: format!("chart.custom.keys.{}", name.key()),
         text: format!("the chart takes the {name} as a value, and helm keeps values in its record of each revision"),

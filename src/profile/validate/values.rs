@@ -194,3 +194,16 @@ fn unknown(chart: &ChartRef, path: &[String], known: &[String]) -> String {
         None => "unknown key".to_owned(),
     }
 }
+
+/// Warns about settings for an optional object of the built-in chart that is off by default.
+pub(super) fn not_enabled(profile: &Profile) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for (key, value) in &profile.values {
+        let lacks_switch = value.as_object().is_some_and(|keys| !keys.is_empty() && !keys.contains_key("enabled"));
+        if lacks_switch && profile.builtin_default(key).is_some_and(|default| default["enabled"] == false) {
+            let text = "has no effect without `enabled: true`".to_owned();
+            warnings.push(Warning { path: format!("values.{key}"), text });
+        }
+    }
+    warnings
+}

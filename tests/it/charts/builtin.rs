@@ -94,3 +94,34 @@ fn upgrade_replaces_a_pod_whose_init_container_fails() {
         assert!(run.stdout.contains("recreate stuck pods"), "{run}");
     }
 }
+
+#[test]
+fn finds_values_that_would_be_ignored() {
+    for (values, exit, words) in [
+        ("networkPolicy: {clients: [podSelector: {app: shop}]}", 65, "podSelector.app"),
+        ("sidecars: [{name: proxy, imag: proxy}]", 65, "`sidecars.0.image`?"),
+        ("ingress: {host: mq.example}", 0, "no effect without `enabled: true`"),
+    ] {
+        let world = World::with_secrets();
+        world.profile("prodmq", &format!("{PROFILE}values: {{{values}}}\n"));
+        let run = world.run(&["profile", "check", "prodmq"]).assert_exit(exit);
+        assert!(run.output().contains(words), "{run}");
+    }
+}
+
+#[test]
+fn names_a_kind_that_the_cluster_lacks() {
+    let world = more_memory();
+    let error = "Error: no matches for kind \"PodMonitor\" in version \"v1\"\nensure CRDs are installed first";
+    world.respond("helm upgrade *--dry-run*", 1, "", error);
+    let run = world.run(&["plan", "prodmq"]).assert_exit(65);
+    assert!(run.stderr.contains("turn the PodMonitor off"), "{run}");
+}
+
+#[test]
+fn plan_says_that_the_users_are_unknown() {
+    let world = World::installed();
+    world.respond("kubectl * exec *", 124, "", "");
+    let run = world.run(&["plan", "prodmq"]);
+    assert!(run.output().contains("may lack changes of users"), "{run}");
+}

@@ -113,6 +113,7 @@ fn install_needs_a_login_with_the_certificate_of_the_secret() {
         world.respond("*ssl:connect*", 0, &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)), "");
         let run = world.run(&INSTALL).assert_exit(exit);
         assert!(run.stderr.contains(words) && !run.to_string().contains("CANARY"), "{run}");
+        assert_eq!(run.stdout.contains("amqps://user@prodmq.rabbitmq.svc:5671"), exit == 0, "{run}");
     }
 }
 

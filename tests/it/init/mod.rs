@@ -84,7 +84,7 @@ fn creates_a_profile_from_flags() {
     # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
     # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
     # tls:                               # TLS listeners beside the plain ones; default: none
-    #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls in the namespace
+    #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls; or instead generate: true
     storage:                             # volume of each broker
       class: fast                        # StorageClass; default: the default class of the cluster
       size: 20Gi                         # at least 64Mi
