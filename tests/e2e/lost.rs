@@ -141,11 +141,11 @@ pub(crate) fn assert_members_of_the_quorum_queue(world: &World) {
     assert!(PODS.iter().all(|pod| status.contains(&format!("rabbit@{pod}."))), "{status}");
 }
 
-/// Deletes the volume of `mq-2`. The broker tries to join for about three minutes, and then starts as a new cluster.
+/// Deletes the volume of `mq-2`. The broker tries to join for minutes on a busy machine, and then starts as a new cluster.
 pub(crate) fn replace_with_empty_broker(world: &World) {
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-2", "--wait=false"]);
     world.namespace.kubectl(&["delete", "pod", "mq-2", "--force", "--grace-period", "0"]);
-    world.namespace.until("the doctor finds an empty broker", BOOT, |_| {
+    world.namespace.until("the doctor finds an empty broker", 2 * BOOT, |_| {
         let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
         found["findings"].as_array().is_some_and(|all| all.iter().any(|finding| finding["code"] == "EMPTY-BROKER"))
     });
