@@ -64,7 +64,7 @@ pub(crate) fn under_load(world: &World, password: &str, migration: &Move<'_>) {
     let mut delivered: Vec<usize> =
         moved.iter().chain(&traffic.consumed).map(|n| n.parse().expect("a number")).collect();
     delivered.sort_unstable();
-    assert_eq!(delivered, Vec::from_iter(0..traffic.confirmed));
+    assert_eq!(delivered, (0..traffic.confirmed).collect::<Vec<_>>());
 }
 
 /// Declares the queue as old clients do: without a type, and with an argument that only classic queues take.
