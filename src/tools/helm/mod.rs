@@ -248,12 +248,12 @@ fn rendering_failure(reply: &CommandOutput) -> Failure {
         let text = "the chart did not find password and cookie in its Secret (PASSWORDS ERROR)";
         return Failure::before_changes(ExitCode::Mismatch, text).code(ErrorCode::HelmPasswords);
     }
-    if let Some(kind) = reply.stderr.split("no matches for kind \"").nth(1).and_then(|rest| rest.split('"').next())
+    if let Some(kind) = reply.stderr.split("no matches for kind ").nth(1).and_then(|rest| rest.lines().next())
         && !reply.stderr.contains("current release manifest")
     {
-        let text = format!("the chart creates a {kind}, but the cluster does not serve its API version");
+        let text = format!("the cluster has no matches for kind {kind}, which the chart creates");
         return Failure::before_changes(ExitCode::InvalidProfile, text)
-            .hint(format!("install the CustomResourceDefinition, or turn the {kind} off in `values`"));
+            .hint("turn that object off in `values`; if it is a custom resource, you can install its CRD instead");
     }
     let failure = kubectl::from_output("helm upgrade --dry-run", reply);
     let exit_code = if failure.exit_code == ExitCode::Failed { ExitCode::InvalidProfile } else { failure.exit_code };

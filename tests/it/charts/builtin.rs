@@ -115,7 +115,7 @@ fn names_a_kind_that_the_cluster_lacks() {
     let error = "Error: no matches for kind \"PodMonitor\" in version \"v1\"\nensure CRDs are installed first";
     world.respond("helm upgrade *--dry-run*", 1, "", error);
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains("turn the PodMonitor off"), "{run}");
+    assert!(run.stderr.contains(r#"kind "PodMonitor" in version "v1", which the chart creates"#), "{run}");
 }
 
 #[test]
