@@ -153,7 +153,9 @@ fn protect_network_policies(context: &Context, change: &ReleaseChange<'_>, previ
     let profile = &change.release.profile;
     let mut changes = preview.changes.objects.iter();
     let adds_policy = changes.any(|one| one.what == ChangeKind::Created && one.object.starts_with("NetworkPolicy/"));
-    if !adds_policy || !profile.uses_embedded_chart() || profile.values.contains_key("networkPolicy") {
+    let is_chosen =
+        profile.restricts_clients() || chart::find_in(&profile.values, &["networkPolicy", "enabled"]).is_some();
+    if !adds_policy || !profile.uses_embedded_chart() || is_chosen {
         return Ok(());
     }
     let call = kubectl::list_all(&change.release.target, "networkpolicies");

@@ -81,6 +81,10 @@ fn default_policy_does_not_cancel_an_existing_one() {
         world.respond("kubectl * get networkpolicies *", code, &policies, "");
         let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(exit);
         assert_eq!(run.stderr.contains("would admit all clients"), exit == 78, "{run}");
+        for (policy, exit) in [("extraPorts: [1884]", exit), ("enabled: true", 0), ("clients: [podSelector: {}]", 0)] {
+            world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{{policy}}}}}\n"));
+            world.run(&["plan", "prodmq"]).assert_exit(exit);
+        }
     }
 }
 
