@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -21,6 +22,7 @@ pub(crate) mod character_codes;
 pub mod inventory;
 pub(crate) mod login;
 pub(crate) mod open_users;
+pub mod queue_states;
 pub mod queues;
 pub mod shovels;
 pub(crate) mod tls_login;
@@ -225,6 +227,10 @@ impl BrokerStatus {
 /// # Errors
 /// The output has no line with the marker word, because the Erlang VM did not answer, or the line is not valid JSON.
 pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
+    read_json(reply)
+}
+
+fn read_json<T: DeserializeOwned>(reply: &CommandOutput) -> Result<T, String> {
     match marked_line(reply) {
         Some(json) => serde_json::from_str(json).map_err(|e| format!("the broker's answer is not JSON: {e}")),
         None if reply.timed_out || reply.code == Some(124) => Err("the broker did not answer in 25 s".to_owned()),
