@@ -19,7 +19,8 @@ use crate::tools::target::Target;
 
 #[derive(Debug)]
 pub struct UserState {
-    pub(crate) passwords: Arc<Passwords>,
+    /// `None` if a Secret is not usable during an outage. The plan leaves the users as they are then.
+    pub(crate) passwords: Option<Arc<Passwords>>,
     /// The answer of a broker, or why no broker answered.
     pub(crate) report: Result<UserReport, String>,
 }
@@ -27,13 +28,21 @@ pub struct UserState {
 /// Reads all Secrets with one call, and asks one broker. Returns `None` without any call if the profile has no users.
 ///
 /// # Errors
-/// A Secret cannot be read or has no usable password.
+/// A Secret cannot be read or has no usable password. That is no error during an outage, which the change may repair.
 pub(crate) fn fetch(tools: &CommandRunner, release: &Release, state: &ClusterState) -> Result<Option<UserState>> {
     let desired = &release.profile.users;
     if desired.is_empty() {
         return Ok(None);
     }
-    let passwords = Arc::new(fetch_passwords(tools, release, state.namespace)?);
+    let is_outage = state.release.is_some() && state.ready().count() < state.pods.len().max(1);
+    let passwords = match fetch_passwords(tools, release, state.namespace) {
+        Ok(passwords) => Arc::new(passwords),
+        Err(error) if is_outage => {
+            let reason = error.downcast::<Failure>()?.message;
+            return Ok(Some(UserState { passwords: None, report: Err(reason) }));
+        }
+        Err(error) => return Err(error),
+    };
     let report = match state.ready().next() {
         Some(pod) => {
             let reply = tools.run(&users::question(pod, desired, &passwords), &SecretStore::default())?;
@@ -42,7 +51,7 @@ pub(crate) fn fetch(tools: &CommandRunner, release: &Release, state: &ClusterSta
         None if state.has_existing_data() => Err("no broker is ready".to_owned()),
         None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),
     };
-    Ok(Some(UserState { passwords, report }))
+    Ok(Some(UserState { passwords: Some(passwords), report }))
 }
 
 fn fetch_passwords(tools: &CommandRunner, release: &Release, namespace: Existence) -> Result<Passwords> {

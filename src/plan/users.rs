@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::drift::DriftKind;
 use super::release_change::ReleaseChange;
 use super::{Step, count};
+use crate::cluster::users::UserState;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::tools::rabbitmq::users::{self, ApplicationUser, ExistingUser, UserReport, VhostPermission};
@@ -14,9 +15,9 @@ use crate::tools::rabbitmq::users::{self, ApplicationUser, ExistingUser, UserRep
 /// # Errors
 /// The broker reports that it cannot have one of the users.
 pub(super) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure> {
-    let Some(state) = &change.state.users else { return Ok(None) };
+    let Some(UserState { passwords: Some(passwords), report }) = &change.state.users else { return Ok(None) };
     let (desired, target) = (&change.release.profile.users, &change.release.target);
-    let report = state.report.as_ref().ok();
+    let report = report.as_ref().ok();
     if let Some(problem) = report.and_then(|report| report.problem.as_ref()) {
         return Err(Failure::before_changes(ExitCode::Mismatch, problem.message()).hint(problem.hint(target)));
     }
@@ -34,7 +35,7 @@ pub(super) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure>
     }
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
     let step = Step::changes(format!("write {}", count(names.len(), "user")), "needs no restart").notes(notes);
-    Ok(Some(step.run(users::write(&changed, &state.passwords)).done(format!("users written: {}", names.join(", ")))))
+    Ok(Some(step.run(users::write(&changed, passwords)).done(format!("users written: {}", names.join(", ")))))
 }
 
 /// Returns the step for the users that mqctl has created and that the profile no longer lists.
@@ -57,6 +58,9 @@ pub(super) fn warning(change: &ReleaseChange<'_>) -> Option<String> {
         return is_unknown.then(|| format!("no broker answered, so the plan may lack changes of users: {reason}"));
     };
     if let Err(reason) = &state.report {
+        if state.passwords.is_none() {
+            return Some(format!("{reason}; the plan repairs the brokers and leaves all users as they are"));
+        }
         return Some(format!("`users` was not compared with the brokers: {reason}"));
     }
     let backends = change.answers().find_map(|(_, answer)| answer.as_ref().ok()?.external_login())?;

@@ -179,6 +179,17 @@ fn rejects_unusable_passwords() {
 }
 
 #[test]
+fn unusable_secret_does_not_block_the_repair_of_an_outage() {
+    let world = with_users(World::installed());
+    world.remove("cluster/secret.apps");
+    world.profile("prodmq", &format!("{PROFILE}{USERS}resources: {{limits: {{memory: 2Gi}}}}\n"));
+    world.run(&["plan", "prodmq"]).assert_exit(78);
+    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0).to_string();
+    assert!(plan.contains("Secret `apps` of user `orders` does not exist") && !plan.contains("write 1 user"), "{plan}");
+}
+
+#[test]
 fn rejects_users_of_the_definitions_file() {
     let world = with_users(World::installed());
     let definitions = json!({
