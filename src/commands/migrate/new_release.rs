@@ -15,6 +15,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
+use crate::profile::listeners::Listeners;
 use crate::profile::translate::{Translation, translate};
 use crate::profile::{self, LoadError, Profile, Release, relative_to_profile};
 use crate::terminal::prompt::Interactivity;
@@ -65,6 +66,10 @@ impl NewRelease {
             let hint = format!("mqctl migrate {own} --to-chart builtin");
             return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
         };
+        if draft.is_none() && serves_tls(&old.release.profile) && !serves_tls(&profile) {
+            warnings
+                .push(format!("`{own}` has listeners with TLS and `{name}` has none; clients with TLS cannot connect"));
+        }
         Ok(Self { release: context.release(profile)?, draft, warnings })
     }
 
@@ -173,6 +178,10 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
     }
     queues::add_values(&mut translation.values, new, to_quorum);
     translation
+}
+
+fn serves_tls(profile: &Profile) -> bool {
+    Listeners::from_profile(profile).have_tls()
 }
 
 /// Refuses a new release that clients with TLS could not use.
