@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::chart;
 use crate::cluster::preview::{UpgradePreview, preview};
+use crate::cluster::render::render_chart;
 use crate::context::Context;
 use crate::credentials;
 use crate::error::Failure;
@@ -75,12 +76,7 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
 /// # Errors
 /// Helm cannot be started. If the chart does not render, the result is empty, and Helm reports the reason later.
 pub(super) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
-    extract_chart(change)?;
-    let mut call = helm::template(&change.release.target, &change.chart, without_secrets(change));
-    if change.state.assigns_users {
-        call = helm::for_openshift(call);
-    }
-    let reply = context.tools.run(&call, &change.credentials.secrets)?;
+    let reply = render_chart(&context.tools, &context.cache()?, change.release, change.state)?;
     Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
 }
 
