@@ -5,12 +5,12 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
-use regex_lite::Regex;
 
 use crate::chart;
 use crate::doctor::remedy;
 use crate::error::code::ErrorCode;
 use crate::terminal::output;
+use crate::tools::pattern::pattern;
 
 /// The argument that starts the check.
 pub(crate) const ARGUMENT: &str = "self-test";
@@ -27,12 +27,9 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// Compiles the patterns on standard input, a JSON list, and reads all files that are built into the binary.
-#[expect(clippy::disallowed_methods, reason = "it tries the patterns of the whole program")]
 fn check() -> Result<String> {
     let patterns: Vec<String> = serde_json::from_reader(std::io::stdin()).context("standard input is no JSON list")?;
-    for pattern in &patterns {
-        Regex::new(pattern)?;
-    }
+    patterns.iter().map(String::as_str).map(pattern).for_each(drop);
     for code in ErrorCode::all() {
         ensure!(!code.title().is_empty(), "the page of `{code}` is empty");
     }

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use syn::visit::{self, Visit};
 
@@ -39,16 +39,29 @@ fn patterns_below(folder: &Path, patterns: &mut Patterns) {
     }
 }
 
+fn self_test(patterns: &[String]) -> Output {
+    let mut binary = Command::new(program::mqctl());
+    binary.arg("self-test").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut check = binary.spawn().unwrap();
+    check.stdin.take().unwrap().write_all(serde_json::to_string(patterns).unwrap().as_bytes()).unwrap();
+    check.wait_with_output().unwrap()
+}
+
 #[test]
 fn binary_contains_valid_patterns_and_files() {
     let mut patterns = Patterns::default();
     patterns_below(&Path::new(program::REPOSITORY).join("src"), &mut patterns);
     assert!(patterns.texts.len() >= 15 && patterns.not_literal == 0, "{patterns:?}");
-    let mut binary = Command::new(program::mqctl());
-    let mut check = binary.arg("self-test").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    check.stdin.take().unwrap().write_all(serde_json::to_string(&patterns.texts).unwrap().as_bytes()).unwrap();
-    let done = check.wait_with_output().unwrap();
+    let done = self_test(&patterns.texts);
     let counted = String::from_utf8(done.stdout).unwrap();
-    assert!(done.status.success(), "{counted}");
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     assert!(counted.starts_with(&format!("{} patterns, ", patterns.texts.len())), "{counted}");
+}
+
+#[test]
+fn a_bug_ends_with_exit_code_70() {
+    let done = self_test(&[r"\p{Greek}".to_owned()]);
+    let error = String::from_utf8(done.stderr).unwrap();
+    assert_eq!(done.status.code(), Some(70), "{error}");
+    assert!(error.starts_with("error: a bug in mqctl at src/"), "{error}");
 }
