@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,12 +18,13 @@ use crate::cluster::tls_secret::TlsSecret;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::plan::certificate::{CertificateRequest, TlsCheck};
+use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::helm::{self, ChartSource};
 use crate::tools::kubectl::{self, objects::SecretObject};
 use crate::tools::process::{StdinPart, StdinSource};
 use crate::tools::rabbitmq::tls_login::{self, TlsLogin};
+use crate::tools::secrets_file;
 
 const CHART: [(&str, &str); 2] = [
     ("Chart.yaml", "apiVersion: v2\nname: certificate\nversion: 1.0.0\n"),
@@ -33,13 +35,40 @@ const CHART: [(&str, &str); 2] = [
 const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 
 /// Creates the Secret of a certificate authority. It fails if the Secret exists.
-pub(super) fn create_authority(run: &Execution<'_>, name: &str) -> Result<()> {
-    let manifest = render_secret(run, name, json!({}))?;
+pub(super) fn create_authority(run: &Execution<'_>, authority: &Authority) -> Result<()> {
+    let saved = authority.copy.as_deref().map(read_copy).transpose()?.flatten();
+    let manifest = match saved {
+        Some(data) => WithPrivateKey(authority_manifest(run, authority, &data)).into_stdin(),
+        None => render_secret(run, &authority.secret, json!({}))?,
+    };
     run.require(&kubectl::create(&run.plan.target, manifest)).map(drop)
 }
 
+/// Returns the `data` of the Secret in this file, or `None` if the file does not exist.
+fn read_copy(path: &Path) -> Result<Option<Value>> {
+    let Some(text) = secrets_file::read_private(path)? else { return Ok(None) };
+    let data = serde_yaml::from_str::<Value>(&text).unwrap_or_default()["data"].clone();
+    if data["tls.crt"].is_string() && data["tls.key"].is_string() {
+        return Ok(Some(data));
+    }
+    let text = format!("`{}` contains no Secret with `tls.crt` and `tls.key`", path.display());
+    Err(Failure::new(ExitCode::InvalidProfile, text)
+        .hint("restore the file, or delete it to get a new authority")
+        .into())
+}
+
+fn authority_manifest(run: &Execution<'_>, authority: &Authority, data: &Value) -> Zeroizing<String> {
+    let metadata = json!({"name": authority.secret, "labels": run.plan.target.own_labels()});
+    let secret =
+        json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": metadata, "data": data});
+    format!("{secret:#}\n").into()
+}
+
 pub(super) fn issue(run: &Execution<'_>, request: &CertificateRequest) -> Result<()> {
-    let data = fetch_secret(run, &request.authority)?.data;
+    let data = fetch_secret(run, &request.authority.secret)?.data;
+    if let Some(copy) = &request.authority.copy {
+        secrets_file::create_private(copy, &authority_manifest(run, &request.authority, &json!(data)))?;
+    }
     let authority = json!({"certificate": data.get("tls.crt"), "key": data.get("tls.key")});
     let (addresses, hosts): (Vec<&String>, Vec<&String>) =
         request.names.iter().partition(|name| name.parse::<IpAddr>().is_ok());

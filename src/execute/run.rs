@@ -112,7 +112,7 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
         Action::CheckTransfer(check) => transfer::check(run, check)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
-        Action::CreateAuthority(secret) => certificate::create_authority(run, secret)?,
+        Action::CreateAuthority(authority) => certificate::create_authority(run, authority)?,
         Action::IssueCertificate(request) => certificate::issue(run, request)?,
         Action::VerifyTls(check) => certificate::verify(run, check)?,
         Action::WaitForAddress(check) => {

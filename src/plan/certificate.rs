@@ -1,20 +1,38 @@
 //! Checks, generates and renews the brokers' certificate, and proves the login over TLS. Pure.
 
+use std::path::PathBuf;
+
 use super::preconditions::refusal;
 use super::{Action, Plan, Step};
 use crate::cluster::{ClusterState, Existence};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::{Profile, Release, tls};
+use crate::tools::secrets_file::secrets_file_path;
 use crate::tools::timestamp::Timestamp;
 
 /// A certificate to generate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateRequest {
     pub(crate) secret: String,
-    /// The Secret of the certificate authority.
-    pub(crate) authority: String,
+    pub(crate) authority: Authority,
     pub(crate) names: Vec<String>,
+}
+
+/// Where a generated certificate authority is stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Authority {
+    pub(crate) secret: String,
+    /// The file with a copy of the Secret. `None` if the profile keeps its other secrets out of files too.
+    pub(crate) copy: Option<PathBuf>,
+}
+
+impl Authority {
+    fn of(profile: &Profile) -> Self {
+        let has_secrets_file = profile.credentials.password.is_none() || profile.credentials.erlang_cookie.is_none();
+        let copy = secrets_file_path(&profile.path, &format!("{}.ca", profile.name));
+        Self { secret: profile.authority_secret(), copy: has_secrets_file.then_some(copy) }
+    }
 }
 
 /// Brokers that must show the certificate in a Secret and accept a login.
@@ -104,19 +122,24 @@ fn is_up_to_date(profile: &Profile, state: &ClusterState, name: &str, now: Times
 fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     let Release { profile, target, .. } = release;
     let (secret, authority) = (tls::generated_secret(&target.release), profile.authority_secret());
+    let stored = Authority::of(profile);
     let title = format!("Secret {secret}");
     let mut step = Step::changes(&title, format!("new certificate for 2 years, signed by Secret {authority}"));
     if state.tls_secret(&authority).is_none() {
         if state.tls_secret(&secret).is_some() {
             let text = format!("Secret `{authority}` with the certificate authority that clients trust does not exist");
-            let replace = format!("delete secret {secret}   # or start over; all clients need the new ca.crt then");
-            let failure = refusal(ErrorCode::Certificate, &text).hint("restore the Secret from a backup");
-            return Err(failure.hint(target.kubectl(&replace)));
+            let replace = format!("delete secret {secret}   # or start over; clients may need a new ca.crt then");
+            let restore = match &stored.copy {
+                Some(copy) => target.kubectl(&format!("create --filename {}   # or another backup", copy.display())),
+                None => "restore the Secret from a backup".to_owned(),
+            };
+            return Err(refusal(ErrorCode::Certificate, &text).hint(restore).hint(target.kubectl(&replace)));
         }
         let note = format!("creates Secret {authority}: a certificate authority for 20 years, outside the release");
-        step = step.notes(vec![note]).action(Action::CreateAuthority(authority.clone()));
+        let copy = stored.copy.iter().map(|copy| format!("takes it from {}, or saves it there", copy.display()));
+        step = step.notes([note].into_iter().chain(copy).collect()).action(Action::CreateAuthority(stored.clone()));
     }
-    let request = CertificateRequest { secret, authority, names: profile.generated_names() };
+    let request = CertificateRequest { secret, authority: stored, names: profile.generated_names() };
     Ok(step.action(Action::IssueCertificate(request)).done(format!("{title} written")))
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::plan::certificate::{CertificateRequest, TlsCheck};
+use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::plan::{ExpectedHealth, transfer};
 use crate::profile::definitions::DefinitionsFile;
 use crate::tools::kubectl::lease::create_with;
@@ -106,8 +106,8 @@ pub enum Action {
     /// Counts the messages that move to another cluster, or waits for them.
     CheckTransfer(Box<transfer::TransferCheck>),
     VerifyHealth(ExpectedHealth),
-    /// Generates a certificate authority and creates this Secret for it.
-    CreateAuthority(String),
+    /// Creates the Secret of a certificate authority, from its copy or with a new authority.
+    CreateAuthority(Authority),
     IssueCertificate(CertificateRequest),
     VerifyTls(TlsCheck),
     /// Waits for the external address of a Service and tries to connect to it.

@@ -27,19 +27,35 @@ pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
 /// # Errors
 /// Other users can read the file, it is not YAML, it contains an unknown key, or a value is not a string. The error
 /// never contains a value from the file.
-#[expect(clippy::disallowed_methods, reason = "door: reads the secrets file")]
 pub fn read_file(path: &Path) -> Result<SecretStore> {
+    parse_file(&read_private(path)?.unwrap_or_default())
+        .map_err(|why| Failure::new(ExitCode::InvalidProfile, format!("`{}`: {why}", path.display())).into())
+}
+
+/// Reads a file with secrets, if it exists.
+///
+/// # Errors
+/// Other users can read the file, or this user cannot.
+#[expect(clippy::disallowed_methods, reason = "door: reads a file with secrets")]
+pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
     let metadata = match fs_err::metadata(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(SecretStore::default()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         metadata => metadata?,
     };
     if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
         let text = format!("`{}` is readable by other users", path.display());
         return Err(Failure::new(ExitCode::InvalidProfile, text).hint(format!("chmod 600 {}", path.display())).into());
     }
-    let text = read_content(path)?;
-    parse_file(&text)
-        .map_err(|why| Failure::new(ExitCode::InvalidProfile, format!("`{}`: {why}", path.display())).into())
+    read_content(path).map(Some)
+}
+
+/// Writes a file with secrets that Git ignores. An existing file stays as it is, because it may be the only copy.
+pub(crate) fn create_private(path: &Path, text: &str) -> Result<()> {
+    if read_private(path)?.is_some() {
+        return Ok(());
+    }
+    ignore_in_git(path)?;
+    atomic_file::write(path, text, Readers::OwnerOnly)
 }
 
 fn read_content(path: &Path) -> Result<Zeroizing<String>> {

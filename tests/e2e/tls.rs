@@ -46,6 +46,12 @@ fn generated(world: &mut World) {
     world.install();
     assert_eq!(certificates(world)["authority"], before["authority"]);
     assert_clients_work(world, &["amqp"]);
+
+    // Without both Secrets, as in a new namespace, the authority comes from the file beside the profile.
+    world.namespace.kubectl(&["delete", "secret", "mq-mqctl-ca", "mq-mqctl-tls"]);
+    world.install().assert_stderr(&[LOGIN]);
+    assert_eq!(certificates(world)["authority"], before["authority"]);
+    assert_clients_work(world, &["amqp"]);
 }
 
 fn own_secret(world: &mut World) {

@@ -1,5 +1,6 @@
 //! The section `tls` of a profile: checks of the Secret, generated certificates, and TLS between brokers.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use insta::assert_snapshot;
@@ -136,7 +137,7 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
     store(&world, "prodmq-mqctl-tls", VALID);
     let refused = world.run(&RENEW).assert_exit(78);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("restore the Secret from a backup"), "{refused}");
+    assert!(refused.stderr.contains("create --filename profiles/prodmq.ca.secrets.yaml"), "{refused}");
 
     store(&world, "prodmq-mqctl-ca", VALID);
     world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
@@ -147,6 +148,22 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
     );
     assert!(!run.output().contains("CANARY"), "{run}");
     assert!(world.files_below("home").values().all(|bytes| !String::from_utf8_lossy(bytes).contains("CANARY")));
+}
+
+#[test]
+fn lost_authority_comes_back_from_its_copy() {
+    let world = with_tls(World::installed(), "generate: true");
+    store(&world, "prodmq-mqctl-ca", VALID);
+    world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
+    world.run(&RENEW).assert_exit(0);
+    let copy = std::fs::metadata(world.path("work/profiles/prodmq.ca.secrets.yaml")).unwrap();
+    assert_eq!(copy.permissions().mode() & 0o777, 0o600);
+
+    world.remove("cluster/secret.prodmq-mqctl-ca");
+    let run = world.run(&INSTALL);
+    let mut created = run.plan_changes().into_iter().filter(|call| call.verb() == "create");
+    assert!(created.any(|call| call.stdin.contains("prodmq-mqctl-ca") && call.stdin.contains("CANARY")), "{run}");
+    assert!(!run.output().contains("CANARY"), "{run}");
 }
 
 #[test]
