@@ -99,7 +99,7 @@ pub fn image(old: &Profile, version: &str) -> (String, String) {
 /// Plugins of the RabbitMQ distribution that clients may need. Some queues and exchanges of an old cluster do not work
 /// without them.
 /// Source: RabbitMQ documentation, Plugins, "Plugins in this distribution".
-pub(crate) const NEEDED: [&str; 15] = [
+const NEEDED: [&str; 15] = [
     "rabbitmq_amqp1_0",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_event_exchange",

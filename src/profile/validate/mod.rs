@@ -5,6 +5,7 @@ pub(crate) mod credentials;
 pub(crate) mod custom_chart;
 pub(crate) mod expose;
 pub(crate) mod image_layout;
+mod known_names;
 pub(crate) mod kubernetes;
 pub(crate) mod placeholders;
 pub(crate) mod raw;
@@ -62,7 +63,7 @@ pub(super) fn check(
     };
     let schema = exported.as_ref().map_or_else(|| chart.contents().schema, |copy| copy.contents.schema.clone());
     values::check(&values, &schema, &settings, errors);
-    shortcuts::check_configuration(file.configuration.unwrap_or_default(), errors);
+    known_names::check_configuration(file.configuration.unwrap_or_default(), errors);
     let profile = Profile {
         name: name_of(path),
         path: path.to_owned(),
@@ -90,7 +91,7 @@ pub(super) fn check(
         shortcuts,
         timeouts: file.timeouts.clone(),
     };
-    Some(Profile { warnings: warnings(&profile), ..profile })
+    Some(Profile { warnings: [warnings(&profile), known_names::warnings(file, &profile.image)].concat(), ..profile })
 }
 
 fn format(format: Option<i64>, errors: &mut Diagnostics) {

@@ -3,15 +3,14 @@
 
 use serde_json::{Map, Value, json};
 
+use super::known_names::plugin_mistake;
 use super::raw::{RawProfile, Section, Text};
 use crate::chart::families::table::{Path, PluginFormat};
 use crate::chart::{self, ChartRef};
 use crate::profile::errors::Diagnostics;
-use crate::profile::helm::chart_change::{BUILTIN_PLUGINS, NEEDED};
 use crate::profile::shortcuts::{Shortcut, is_version};
 use crate::profile::tls::generated_secret;
 use crate::tools::units::ParseError;
-use crate::tools::yaml::sanitize;
 
 impl<'a> Section<'a> {
     /// Returns the tag of the official image for `version`.
@@ -36,18 +35,6 @@ impl<'a> Section<'a> {
     }
 }
 
-/// Finds misspelled names of plugins. Other unknown names are allowed, because an image may contain any plugin.
-fn plugin_mistake(name: &str) -> Option<String> {
-    let full = format!("rabbitmq_{}", name.to_lowercase().replace('-', "_").trim_start_matches("rabbitmq_"));
-    let mut known = NEEDED.into_iter().chain(BUILTIN_PLUGINS).chain(["rabbitmq_shovel", "rabbitmq_shovel_management"]);
-    if let Some(meant) = known.find(|known| strsim::osa_distance(known, &full) <= 1) {
-        return (meant != name).then(|| format!("unknown plugin `{}`; did you mean `{meant}`?", sanitize(name)));
-    }
-    let is_name = name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-    (!is_name).then(|| format!("expected a plugin such as rabbitmq_mqtt, found `{}`", sanitize(name)))
-}
-
 /// Refuses `version` if the profile also has an image tag, or if the chart does not run the official image.
 pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Diagnostics) {
     if file.version_tag.is_none() {
@@ -58,19 +45,6 @@ pub(super) fn check_version(file: &RawProfile, chart: &ChartRef, errors: &mut Di
         errors.at_key(&["version"], text);
     } else if file.tag.is_some() {
         refuse_both(&["version"], &["image", "tag"], errors);
-    }
-}
-
-/// Refuses lines such as `heartbeat: 30`, with which no broker starts. No message repeats a line: it may be a secret.
-pub(super) fn check_configuration(text: &str, errors: &mut Diagnostics) {
-    // Helm templates and values of several lines have another syntax.
-    if text.contains("{{") || text.contains("'''") {
-        return;
-    }
-    for line in text.lines().map(str::trim) {
-        if !(line.is_empty() || line.contains('=') || line.starts_with('#') || line.starts_with("include ")) {
-            errors.at_line(&["configuration"], line, "expected `KEY = VALUE`, as in rabbitmq.conf");
-        }
     }
 }
 

@@ -42,6 +42,9 @@ const STEPS: [(Series, Series); 12] = [
     (Series(4, 2), Series(4, 3)),
 ];
 
+/// The newest series that mqctl was tested with.
+pub const NEWEST: Series = Series(4, 3);
+
 /// The last series that can store its metadata in Mnesia.
 pub const LAST_WITH_MNESIA: Series = Series(4, 2);
 

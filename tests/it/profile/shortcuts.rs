@@ -101,6 +101,7 @@ configuration: |
     );
     assert!(!text.contains("CANARY"), "{text}");
     assert_snapshot!(text, @"
+    warning: `plugins`: the official image lacks `my_plugin`; use an image that contains it
     error: profiles/prodmq.yaml has 10 mistakes
       3:10  `version`                   expected a RabbitMQ version with three numbers, such as 4.3.6, found `4.1`
       4:30  `resources.limits.memory`   the chart expects a value such as 2Gi
@@ -194,4 +195,29 @@ fn fix_for_low_memory_names_resources_at_the_top_level() {
     world.respond("helm template *", 0, &manifest, "");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["forecast"][0]["fix"], "resources: {limits: {memory: 1Gi}}");
+}
+
+#[test]
+fn rejects_misspelled_settings() {
+    let lines = "configuration: |\n  hartbeat = 30\n  listener.ssl.own = 5671\n  auth_backends.1.authn = ldap\n";
+    assert_snapshot!(mistakes(&format!("plugins: [rabbitmq_tracng]\n{lines}")), @"
+    error: profiles/prodmq.yaml has 3 mistakes
+      3:11  `plugins.0`       unknown plugin `rabbitmq_tracng`; did you mean `rabbitmq_tracing`?
+      5:3   `configuration`   unknown setting; did you mean `heartbeat`?
+      6:3   `configuration`   unknown setting; did you mean `listeners.ssl.own`?
+    hint: mqctl profile schema   # a JSON Schema, for your editor
+    ");
+}
+
+#[test]
+fn warns_about_names_that_rabbitmq_does_not_have() {
+    let fields = "version: 9.9.9\nplugins: [rabbitmq_delayed_message_exchange, rabbitmq_top]\n\
+        configuration: |\n  delayed.limit = 3\n  Q0FOQVJZIQ==\n  heartbeat = 30\n";
+    assert_snapshot!(with(fields).run(&CHECK).assert_exit(0).stderr, @"
+    warning: `configuration`: no broker starts with `delayed.limit` unless a plugin defines this setting
+    warning: `plugins`: the official image lacks `rabbitmq_delayed_message_exchange`; use an image that contains it
+    warning: `version`: this mqctl supports RabbitMQ up to 4.3; check that 9.9 exists
+    ");
+    let own_image = with("image: {repository: a/b, tag: 9.9.9}\nplugins: [rabbitmq_delayed_message_exchange]\n");
+    assert_eq!(own_image.run(&CHECK).assert_exit(0).stderr, "");
 }
