@@ -29,6 +29,7 @@ pub use migrate::Migrate;
 pub use parse::parse;
 pub use profile::{Check, List, ProfileArgs, ProfileCommand, Schema};
 pub use recover::Recover;
+pub use scale::{Restart, Scale};
 pub use stop::{Start, Stop};
 pub use unlock::Unlock;
 
@@ -53,6 +54,7 @@ mod migrate;
 mod parse;
 mod profile;
 pub mod recover;
+mod scale;
 mod stop;
 pub(crate) mod synonyms;
 mod unlock;
@@ -231,6 +233,8 @@ pub enum Command {
     Doctor(Doctor),
     Stop(Stop),
     Start(Start),
+    Restart(Restart),
+    Scale(Scale),
     Delete(Delete),
     Expose(Expose),
     Migrate(Migrate),

@@ -60,7 +60,7 @@ pub(crate) const RESTART_PERMISSIONS: [Permission; 4] =
 pub(crate) const CERTIFICATE_PERMISSIONS: [Permission; 3] =
     [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
 
-/// The permissions that `stop` and `start` may need.
+/// The permissions that `stop`, `start` and `restart` may need. `scale` needs them besides those of an upgrade.
 pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
     ("get", "", "pods"),
     ("list", "", "pods"),

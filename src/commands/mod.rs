@@ -31,6 +31,8 @@ mod open_users;
 mod plan;
 pub mod profile;
 mod recover;
+mod restart;
+mod scale;
 pub(crate) mod self_test;
 mod start;
 mod status;
@@ -54,6 +56,8 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Doctor(args) => doctor::run(args, context),
         Command::Stop(args) => stop::run(args, context),
         Command::Start(args) => start::run(args, context),
+        Command::Restart(args) => restart::run(args, context),
+        Command::Scale(args) => scale::run(args, context),
         Command::Delete(args) => delete::run(args, context),
         Command::Expose(args) => expose::run(args, context),
         Command::Migrate(args) => migrate::run(args, context),

@@ -19,12 +19,7 @@ pub(crate) fn run(args: &Stop, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     let state = read_all_objects(context, &release)?;
-    // Only running brokers can finish an interrupted rotation, and a start needs its result.
-    if let Some(secret) = &state.secret
-        && let Some(name) = credentials::interrupted_rotation(secret, &state.secret_annotations)
-    {
-        return Err(credentials::unfinished(name, &release.profile));
-    }
+    require_no_rotation(&release, &state)?;
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let input = StopInput { release: &release, state: &state, timeout };
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
@@ -39,4 +34,15 @@ pub(super) fn read_all_objects(context: &Context, release: &Release) -> Result<C
     let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     pending_release::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
+}
+
+/// Refuses to stop a broker during an interrupted rotation. Only running brokers can finish it, and a start needs its
+/// result.
+pub(super) fn require_no_rotation(release: &Release, state: &ClusterState) -> Result<()> {
+    if let Some(secret) = &state.secret
+        && let Some(name) = credentials::interrupted_rotation(secret, &state.secret_annotations)
+    {
+        return Err(credentials::unfinished(name, &release.profile));
+    }
+    Ok(())
 }

@@ -8,8 +8,9 @@ use anyhow::Result;
 use super::wait;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::execute::execution::{Execution, quoted};
-use crate::plan::Impact;
+use crate::execute::execution::{Execution, quoted, timed_out};
+use crate::plan::{Impact, restart};
+use crate::tools::rabbitmq::queue_states;
 use crate::tools::rabbitmq::queues::{self, QueueOverview};
 use crate::tools::units::{show_messages, show_queues};
 
@@ -52,6 +53,24 @@ pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()>
     run.report.counted.agreed = run.plan.impact() == Impact::Destructive;
     run.report.counted.after = Some(overview);
     Ok(())
+}
+
+/// Asks a broker until it can stop without costing a queue its majority. Members of a broker that has just restarted
+/// need a moment.
+///
+/// # Errors
+/// A queue still needs the broker at the time limit, or the queues are unknown.
+pub(super) fn wait_for_majorities(run: &Execution<'_>, pod: &str) -> Result<()> {
+    let question = queue_states::question(&run.plan.target, pod);
+    let mut obstacle = None;
+    wait::poll(run, LIMIT.min(run.plan.timeout), || {
+        obstacle = match queue_states::read(&run.run(&question)?) {
+            Ok(cluster) => restart::obstacle(&cluster, pod),
+            Err(reason) => Some(format!("`{pod}` did not report the queues: {reason}")),
+        };
+        Ok(Some(obstacle.is_none()))
+    })?;
+    obstacle.map_or(Ok(()), |text| Err(timed_out(text).into()))
 }
 
 fn leaderless(pod: &str, overview: &QueueOverview) -> Failure {

@@ -108,6 +108,7 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::Wait(condition) => wait::wait_for(run, condition)?,
         Action::CountMessages(pod) => queue_check::count(run, pod)?,
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
+        Action::WaitForMajorities(pod) => queue_check::wait_for_majorities(run, pod)?,
         Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod)?,
         Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
         Action::CheckTransfer(check) => transfer::check(run, check)?,

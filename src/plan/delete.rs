@@ -79,12 +79,12 @@ pub(super) fn stop_order_warning(release: &Release, state: &ClusterState) -> Opt
 /// Returns whether the broker's preStop hook may wait for a quorum. The hooks of external charts wait until no quorum
 /// needs the broker. That never happens if all brokers stop, so each pod would use its whole grace period. The built-in
 /// chart's hook reads the announcement instead.
-fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
+pub(super) fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
     let hook = pod_spec.container(&target.container).and_then(|broker| broker.lifecycle.pre_stop.as_ref());
     hook.is_some_and(|hook| !hook.command().contains("/mqctl/scripts/pre-stop.sh"))
 }
 
-fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
+pub(super) fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
     let pod = format!("{}-{ordinal}", target.stateful_set);
     let detail = if ordinal == 0 { "last, so that it has the newest metadata" } else { "" };
     let mut step = Step::changes(format!("stop {pod}"), detail).run(kubectl::scale(target, ordinal));

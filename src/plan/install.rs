@@ -66,7 +66,8 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
     if is_unchanged(change, &values) {
         return Vec::new();
     }
-    let mut steps: Vec<Step> = pending_release::clear(&change.release.target, change.state).into_iter().collect();
+    let mut steps: Vec<Step> =
+        pending_release::clear(&change.release.target, change.state, change.opt_ins.scale).into_iter().collect();
     steps.extend(store_credentials::store(change));
     steps.extend(upgrade::before_helm(change));
     steps.extend(replaced_secrets::keep_until_rollout(change));

@@ -20,8 +20,8 @@ use crate::tools::target::Target;
 const LONGEST: Duration = Duration::from_secs(600);
 
 /// Returns the step that cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
-/// refuses to change such a release.
-pub(super) fn clear(target: &Target, state: &ClusterState) -> Option<Step> {
+/// refuses to change such a release. `is_scaling` rules out a rollback, which would restore the old number of brokers.
+pub(super) fn clear(target: &Target, state: &ClusterState, is_scaling: bool) -> Option<Step> {
     let release = state.release.as_ref().filter(|r| r.pending())?;
     let revision = &release.revision;
     let (call, title, detail, done) = match release.status.as_str() {
@@ -33,12 +33,14 @@ pub(super) fn clear(target: &Target, state: &ClusterState) -> Option<Step> {
         ),
         // A rollback to the old StatefulSet would change the same immutable fields for which it is being recreated.
         // During a version step, it would start the old version on volumes that the new one has written.
-        _ if was_recreating(state) || state.image_tag().is_some_and(|tag| state.is_other_series(tag)) => (
-            kubectl::delete(target, &[helm::record_name(target, revision)]),
-            "delete the Helm release record",
-            "keeps all other objects",
-            "Helm release record deleted",
-        ),
+        _ if is_scaling || was_recreating(state) || state.image_tag().is_some_and(|tag| state.is_other_series(tag)) => {
+            (
+                kubectl::delete(target, &[helm::record_name(target, revision)]),
+                "delete the Helm release record",
+                "keeps all other objects",
+                "Helm release record deleted",
+            )
+        }
         _ => (
             helm::rollback(target),
             "roll back the release",

@@ -12,7 +12,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::{Operation, ReleaseChange};
-use crate::profile::Profile;
+use crate::profile::{Profile, Release};
 use crate::tools::kubectl;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
@@ -23,7 +23,6 @@ use crate::tools::target::Target;
 /// The first check that fails: exit 78, or 65 for an unusable password. Nothing changed.
 pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let input = compared(change);
-    let set = change.state.stateful_set.as_ref();
     first([
         unfinished_recovery(&change.release.profile, change.state),
         require_started(&change.release.profile, change.state).err(),
@@ -36,8 +35,32 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         needs_profile_change(ErrorCode::Username, drift::username(&input)),
         password(change),
         if change.verb == Operation::Install { version(change) } else { None },
-        needs_profile_change(ErrorCode::FewerNodes, set.and_then(|set| drift::replicas(&input, set))),
+        if change.opt_ins.scale { more_than_scaling(change) } else { fewer_brokers(change) },
     ])
+}
+
+fn removes_brokers(change: &ReleaseChange<'_>) -> bool {
+    change.state.stateful_set.as_ref().is_some_and(|set| set.replicas > change.release.profile.replicas)
+}
+
+/// Refuses fewer replicas. A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.
+fn fewer_brokers(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let set = change.state.stateful_set.as_ref().filter(|_| removes_brokers(change))?;
+    let Difference { message, remedy, .. } = drift::replicas(&compared(change), set)?;
+    let failure = refusal(ErrorCode::FewerNodes, &message);
+    let failure = failure.hint(format!("{}   # moves the queues, then removes brokers", remedy.as_str()));
+    Some(failure.hint(format!("replicas: {}   # in the profile, to keep all brokers", set.replicas)))
+}
+
+/// Refuses to change the number of brokers together with a change that needs all of them, or stops all of them.
+fn more_than_scaling(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let profile = &change.release.profile;
+    if !change.state.is_other_series(&profile.image.tag) && !distribution::needs_shutdown(change) {
+        return None;
+    }
+    let text = "the profile also changes the version of RabbitMQ, or TLS between brokers";
+    let hint = format!("mqctl upgrade {}   # with the current `replicas`; then the same command again", profile.name);
+    Some(refusal(ErrorCode::NotWhole, text).hint(hint))
 }
 
 pub(super) fn compared<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
@@ -70,7 +93,8 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
         recreate_statefulset::refused(change),
         back_to_ordered(change).filter(|_| !recreate_statefulset::recreates(change)),
         distribution::refused(change),
-        incomplete_cluster(change).filter(|_| !distribution::tolerates_missing_brokers(change)),
+        incomplete_cluster(change)
+            .filter(|_| !distribution::tolerates_missing_brokers(change) && !removes_brokers(change)),
     ])
 }
 
@@ -129,6 +153,33 @@ pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result
     let text = format!("`{}` has zero replicas, so no broker runs", profile.release);
     let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile));
     Err(unfinished_recovery(profile, state).unwrap_or_else(scaled))
+}
+
+/// Returns the StatefulSet of a release that is installed, not stopped, and not in a recovery.
+///
+/// # Errors
+/// The command to run first: exit 78, nothing changed.
+pub(crate) fn require_running_set<'a>(release: &Release, state: &'a ClusterState) -> Result<&'a StatefulSet, Failure> {
+    require_brokers(&release.profile, state)?;
+    require_installed(release, state)
+}
+
+/// Returns the StatefulSet, unless a recovery is unfinished.
+pub(super) fn require_installed<'a>(release: &Release, state: &'a ClusterState) -> Result<&'a StatefulSet, Failure> {
+    let Release { profile, target, .. } = release;
+    if let Some(refusal) = unfinished_recovery(profile, state) {
+        return Err(refusal);
+    }
+    state.stateful_set.as_ref().ok_or_else(|| {
+        let text = format!("`{}` is not installed in namespace `{}`", target.release, target.namespace);
+        refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {}", profile.name))
+    })
+}
+
+/// Refuses to stop a broker because the queues are unknown.
+pub(super) fn unread_queues(profile: &Profile, reason: &str) -> Failure {
+    let text = format!("cannot read which queues need which broker: {reason}");
+    Failure::before_changes(ExitCode::Unreachable, text).hint(format!("mqctl doctor {}", profile.name))
 }
 
 /// Returns the first pod that serves clients.

@@ -168,6 +168,8 @@ pub struct OptIns<'a> {
     pub adopt: bool,
     /// Enable the feature flags that a version step needs. This also allows intermediate versions.
     pub feature_flags: bool,
+    /// Apply fewer replicas. `mqctl scale` removes the brokers before Helm runs.
+    pub scale: bool,
     /// The image tags of intermediate versions.
     pub via: &'a [String],
 }

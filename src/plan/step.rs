@@ -93,6 +93,8 @@ pub enum Action {
     CountMessages(String),
     /// Waits until the broker in this pod sees a leader for every queue.
     WaitForQueueLeaders(String),
+    /// Waits until all brokers run, and every queue has a majority without the broker in this pod.
+    WaitForMajorities(String),
     /// Checks that the definitions that the broker exports contain all of these.
     VerifyDefinitions {
         definitions: DefinitionsFile,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::credentials_secret::CredentialsSecret;
 use super::install::{log_in, withdraw_announcement};
 use super::lint::{self, LintWarning};
-use super::preconditions::{deletes_volumes, refusal, unfinished_recovery};
+use super::preconditions::{deletes_volumes, refusal, require_installed};
 use super::{Condition, Plan, Step, delete, rollout, store_credentials};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, StatefulSet};
@@ -36,7 +36,7 @@ pub(crate) struct StopInput<'a> {
 pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<Plan, Failure> {
     let StopInput { release, state, timeout } = *input;
     let Release { profile, target, .. } = release;
-    let set = installed(input)?;
+    let set = require_installed(input.release, state)?;
     let forecast = lint::of_profile(release, slice::from_ref(&set.manifest));
     let forecast = lint::beside(forecast, state, release);
     let brokers = delete::stop(target, state);
@@ -70,7 +70,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// There is no StatefulSet, or a recovery is not finished.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     let StopInput { state, timeout, .. } = *input;
-    let set = installed(input)?;
+    let set = require_installed(input.release, state)?;
     let replicas = replicas(input, set);
     // The profile may have another number of replicas by now. An upgrade applies that.
     let release = &Release::new(Profile { replicas, ..input.release.profile.clone() }, input.release.target.clone());
@@ -118,18 +118,6 @@ fn require_data(input: &StopInput<'_>, set: &StatefulSet, names: &ResourceNames)
     let (delete, install) = (format!("mqctl delete {}", profile.name), format!("mqctl install {}", profile.name));
     Err(refusal(ErrorCode::Volumes, &text)
         .hint(format!("{delete} && {install}   # keeps existing volumes, and writes the Secret from the secrets file")))
-}
-
-fn installed<'a>(input: &StopInput<'a>) -> Result<&'a StatefulSet, Failure> {
-    let StopInput { release, state, .. } = input;
-    let Release { profile, target, .. } = release;
-    if let Some(refusal) = unfinished_recovery(profile, state) {
-        return Err(refusal);
-    }
-    state.stateful_set.as_ref().ok_or_else(|| {
-        let text = format!("`{}` is not installed in namespace `{}`", target.release, target.namespace);
-        refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {}", profile.name))
-    })
 }
 
 /// Returns the number of brokers that the release has when it is not stopped. If pods have the announcement of a full

@@ -27,7 +27,7 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     if let Some(release) = state.release.as_ref().filter(|release| release.pending() && !is_expired) {
         warnings.push(format!("make sure that no Helm process is running: the release is `{}`", release.status));
     }
-    steps.extend(pending_release::clear(&release.target, state));
+    steps.extend(pending_release::clear(&release.target, state, false));
     Plan {
         summary: "unlock".to_owned(),
         warnings,

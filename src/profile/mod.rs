@@ -16,6 +16,7 @@ pub mod parse;
 mod ports;
 mod relative_path;
 mod release;
+pub(crate) mod replicas;
 mod schema;
 pub(crate) mod secret_variables;
 pub mod shortcuts;

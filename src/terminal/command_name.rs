@@ -65,7 +65,7 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 28] = [
+pub(crate) const COMMANDS: [&str; 30] = [
     "chart",
     "check",
     "completions",
@@ -88,6 +88,8 @@ pub(crate) const COMMANDS: [&str; 28] = [
     "plan",
     "profile",
     "recover",
+    "restart",
+    "scale",
     "start",
     "status",
     "stop",

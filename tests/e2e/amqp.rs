@@ -79,6 +79,11 @@ impl Broker {
         self.session(async |channel| fill(channel, queue, kind, count, locator).await);
     }
 
+    /// Publishes like `publish` to a queue that exists.
+    pub(crate) fn send(&self, queue: &str, kind: Kind, count: usize) {
+        self.session(async |channel| send(channel, queue, kind, count).await);
+    }
+
     /// Declares a durable topic exchange, and binds the queue of a kind to it.
     pub(crate) fn bind(&self, exchange: &str, kind: Kind, key: &str) {
         self.session(async |channel| bind(channel, exchange, &queue(kind), key).await);
@@ -184,6 +189,10 @@ async fn fill(
         arguments.insert("x-queue-leader-locator".into(), text(locator));
     }
     channel.queue_declare(queue.into(), QueueDeclareOptions::durable(), arguments).await?;
+    send(channel, queue, kind, count).await
+}
+
+async fn send(channel: &Channel, queue: &str, kind: Kind, count: usize) -> lapin::Result<()> {
     channel.confirm_select(ConfirmSelectOptions::default()).await?;
     let persistent = BasicProperties::default().with_delivery_mode(2);
     let mut confirms = Vec::with_capacity(count);

@@ -66,6 +66,7 @@ mod repair;
 mod rotate;
 mod runner;
 mod running;
+mod scale;
 #[path = "../examples/scripts.rs"]
 mod scripts;
 #[path = "../examples/shown.rs"]
@@ -100,6 +101,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(interrupted::tests());
     tests.extend(lock::tests());
     tests.extend(stop_start::tests());
+    tests.extend(scale::tests());
     tests.extend(promises::tests());
     tests.extend(canary::tests());
     tests.extend(unready::tests());

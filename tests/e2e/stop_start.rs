@@ -1,7 +1,7 @@
 //! `mqctl stop` and `mqctl start` with parallel and ordered pods, and with messages.
 
 use crate::amqp::Kind;
-use crate::environment::{Helm, KHEPRI, MNESIA};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::family::Family;
 use crate::killed::{kill_after, with_messages};
 use crate::recover::{PODS, drain};
@@ -22,6 +22,7 @@ pub(crate) fn tests() -> Vec<Test> {
             night(&world, "OrderedReady");
         })
         .long(),
+        Test::new("stop and start: killed after each step", killed_after_each_step).long(),
     ]
 }
 
@@ -49,6 +50,24 @@ fn night(world: &World, policy: &str) {
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(world, &password, &Kind::BOTH);
+}
+
+/// Each run is killed one step later than the previous one. On Mnesia, the start works only if the order was kept.
+fn killed_after_each_step() {
+    let mut world = World::new("stop_start: killed", Helm::Four, OLD, 3);
+    Family::Stable.set_chart(&mut world);
+    let password = with_messages(&world);
+    for words in ["stop recorded", "shutdown announced", "mq-2 stopped", "mq-1 stopped", "mq-0 stopped"] {
+        kill_after(&world, &STOP, words);
+    }
+    world.mqctl(&STOP).expect(0);
+    shows(&world, &["status", NAME], 1, &["stopped by ", " since 20"]);
+    for words in ["scaled to 3 brokers", "3 brokers ready"] {
+        kill_after(&world, &START, words);
+    }
+    world.mqctl(&START).expect(0);
+    world.assert_healthy();
+    drain(&world, &password, &Kind::BOTH);
 }
 
 #[track_caller]

@@ -75,13 +75,9 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
     if desired == live || live == 0 || set.recovery.is_some() {
         return None;
     }
-    let mut message = format!("the StatefulSet has {}, the profile wants {desired}", format_brokers(live));
-    let mut remedy = upgrade(&input.release.profile);
-    if live > desired {
-        // A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.
-        message += ", and mqctl cannot remove brokers";
-        remedy = Remedy::Profile(format!("replicas: {live}"));
-    }
+    let message = format!("the StatefulSet has {}, the profile wants {desired}", format_brokers(live));
+    let scale = Remedy::Command(format!("mqctl scale {} {desired}", input.release.profile.name));
+    let remedy = if live > desired { scale } else { upgrade(&input.release.profile) };
     Some(in_set(input, DriftKind::Replicas, message, remedy).between(desired.to_string(), live.to_string()))
 }
 

@@ -6,6 +6,15 @@ use super::{call, eval_erlang_with_timeout};
 use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::target::Target;
 
+/// The annotation of the StatefulSet during `mqctl restart`: its generation, and the uids of the pods to restart.
+pub const RESTARTING: &str = "mqctl/restarting";
+
+/// Sets that annotation, or removes it.
+pub fn note(target: &Target, note: Option<&str>) -> CommandSpec {
+    let note = note.map_or_else(|| format!("{RESTARTING}-"), |note| format!("{RESTARTING}={note}"));
+    call(target, &["annotate", "statefulset", &target.stateful_set, "--overwrite", &note])
+}
+
 /// Fails unless `size` members run, this broker included. If they do, the command waits up to 10 seconds until no
 /// quorum queue, stream or Raft component needs this broker for its majority. Then it succeeds in any case: what still
 /// needs the broker always needs it, for example a queue with a single member.

@@ -21,6 +21,7 @@ mod boot_phase;
 pub(crate) mod character_codes;
 pub mod inventory;
 pub(crate) mod login;
+pub(crate) mod membership;
 pub(crate) mod open_users;
 pub mod queue_states;
 pub mod queues;

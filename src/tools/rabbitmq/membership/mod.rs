@@ -1,0 +1,34 @@
+//! Changes which brokers have members of the queues, and removes a broker from its cluster. Both commands can be
+//! repeated.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::one_line;
+use super::queue_states::QueueMembers;
+use crate::tools::process::CommandSpec;
+use crate::tools::target::Target;
+use crate::tools::{erlang, kubectl};
+
+/// The time limit of one call in seconds. `place_members.erl` begins no further queue after half of it.
+const LIMIT: u32 = 180;
+
+/// Gives each quorum queue and stream one member on each of the first `size` brokers, and deletes all other members.
+/// `pod` is one of these brokers. The command fails as long as queues are left.
+pub(crate) fn place_members(target: &Target, pod: &str, size: u32) -> CommandSpec {
+    eval(target, pod, &format!("Size = {size}"), include_str!("place_members.erl"))
+}
+
+/// Stops the broker in this pod, makes the cluster of the broker `peer` forget it, and renames its data folder. The
+/// command fails and the broker runs on if it has a member of a queue, or a classic queue that is not in `lost`.
+pub(crate) fn leave(target: &Target, pod: &str, peer: &str, lost: &[&QueueMembers]) -> CommandSpec {
+    let binary = |text: &str| format!("base64:decode(\"{}\")", STANDARD.encode(text));
+    let lost: Vec<String> = lost.iter().map(|queue| binary(&format!("{} {}", queue.vhost, queue.name))).collect();
+    let bindings = format!("Peer = binary_to_atom({}), Lost = [{}]", binary(peer), lost.join(", "));
+    eval(target, pod, &bindings, include_str!("leave.erl"))
+}
+
+fn eval(target: &Target, pod: &str, bindings: &str, script: &str) -> CommandSpec {
+    let code = erlang::without_comments(&format!("{bindings},\n{}{script}", include_str!("prepare.erl")));
+    kubectl::eval_erlang_with_timeout(LIMIT, target, pod, vec![one_line(&code)])
+}

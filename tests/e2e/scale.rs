@@ -1,0 +1,135 @@
+//! `mqctl scale` and `mqctl restart` with queues of every type. Each run is killed one step later than the previous one.
+
+use std::time::Duration;
+
+use lapin::options::QueueDeclareOptions;
+use lapin::types::{AMQPValue, FieldTable};
+use serde_json::Value;
+
+use crate::amqp::{Broker, Kind, messages};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
+use crate::family::Family;
+use crate::killed::{MESSAGES, kill_after};
+use crate::runner::{Test, figure};
+use crate::world::{NAME, World};
+
+const RESTART: [&str; 3] = ["restart", NAME, "--yes"];
+
+/// Name, type and first number of members of the replicated queues. Their leaders begin on `mq-2`.
+const REPLICATED: [(&str, &str, i32); 4] = [
+    ("quorum-of-1", "quorum", 1),
+    ("quorum-of-3", "quorum", 3),
+    ("stream-of-1", "stream", 1),
+    ("stream-of-3", "stream", 3),
+];
+
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |name: &'static str, helm, tag, family: Option<Family>| {
+        Test::new(name, move || {
+            let mut world = World::new(name, helm, tag, 3);
+            family.inspect(|family| family.set_chart(&mut world));
+            down_up_and_restart(&mut world);
+        })
+        .long()
+    };
+    vec![
+        test("scale and restart: 4.3", Helm::Four, KHEPRI, None),
+        test("scale and restart: 4.0", Helm::Three, MNESIA, None),
+        test("scale and restart: 3.10", Helm::Four, OLD, None),
+        test("scale and restart: bitnami", Helm::Four, MNESIA, Some(Family::Bitnami)),
+    ]
+}
+
+fn down_up_and_restart(world: &mut World) {
+    let password = with_queues(world);
+    let pods = world.namespace.pods();
+    world.mqctl(&RESTART).expect(78).assert_stderr(&["without `mq-2`: `quorum-of-1`, `stream-of-1`"]);
+    world.mqctl(&["scale", NAME, "1", "--yes"]).expect(64).assert_stderr(&["`classic-on-2` (20 messages)"]);
+    assert_eq!(world.namespace.pods(), pods, "a refusal stops no broker");
+
+    let volumes = world.namespace.list("persistentvolumeclaims");
+    let down =
+        ["definitions saved", "members are on", "mq-2 forgotten", "mq-2 stopped", "mq-1 forgotten", "mq-1 stopped"];
+    scale(world, 1, &[&["mq.yaml written"], &down[..], &["helm release upgraded"]].concat());
+    scale(world, 3, &["mq.yaml written", "helm release upgraded", "3 brokers ready"]);
+    let uids = |claims: &[Value]| claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>();
+    assert_eq!(uids(&world.namespace.list("persistentvolumeclaims")), uids(&volumes));
+    world.namespace.shell("mq-2", "find /var/lib/rabbitmq /bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
+
+    restart(world);
+    let broker = Broker::of(&world.namespace, "mq-2", &password);
+    for (queue, kind) in [("quorum-of-1", Kind::Quorum), ("quorum-of-3", Kind::Quorum), ("classic-on-0", Kind::Classic)]
+    {
+        assert_eq!(broker.empty(queue), messages(kind, MESSAGES), "{queue}");
+    }
+    // The lost queue has left nothing behind that blocks its name.
+    broker.fill("classic-on-2", Kind::Classic, 1, None);
+    assert_eq!(broker.empty("classic-on-2"), messages(Kind::Classic, 1));
+}
+
+/// Installs the release, fills the queues and returns the password.
+fn with_queues(world: &World) -> String {
+    world.install();
+    let password = world.credentials().agree().password().to_owned();
+    let broker = Broker::of(&world.namespace, "mq-2", &password);
+    for (queue, kind, members) in REPLICATED {
+        let size = if kind == "quorum" { "x-quorum-initial-group-size" } else { "x-initial-cluster-size" };
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
+        arguments.insert("x-queue-leader-locator".into(), AMQPValue::LongString("client-local".into()));
+        arguments.insert(size.into(), AMQPValue::LongInt(members));
+        broker.session(async |channel| {
+            channel.queue_declare(queue.into(), QueueDeclareOptions::durable(), arguments).await
+        });
+        broker.send(queue, Kind::Quorum, MESSAGES);
+    }
+    broker.fill("classic-on-2", Kind::Classic, MESSAGES, Some("client-local"));
+    Broker::of(&world.namespace, "mq-0", &password).fill("classic-on-0", Kind::Classic, MESSAGES, Some("client-local"));
+    password
+}
+
+/// Kills the command after each of these steps, completes it, and checks cluster, profile and queues.
+fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
+    let args = ["scale", NAME, &brokers.to_string(), "--confirm", NAME];
+    for words in steps {
+        kill_after(world, &args, words);
+    }
+    world.mqctl(&args).expect(0);
+    world.profile["replicas"] = brokers.into();
+    let written = std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
+    assert_eq!(written, world.profile.to_string());
+    world.assert_healthy();
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    assert!(world.mqctl(&args).expect(0).stdout.contains("nothing to change"));
+    assert_queues(world, brokers);
+}
+
+/// Waits until each replicated queue has all its messages, and this number of members.
+fn assert_queues(world: &World, members: usize) {
+    world.namespace.until("all members and messages", Duration::from_secs(120), |namespace| {
+        let listed = namespace.shell("mq-0", "rabbitmqctl -q list_queues name messages members");
+        REPLICATED.iter().all(|(queue, ..)| {
+            let row = listed.lines().find(|row| row.starts_with(&format!("{queue}\t{MESSAGES}\t")));
+            row.is_some_and(|row| row.matches("rabbit@").count() == members)
+        })
+    });
+}
+
+fn restart(world: &World) {
+    let uid = |pod: &str| world.namespace.object("pod", pod)["metadata"]["uid"].clone();
+    let mut uids = ["mq-0", "mq-1", "mq-2"].map(uid);
+    kill_after(world, &RESTART, "restart recorded");
+    let begun = std::time::Instant::now();
+    for ordinal in [2, 1, 0] {
+        let pod = format!("mq-{ordinal}");
+        kill_after(world, &RESTART, &format!("{pod} restarted"));
+        assert_ne!(uid(&pod), uids[ordinal], "{pod} has restarted");
+        uids[ordinal] = uid(&pod);
+        assert_eq!(["mq-0", "mq-1", "mq-2"].map(uid), uids, "no other broker has restarted");
+    }
+    figure(format!("restart of 3 brokers: {} s", begun.elapsed().as_secs()));
+    world.mqctl(&RESTART).expect(0);
+    assert_eq!(["mq-0", "mq-1", "mq-2"].map(uid), uids, "the last run only completes the restart");
+    world.assert_healthy();
+    assert_queues(world, 3);
+}
