@@ -26,7 +26,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("restore import", "mqctl definitions import NAME --file PATH   # restores a backup"),
     ("import adopt", "mqctl init NAME --from-release RELEASE   # imports a Helm release"),
     ("reboot rollout", "mqctl restart NAME   # restarts one broker at a time"),
-    ("grow shrink replicas", "mqctl scale NAME BROKERS   # changes the number of brokers"),
+    ("grow shrink replicas", "mqctl scale NAME 5   # changes the number of brokers"),
     ("debug diagnose fix repair troubleshoot", "mqctl doctor NAME   # finds the cause of a problem"),
     ("lint validate", "mqctl profile check NAME   # finds mistakes in a profile"),
     ("render template", "mqctl inspect NAME   # shows the settings and objects of a profile"),

@@ -83,8 +83,10 @@ fn with_queues(world: &World) -> String {
         });
         broker.send(queue, Kind::Quorum, MESSAGES);
     }
-    broker.fill("classic-on-2", Kind::Classic, MESSAGES, Some("client-local"));
-    Broker::of(&world.namespace, "mq-0", &password).fill("classic-on-0", Kind::Classic, MESSAGES, Some("client-local"));
+    // 3.10 accepts no locator for a classic queue, and places it on the client's broker.
+    let locator = (world.profile["image"]["tag"] != OLD).then_some("client-local");
+    broker.fill("classic-on-2", Kind::Classic, MESSAGES, locator);
+    Broker::of(&world.namespace, "mq-0", &password).fill("classic-on-0", Kind::Classic, MESSAGES, locator);
     password
 }
 

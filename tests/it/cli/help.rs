@@ -107,7 +107,7 @@ fn overview_and_short_topics_fit_on_one_screen() {
 fn each_command_is_in_exactly_one_group() {
     let overview = page(&[], "--help");
     let rows = overview.split("\n\n").nth(1).unwrap().lines();
-    let cells = rows.map(|row| row["Change  ".len()..].split("  ").next().unwrap());
+    let cells = rows.map(|row| row["Change  ".len()..].split(char::is_uppercase).next().unwrap().trim());
     let mut grouped: Vec<&str> = cells.flat_map(|cell| cell.split(", ")).collect();
     let program = Cli::command();
     let mut commands: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();

@@ -18,7 +18,7 @@ fn synonyms_lead_to_the_right_command() {
         ("open", "connect NAME --ui"),
         ("shell", "connect NAME --exec"),
         ("password", "credentials show"),
-        ("restart", "stop"),
+        ("shrink", "scale"),
     ] {
         for args in [&["-n", "shop", word, "prodmq", "--yes"][..], &["help", word]] {
             let run = world.run(args).assert_exit(64);

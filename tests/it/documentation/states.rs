@@ -9,13 +9,14 @@ use crate::charts::external::CHARTS;
 use crate::harness::objects::{self, PASSWORD, PODS};
 use crate::harness::plain_helm::{plain, stable};
 use crate::harness::world::World;
-use crate::{credentials, doctor, expose, migrate, recover, upgrade};
+use crate::{credentials, doctor, expose, lifecycle, migrate, recover, upgrade};
 
 pub fn given(state: &str) -> World {
     match state {
         "an empty folder" => connectable(tour::world(), "chart"),
         "a profile" => ready_to_install(),
         "a running release" => running(),
+        "a release with queues" => lifecycle::scale::with_messages(World::installed()),
         "a changed profile" => upgrade::more_memory(),
         "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
         "a full shutdown" => recover::deadlock(),

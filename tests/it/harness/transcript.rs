@@ -71,6 +71,7 @@ impl Recorded {
             "rm -f \"$dir/force_load\"",
             "kill -TERM 1",
             "force_all_queues_shrink",
+            "mqctl_membership",
             "<<'FLAGS'",
         ];
         let words = ["force_standalone_khepri_boot", "forget_cluster_node", "rabbitmq-queues", "touch"];

@@ -1,4 +1,6 @@
-//! `mqctl stop`, `start` and `delete`.
+//! `mqctl stop`, `start`, `restart`, `scale` and `delete`.
 
 mod delete;
+pub mod restart;
+pub mod scale;
 mod stop_start;

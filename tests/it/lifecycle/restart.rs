@@ -1,0 +1,141 @@
+//! `mqctl restart` restarts one broker at a time, and only while every queue keeps its majority.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::execute::killed::killed_at;
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+const RESTART: [&str; 3] = ["restart", "prodmq", "--yes"];
+/// Matches the question for all queues.
+pub const QUEUES: &str = "kubectl * exec * <*stoppedVhosts*(all))*";
+
+fn brokers(ordinals: &[u32]) -> Vec<String> {
+    ordinals.iter().map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local")).collect()
+}
+
+pub fn queue(name: &str, kind: &str, members: &[u32], online: &[u32]) -> Value {
+    json!({"vhost": "/", "name": name, "type": kind, "leader": brokers(online).first(),
+        "members": brokers(members), "online": brokers(online), "joining": []})
+}
+
+/// Returns the answer of a cluster of three brokers, of which these run.
+pub fn answer(running: &[u32], queues: &[Value]) -> String {
+    let cluster = json!({"brokers": brokers(&[0, 1, 2]), "running": brokers(running), "silent": [],
+        "stoppedVhosts": [], "queues": queues});
+    format!("mqctl {cluster}")
+}
+
+/// Gives the release a quorum queue, and a classic queue on its last broker. A recreated pod has no uid.
+pub fn with_queues(world: World) -> World {
+    let queues = [queue("orders", "quorum", &[0, 1, 2], &[0, 1, 2]), queue("mails", "classic", &[2], &[2])];
+    world.respond(QUEUES, 0, &answer(&[0, 1, 2], &queues), "");
+    for name in PODS {
+        let mut pod = objects::pod(name, &objects::running(true));
+        pod["metadata"]["uid"] = format!("old-{name}").into();
+        world.object(&format!("pod.{name}"), &pod);
+    }
+    world
+}
+
+fn deleted_pods(run: &Transcript) -> Vec<String> {
+    let deletions = run.calls.iter().filter(|call| call.verb() == "delete");
+    deletions.filter_map(|call| Some(call.args.last()?.strip_prefix("pod/")?.to_owned())).collect()
+}
+
+#[test]
+fn restarts_the_highest_ordinal_first() {
+    let world = with_queues(World::installed());
+    let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
+    $ mqctl restart prodmq --dry-run   [exit 0]
+    test / rabbitmq / prodmq     restart 3 brokers, one at a time
+
+      1  changes   record the restart  on the StatefulSet, so that it can be resumed
+      2  changes   restart prodmq-2    once every queue has a majority without it
+      3  changes   restart prodmq-1    once every queue has a majority without it
+      4  changes   restart prodmq-0    once every queue has a majority without it
+      5  changes   remove the record
+      6  reads     login as user       also checks members, alarms and Erlang cookie of each broker
+
+    warning: classic queues are unavailable while their broker restarts, and lose transient messages: `mails`
+    ");
+    world.run(&["restart", "prodmq"]).assert_exit(64).assert_unchanged();
+    let run = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
+    assert_eq!(run.json()["verb"], "restart");
+    assert_eq!(deleted_pods(&run), ["prodmq-2", "prodmq-1", "prodmq-0"]);
+}
+
+#[test]
+fn refuses_a_restart_that_costs_a_queue_its_majority() {
+    let refused = |running: &[u32], queues: &[Value]| {
+        let world = World::installed();
+        world.respond(QUEUES, 0, &answer(running, queues), "");
+        let run = world.run(&RESTART).assert_exit(78);
+        run.assert_unchanged();
+        run.stderr
+    };
+    let all = [0, 1, 2];
+    let texts = [
+        refused(&all, &[queue("alone", "quorum", &[1], &[1]), queue("pair", "stream", &[0, 1], &[0, 1])]),
+        refused(&all, &[queue("orders", "quorum", &all, &[0, 2])]),
+        refused(&[0, 2], &[]),
+    ];
+    assert_snapshot!(texts.concat(), @"
+    error: 2 queues would have no majority without `prodmq-1`: `alone`, `pair`; nothing was changed
+    hint: mqctl scale prodmq 3   # gives each queue a member on each broker
+    hint: mqctl stop prodmq && mqctl start prodmq   # restarts all brokers, with downtime
+    see: mqctl explain NOT-WHOLE
+    error: 1 queue would have no majority without `prodmq-2`: `orders`; nothing was changed
+    hint: mqctl doctor prodmq
+    see: mqctl explain NOT-WHOLE
+    error: `prodmq-1` does not run, and a restart needs all brokers; nothing was changed
+    hint: mqctl doctor prodmq
+    see: mqctl explain NOT-WHOLE
+    ");
+}
+
+#[test]
+fn refuses_a_restart_if_the_queues_are_unknown() {
+    let silent = answer(&[0, 2], &[]).replace(r#""silent":[]"#, r#""silent":["rabbit@prodmq-1"]"#);
+    for (code, stdout) in [(124, ""), (0, "mqctl {\"brokers\":"), (0, &silent)] {
+        let world = World::installed();
+        world.respond(QUEUES, code, stdout, "");
+        let run = world.run(&RESTART).assert_exit(69);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("cannot read which queues need which broker"), "{run}");
+    }
+}
+
+#[test]
+fn stops_restarting_if_a_member_does_not_return() {
+    let world = World::installed();
+    let lagging = answer(&[0, 1, 2], &[queue("orders", "quorum", &[0, 1, 2], &[0, 1])]);
+    world.respond(&QUEUES.replace("exec *", "exec * prodmq-1 *"), 0, &lagging, "");
+    let world = with_queues(world);
+    let run = world.run(&["restart", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
+    assert!(run.stderr.contains("no majority without `prodmq-1`: `orders`"), "{run}");
+    assert_eq!(deleted_pods(&run), ["prodmq-2"]);
+}
+
+#[test]
+fn next_run_restarts_only_the_remaining_brokers() {
+    let world = || with_queues(World::installed());
+    for pattern in
+        ["kubectl * mqctl/restarting=*", "kubectl * delete * pod/prodmq-1", "kubectl * delete * pod/prodmq-0"]
+    {
+        killed_at(pattern, world, &RESTART, |world| {
+            let is_old = |pod: &&str| {
+                std::fs::read_to_string(world.path(&format!("cluster/pod.{pod}"))).unwrap().contains("old-")
+            };
+            let remaining: Vec<&str> = PODS.into_iter().rev().filter(is_old).collect();
+            let run = world.run(&RESTART).assert_exit(0);
+            assert_eq!(deleted_pods(&run), remaining, "{pattern}");
+            let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+            assert!(!set.contains("mqctl/restarting"), "{set}");
+        });
+    }
+}
