@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 
 use crate::recovery::strategy::Strategy;
 
-/// Recover a release after a full shutdown
+/// Recover a release after a full shutdown, or repair its queues
 ///
 /// Finds out which broker stopped last, and shows each recovery strategy with what it would lose. You choose one, and
 /// mqctl runs it. On Mnesia, only the broker that stopped last is sure to have all queues and users. On Khepri, any
@@ -14,11 +14,13 @@ use crate::recovery::strategy::Strategy;
 /// first evidence in a ConfigMap. It reads the volumes of stopped pods through temporary helper pods. You confirm these
 /// first: at the prompt, with --yes or with --confirm RELEASE.
 ///
+/// If all brokers run, mqctl repairs queues, members and virtual hosts that do not. These repairs lose no message.
+///
 /// The same command resumes an interrupted recovery. It also restores metadata that is missing after a failed upgrade
 /// to RabbitMQ 4.3.
 ///
 /// Strategies that can lose data need the release name, typed or as --confirm RELEASE. Exit code 3 means that queues
-/// are missing after the recovery, 69 that the state is unknown, and 78 that the strategy cannot work.
+/// are missing or do not run after the recovery, 69 that the state is unknown, and 78 that the strategy cannot work.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(

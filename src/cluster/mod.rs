@@ -274,6 +274,13 @@ impl ClusterState {
         Ok(state)
     }
 
+    /// Returns the pods that the profile or the StatefulSet requests.
+    pub fn expected_pods(&self, names: &ResourceNames) -> Vec<String> {
+        let replicas = self.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let more = (names.pods.len()..replicas).map(|n| format!("{}-{n}", names.stateful_set));
+        names.pods.iter().cloned().chain(more).collect()
+    }
+
     /// Adds one object to the state. Other objects with the release's label, which the chart created for other
     /// purposes, are ignored.
     fn add_object(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {

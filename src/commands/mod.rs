@@ -31,6 +31,7 @@ mod open_users;
 mod plan;
 pub mod profile;
 mod recover;
+mod recover_queues;
 mod restart;
 mod scale;
 pub(crate) mod self_test;

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use serde_json::Value;
 
+use super::recover_queues;
 use crate::cli::Recover;
 use crate::cluster::observe::require_permissions_for;
 use crate::cluster::permissions::RECOVER_PERMISSIONS;
@@ -59,10 +60,10 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     }
     let verdict = outage.page().verdict();
     let finished = outage.recovery_in_progress().is_none() && !outage.state.pods_held_back;
-    if verdict == Verdict::Unknown || (verdict == Verdict::Healthy && finished) {
-        let page = outage.page();
-        output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
-        return Ok(verdict.outcome(ExitCode::Failed));
+    match verdict {
+        Verdict::Unknown => return Ok(print_verdict(context, &outage)),
+        Verdict::Healthy if finished => return recover_queues::run(args, context, outage),
+        Verdict::Healthy | Verdict::Unhealthy => {}
     }
     require_started(&outage.release.profile, &outage.state)?;
     // Without a strategy or for a script, mqctl shows the evidence even if the user cannot confirm this plan.
@@ -78,6 +79,13 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
         return Ok(ExitCode::Success);
     }
     carry_out(context, &mut outage, &chosen, "recover")
+}
+
+/// Prints that the release is healthy, or that its state is unknown.
+pub(super) fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
+    let page = outage.page();
+    output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
+    page.verdict().outcome(ExitCode::Failed)
 }
 
 /// Abandons an interrupted recovery. The mark on the StatefulSet may still exist when the note is gone.

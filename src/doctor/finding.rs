@@ -204,6 +204,7 @@ impl Finding {
                 | ErrorCode::NotReady
                 | ErrorCode::Split
                 | ErrorCode::QqLeaderless
+                | ErrorCode::QqMembers
                 | ErrorCode::StoppedQ
         );
         follows && !self.forecast

@@ -1,50 +1,28 @@
 //! Builds the script that runs in a broker's container or on its volume, and parses what it finds for the doctor. Pure.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 
 use crate::chart::ResourceNames;
 use crate::cluster::{Pod, PodState};
 use crate::recovery::node_reading::sections;
 use crate::tools::process::StdinPart;
+use crate::tools::rabbitmq::queue_states::{self, ClusterQueues};
 use crate::tools::rabbitmq::{self, BrokerStatus};
 
 const PROBE: &str = include_str!("probe.sh");
 
-/// Asks for queues that clients cannot use. This extends the expression of `rabbitmq::status_script` and uses its
-/// functions. The list of queues shows the last known leader, so each broker asks Raft for the current leaders of its
-/// queues. Classic queues of a stopped broker are only in the list of queues that are down.
-const QUEUES: &str = concat!(
-    r#"trouble => T(fun() -> O = E(fun() -> rabbit_nodes:list_running() end, fun() -> rabbit_nodes:all_running() end), "#,
-    r#"Z = fun(A) -> element(4, amqqueue:get_name(A)) end, "#,
-    r#"G = fun(A) -> case maps:get(nodes, amqqueue:get_type_state(A)) of W when is_map(W) -> maps:keys(W); W -> W end end, "#,
-    r#"H = fun(A) -> length([1 || B <- G(A), lists:member(B, O)]) end, "#,
-    r#"L = [A || A <- Q, amqqueue:get_type(A) =:= rabbit_quorum_queue], "#,
-    r#"D = fun() -> [{Z(A), atom_to_binary(amqqueue:qnode(A), utf8)} || V <- rabbit_vhost:list_names(), "#,
-    r#"A <- rabbit_amqqueue:list_down(V), amqqueue:get_type(A) =:= rabbit_classic_queue] end, "#,
-    r#"#{minority => [Z(A) || A <- L, H(A) * 2 =< length(G(A))], "#,
-    r#"unled => maps:from_list([{Z(A), H(A)} || A <- L, lists:member(node(), G(A)), "#,
-    r#"ra_leaderboard:lookup_leader(element(1, amqqueue:get_pid(A))) =:= undefined]), "#,
-    r#"down => case T(D) of null -> null; F -> maps:from_list(F) end} end), "#,
-);
-
-/// The queues that clients cannot use, as one broker reports them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub struct QueueProblems {
-    /// Quorum queues without a majority: half of their members or more are on brokers that do not run.
-    pub minority: Vec<String>,
-    /// Quorum queues of this broker for which it knows no leader, and how many brokers with a member of the queue run.
-    pub unled: BTreeMap<String, usize>,
-    /// Classic queues that are down, and the brokers that they belong to; `None` if they could not be listed.
-    pub down: Option<BTreeMap<String, String>>,
+/// The field that the doctor adds to the status of a broker.
+#[derive(Deserialize)]
+struct DoctorAnswer {
+    /// `None` if the broker could not read the queues.
+    #[serde(default = "no_impaired_queues")]
+    impaired: Option<ClusterQueues>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct DoctorAnswer {
-    trouble: Option<QueueProblems>,
+/// An answer without the field comes from a question without it.
+#[expect(clippy::unnecessary_wraps, reason = "serde needs the type of the field")]
+fn no_impaired_queues() -> Option<ClusterQueues> {
+    Some(ClusterQueues::default())
 }
 
 /// A process inside a container.
@@ -65,7 +43,8 @@ fn process(line: &str) -> Option<Process> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProbeResult {
     pub answer: Option<BrokerStatus>,
-    pub queues: QueueProblems,
+    /// The queues of the cluster that lack a leader or a member; `None` if the broker did not report them.
+    pub queues: Option<ClusterQueues>,
     /// The mode of the cookie file in octal digits, such as `600`.
     pub cookie_mode: Option<String>,
     /// The Erlang VMs of the container, the broker's own first.
@@ -83,9 +62,7 @@ impl ProbeResult {
         vms.sort_by_key(|vm| std::cmp::Reverse(vm.age));
         Self {
             answer: answer.and_then(|json| serde_json::from_str(json).ok()),
-            queues: answer
-                .and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.trouble)
-                .unwrap_or_default(),
+            queues: answer.and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.impaired),
             cookie_mode: get("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             unresolved_peers: get("names").lines().filter(|line| !line.is_empty()).map(str::to_owned).collect(),
@@ -115,7 +92,7 @@ pub(super) fn script_for_vm(pod: &Pod, names: &ResourceNames) -> Vec<StdinPart> 
 pub(super) fn doctor_script(pod: &str, names: &ResourceNames, username: &str, with_login: bool) -> Vec<StdinPart> {
     let all = names.pods.join(" ");
     let mut parts = vec![StdinPart::Text(format!("{}pods='{all}'\nvm=yes\nquestion='", pod_variables(pod, names)))];
-    parts.extend(rabbitmq::status_script("asked", QUEUES, username, with_login));
+    parts.extend(rabbitmq::status_script("asked", &queue_states::status_field(), username, with_login));
     parts.push(StdinPart::Text(format!("'\n{PROBE}")));
     parts
 }

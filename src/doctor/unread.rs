@@ -43,13 +43,19 @@ impl ProbeOutput {
         }
         let answered = reading.vm.is_some_and(|vm| vm != VmReport::default());
         let error = reading.vm_error.unwrap_or_else(|| "the broker did not answer".to_owned());
-        if !must_answer(pod, &error)
-            || (answered
-                && (!needs_status || ProbeResult::read(&self.text).answer.is_some_and(|answer| answer.is_whole())))
-        {
+        if !must_answer(pod, &error) || (answered && !needs_status) {
             return None;
         }
-        Some(silent(pod, &error))
+        let ProbeResult { answer, queues, .. } = ProbeResult::read(&self.text);
+        let Some(status) = answer.filter(|status| answered && status.is_whole()) else {
+            return Some(silent(pod, &error));
+        };
+        let reason = match queues {
+            Some(cluster) => cluster.require_answers_of(&[]).err()?,
+            None if status.running == Some(true) => "the broker did not report its queues".to_owned(),
+            None => return None,
+        };
+        Some(FailedRead::new(&self.failure.read, reason))
     }
 }
 

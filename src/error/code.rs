@@ -68,6 +68,7 @@ error_codes! {
     PvcPending = "PVC-PENDING",
     Dns = "DNS",
     QqLeaderless = "QQ-LEADERLESS",
+    QqMembers = "QQ-MEMBERS",
     StoppedQ = "STOPPED-Q",
     Mem = "MEM",
     CliHung = "CLI-HUNG",

@@ -10,6 +10,7 @@ pub(crate) mod external_address;
 pub(crate) mod health;
 pub(crate) mod lease;
 pub(crate) mod queue_check;
+mod queue_repair;
 pub(crate) mod read_back;
 pub(crate) mod read_volumes;
 pub(crate) mod run;

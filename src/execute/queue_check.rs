@@ -80,7 +80,7 @@ fn leaderless(pod: &str, overview: &QueueOverview) -> Failure {
     } else {
         format!("{} without a leader: {}", show_queues(leaderless.len()), quoted(&leaderless))
     };
-    Failure::new(ExitCode::Failed, text).hint("run the same command again in a moment, when the elections are over")
+    Failure::new(ExitCode::Failed, text).hint("run the same command again: it repairs queues that still do not run")
 }
 
 #[cfg(test)]

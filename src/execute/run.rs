@@ -6,7 +6,8 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 
 use super::{
-    backup, certificate, create_secret, external_address, health, queue_check, read_back, read_volumes, transfer, wait,
+    backup, certificate, create_secret, external_address, health, queue_check, queue_repair, read_back, read_volumes,
+    transfer, wait,
 };
 use crate::chart;
 use crate::error::Failure;
@@ -106,6 +107,8 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::RunIgnoringErrors(call) => drop(run.run(call)?),
         Action::ReadVolumes { create, helpers } => read_volumes::read(run, create, helpers)?,
         Action::Wait(condition) => wait::wait_for(run, condition)?,
+        Action::RepairQueues(call) => queue_repair::repair(run, call)?,
+        Action::VerifyQueues(check) => queue_repair::verify(run, check)?,
         Action::CountMessages(pod) => queue_check::count(run, pod)?,
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
         Action::WaitForMajorities(pod) => queue_check::wait_for_majorities(run, pod)?,

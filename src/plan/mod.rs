@@ -122,6 +122,7 @@ impl Plan {
         self.steps.iter().flat_map(|step| &step.actions).filter_map(|action| match action {
             Action::Run(call)
             | Action::RunIgnoringErrors(call)
+            | Action::RepairQueues(call)
             | Action::Wait(Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call)) => Some(call),
             _ => None,
         })

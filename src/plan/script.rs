@@ -28,7 +28,7 @@ fn step_lines(plan: &Plan, number: usize, step: &Step) -> Vec<String> {
 
 fn command(plan: &Plan, action: &Action) -> String {
     match action {
-        Action::Run(call) => with_stdin(call),
+        Action::Run(call) | Action::RepairQueues(call) => with_stdin(call),
         Action::RunIgnoringErrors(call) => format!("{} || true   # may fail", with_stdin(call)),
         Action::Wait(condition) => wait(plan, condition),
         Action::VerifyHealth(expected) => {

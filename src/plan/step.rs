@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
+use crate::plan::recover::repair_queues::QueueCheck;
 use crate::plan::{ExpectedHealth, transfer};
 use crate::profile::definitions::DefinitionsFile;
 use crate::tools::kubectl::lease::create_with;
@@ -89,6 +90,10 @@ pub enum Action {
         helpers: Vec<String>,
     },
     Wait(Condition),
+    /// Runs a repair of queues, and prints the queues for which it fails.
+    RepairQueues(CommandSpec),
+    /// Checks that every queue runs with all its members.
+    VerifyQueues(QueueCheck),
     /// Counts queues and messages through this pod, before the plan changes anything.
     CountMessages(String),
     /// Waits until the broker in this pod sees a leader for every queue.
@@ -223,9 +228,10 @@ impl Step {
     /// Returns the commands of the step, for the user to paste.
     pub fn calls(&self, target: &Target) -> Vec<String> {
         let call = |action: &Action| match action {
-            Action::Run(call) | Action::RunIgnoringErrors(call) | Action::RunAndSave { call, .. } => {
-                Some(call.to_string())
-            }
+            Action::Run(call)
+            | Action::RunIgnoringErrors(call)
+            | Action::RepairQueues(call)
+            | Action::RunAndSave { call, .. } => Some(call.to_string()),
             Action::CreateSecret { .. } => Some(create_with(target, None, None, &[]).to_string()),
             _ => None,
         };

@@ -6,6 +6,7 @@ pub mod last_run;
 pub mod metadata_repair;
 pub mod node_reading;
 pub(crate) mod page;
+pub mod queue_faults;
 pub mod reason;
 pub mod saved_readings;
 pub mod shutdown_order;

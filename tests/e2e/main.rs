@@ -58,6 +58,7 @@ mod processes;
 #[path = "../program.rs"]
 mod program;
 mod promises;
+mod queues;
 mod recover;
 mod recover_killed;
 mod recover_time;
@@ -127,6 +128,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(recover_killed::tests());
     tests.extend(recover_time::tests());
     tests.extend(lost::tests());
+    tests.extend(queues::tests());
     tests.extend(wizard::tests());
     tests.extend(dialects::tests());
     tests.extend(dialect_life::tests());

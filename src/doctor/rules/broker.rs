@@ -1,4 +1,4 @@
-//! Rules for brokers that run, but block publishers, lack memory or have unusable queues.
+//! Rules for brokers that run, but block publishers or lack memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +10,13 @@ use crate::doctor::remedy;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::terminal::output::{format_age, format_bytes};
-use crate::tools::rabbitmq::{alarm, pod_of};
+use crate::tools::rabbitmq::alarm;
 use crate::tools::timestamp::Timestamp;
 
 /// Seconds for which a container that was killed is a finding.
 const RECENT: i64 = 3600;
 /// Seconds after which a CLI command counts as hanging. No command takes this long, and mqctl ends its own earlier.
 const HANG_SECONDS: u64 = 120;
-/// The maximum number of queues that a finding names. The others are only counted.
-const NAMED_QUEUES: usize = 5;
 
 /// Symptom: publishers hang in the whole cluster.
 /// Cause: one broker has too little memory or free disk space left.
@@ -145,74 +143,4 @@ fn ignored_limit(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<Fin
             .evidence(format!("assumed: {}; limit: {}", format_bytes(assumed), format_bytes(limit)))
             .fix(snapshot.upgrade_with(&lines(snapshot.profile.keys(), &[setting]))),
     )
-}
-
-/// Symptom: clients fail with `timed out consuming from quorum queue` or `process is stopped by supervisor`.
-/// Cause: half of the members of a quorum queue do not run (QQ-LEADERLESS), or the only broker of a classic queue does
-/// not run (STOPPED-Q). While a broker is starting, this is normal and ends by itself.
-/// Source: RabbitMQ documentation, Quorum Queues, "Leader Election"; Classic Queues.
-pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
-    [leaderless(snapshot), stopped(snapshot)].into_iter().flatten().collect()
-}
-
-fn about_queues(snapshot: &Snapshot, code: ErrorCode, queues: &BTreeSet<&str>, title: String) -> Finding {
-    let first: Vec<&str> = queues.iter().take(NAMED_QUEUES).copied().collect();
-    let others = match queues.len() - first.len() {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let finding = if snapshot.is_changing() { Finding::information(code, title) } else { Finding::error(code, title) };
-    finding.subjects(queues.iter().copied()).evidence(first.join(", ") + &others)
-}
-
-fn leaderless(snapshot: &Snapshot) -> Option<Finding> {
-    let mut queues: BTreeSet<&str> = BTreeSet::new();
-    for broker in snapshot.running() {
-        queues.extend(broker.probe.queues.minority.iter().map(String::as_str));
-        for (queue, members) in &broker.probe.queues.unled {
-            // A queue has no leader only if each of its running members says so.
-            let reports = snapshot.running().filter(|other| other.probe.queues.unled.contains_key(queue)).count();
-            if reports >= *members {
-                queues.insert(queue);
-            }
-        }
-    }
-    if queues.is_empty() {
-        return None;
-    }
-    let title = format!("{} quorum {} no leader", queues.len(), plural(queues.len(), "queue has", "queues have"));
-    Some(
-        about_queues(snapshot, ErrorCode::QqLeaderless, &queues, title)
-            .fix(format!("mqctl status {}     shows the brokers that must run again", snapshot.profile.name))
-            .risk("none; but deleting such a queue loses its messages"),
-    )
-}
-
-fn stopped(snapshot: &Snapshot) -> Option<Finding> {
-    let down = snapshot.running().filter_map(|broker| broker.probe.queues.down.as_ref()).flatten();
-    let down: BTreeMap<&str, String> = down.map(|(queue, node)| (queue.as_str(), pod_of(node))).collect();
-    if down.is_empty() {
-        return None;
-    }
-    let queues: BTreeSet<&str> = down.keys().copied().collect();
-    let pods: BTreeSet<&str> = down.values().map(String::as_str).collect();
-    let of_pods = pods.iter().copied().collect::<Vec<_>>().join(", ");
-    let title = match queues.len() {
-        1 => format!("1 classic queue of {of_pods} is unavailable"),
-        count => format!("{count} classic queues of {of_pods} are unavailable"),
-    };
-    let finding = about_queues(snapshot, ErrorCode::StoppedQ, &queues, title);
-    // Only the evidence of all brokers shows which broker started with an empty volume, as a separate cluster.
-    let lost = snapshot.evidence.pods_where(|broker| pods.contains(broker.pod.as_str()) && broker.is_blank());
-    let (lost, name) = (lost.join(", "), &snapshot.profile.name);
-    Some(if lost.is_empty() {
-        finding
-            .fix(format!("mqctl status {name}     shows the brokers that must run again"))
-            .risk("deleting such a queue, or the volume of its broker, loses its messages")
-    } else {
-        finding
-            .evidence(format!("empty volume: {lost}"))
-            .fix(format!("mqctl recover {name}"))
-            .risk(format!("none; the messages in the classic queues of {lost} are already lost"))
-    })
 }

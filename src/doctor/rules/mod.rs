@@ -20,6 +20,7 @@ mod helm;
 mod image;
 mod lint;
 mod not_ready;
+mod queues;
 mod rejected;
 mod release;
 mod replaced;
@@ -79,7 +80,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Cluster, Several(cluster::split)),
     (Layer::Broker, Several(broker::alarms)),
     (Layer::Broker, Several(broker::memory)),
-    (Layer::Broker, Several(broker::queues)),
+    (Layer::Broker, Several(queues::queues)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Release(access::password)),
     (Layer::Access, Release(rejected::denied_to_clients)),

@@ -29,6 +29,7 @@ mod hold_back;
 mod join_others;
 pub(crate) mod read_volumes;
 mod repair_metadata;
+pub mod repair_queues;
 mod secrets;
 pub mod start_first;
 mod upgrade_lock;

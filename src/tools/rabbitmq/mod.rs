@@ -23,6 +23,7 @@ pub mod inventory;
 pub(crate) mod login;
 pub(crate) mod membership;
 pub(crate) mod open_users;
+pub mod queue_repair;
 pub mod queue_states;
 pub mod queues;
 pub mod shovels;

@@ -10,9 +10,6 @@ use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
 
-/// An expression whose value is a function. The function returns `ClusterQueues`.
-const READER: &str = include_str!("queue_states.erl");
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum QueueType {
@@ -50,6 +47,9 @@ pub struct QueueMembers {
     pub online: Vec<String>,
     /// The brokers whose member is new, and has no vote until it has copied the messages.
     pub joining: Vec<String>,
+    /// The number of members that the queue was declared with, or the default.
+    #[serde(default)]
+    pub size: usize,
 }
 
 impl QueueMembers {
@@ -67,8 +67,13 @@ impl QueueMembers {
         self.is_majority(self.online.iter().filter(|broker| pod_of(broker) != pod).count())
     }
 
-    fn is_majority(&self, members: usize) -> bool {
-        members * 2 > self.members.len().saturating_sub(self.joining.len())
+    pub fn is_majority(&self, members: usize) -> bool {
+        members * 2 > self.voters()
+    }
+
+    /// Returns the number of members that count for the majority, even if they do not run.
+    pub fn voters(&self) -> usize {
+        self.members.len().saturating_sub(self.joining.len())
     }
 }
 
@@ -95,19 +100,48 @@ pub struct ClusterQueues {
     pub running: Vec<String>,
     /// The brokers that seem to run, but did not answer. Their members are not counted as online.
     pub silent: Vec<String>,
+    /// The running brokers whose Raft system has stopped. No quorum queue can have a member on them.
+    #[serde(default)]
+    pub raft_stopped: Vec<String>,
     pub stopped_vhosts: Vec<StoppedVhost>,
     /// The classic queues, quorum queues and streams, without exclusive queues.
     pub queues: Vec<QueueMembers>,
 }
 
-/// Returns the reader without its comments and line breaks.
-fn reader() -> String {
-    READER.lines().map(str::trim).filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
+impl ClusterQueues {
+    /// Returns the queues if the brokers in all these pods have answered.
+    ///
+    /// # Errors
+    /// The first broker that has not.
+    pub fn require_answers_of(self, pods: &[String]) -> Result<Self, String> {
+        let has_answered = |pod: &String| self.running.iter().any(|broker| pod_of(broker) == *pod);
+        let silent = self.silent.first().map(|broker| pod_of(broker));
+        match silent.or_else(|| pods.iter().find(|pod| !has_answered(pod)).cloned()) {
+            Some(pod) => Err(format!("`{pod}` did not answer the other brokers")),
+            None => Ok(self),
+        }
+    }
+}
+
+/// Returns the script after the expressions that list the queues, in one line and without comments.
+pub(super) fn with_records(script: &str) -> String {
+    let lines = include_str!("queue_records.erl").lines().chain(script.lines()).map(str::trim);
+    lines.filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns an expression whose value is `ClusterQueues`. `which` is `all` or `impaired`.
+fn expression(which: &str) -> String {
+    format!("(fun(Which) -> {} end)({which})", with_records(include_str!("queue_states.erl")))
+}
+
+/// Returns the optional field `impaired` of the status. It has only the queues that lack a leader or a member.
+pub fn status_field() -> String {
+    format!("impaired => case R of true -> T(fun() -> {} end); _ -> null end, ", expression("impaired"))
 }
 
 /// Asks the broker in this pod for all queues of its cluster.
 pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    let code = format!(r#"io:format("mqctl ~s~n", [rabbit_json:encode(({})(all))])."#, reader());
+    let code = format!(r#"io:format("mqctl ~s~n", [rabbit_json:encode({})])."#, expression("all"));
     kubectl::eval_erlang(target, pod, vec![one_line(&code)])
 }
 

@@ -60,8 +60,9 @@ fn lists_all_codes() {
     DEPRECATED        the RabbitMQ version denies a feature that is in use
     PVC-PENDING       a claim gets no volume
     DNS               a broker cannot resolve the name of another broker
-    QQ-LEADERLESS     quorum queues have no leader
-    STOPPED-Q         classic queues are down with their broker
+    QQ-LEADERLESS     quorum queues or streams have no leader
+    QQ-MEMBERS        quorum queues or streams have too few running members
+    STOPPED-Q         classic queues or virtual hosts do not run
     MEM               too little memory: an alarm is active, or a broker was killed
     CLI-HUNG          commands hang in the container of a broker and use its memory
     DISK-ALARM        free disk space is low: publishers are blocked, or a broker cannot boot
@@ -271,6 +272,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::PvcPending
         | ErrorCode::Dns
         | ErrorCode::QqLeaderless
+        | ErrorCode::QqMembers
         | ErrorCode::StoppedQ
         | ErrorCode::Mem
         | ErrorCode::CliHung

@@ -3,6 +3,7 @@
 use mqctl::error::code::ErrorCode;
 use serde_json::{Value, json};
 
+use crate::doctor::impaired;
 use crate::doctor::scenarios::{Scenario, recorded};
 
 pub type Change = fn(&mut Scenario);
@@ -311,14 +312,14 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
     (
         "no member knows a leader",
         "healthy-mnesia",
-        |s| s.answers("\"unled\":{}", "\"unled\":{\"qq\":3}"),
+        |s| s.queues(&impaired("rmq", &[0, 1, 2], &[("qq", "quorum", &[0, 1, 2])])),
         &[ErrorCode::QqLeaderless],
     ),
     (
         "a queue of a node that runs is down",
         "healthy-mnesia",
         |s| {
-            s.answers("\"down\":{}", "\"down\":{\"cq2\":\"rabbit@rmq-2.h\"}");
+            s.queues(&impaired("rmq", &[0, 1, 2], &[("cq2", "classic", &[2])]));
         },
         &[ErrorCode::StoppedQ],
     ),

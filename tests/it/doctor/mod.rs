@@ -9,6 +9,7 @@ mod remedies;
 pub mod scenarios;
 
 use insta::assert_snapshot;
+use serde_json::{Value, json};
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
@@ -22,13 +23,25 @@ pub fn probe(pod: &str, running: bool) -> String {
     let mut answer = objects::broker_status(pod);
     answer["running"] = running.into();
     answer["login"] = true.into();
-    answer["cookie"] = serde_json::Value::Null;
+    answer["cookie"] = Value::Null;
     format!(
         "\n@@ id\npod={pod} node={} now=1795345200\n\n@@ flags\n[khepri_db].\n\n@@ times\n1795337000 rabbit_serial\n\n\
         @@ cookie-mode\n600\n\n@@ vms\n900 1\n\n@@ vm\nasked {answer}\n\
         mqctl {{\"running\":{running},\"khepri\":true,\"version\":\"4.3.6\"}}\n\n@@ end\n",
         node(pod),
     )
+}
+
+/// Returns the impaired queues of three brokers, of which these run. Each queue has a name, a type and members. No
+/// queue has a leader, and no classic queue runs.
+pub fn impaired(release: &str, running: &[u32], queues: &[(&str, &str, &[u32])]) -> Value {
+    let brokers = |all: &[u32]| all.iter().map(|n| format!("rabbit@{release}-{n}.h")).collect::<Vec<_>>();
+    let queue = |&(name, kind, members): &(&str, &str, &[u32])| {
+        let online: Vec<u32> = members.iter().copied().filter(|n| kind != "classic" && running.contains(n)).collect();
+        json!({"vhost": "/", "name": name, "type": kind, "members": brokers(members), "online": brokers(&online), "joining": []})
+    };
+    let queues: Vec<Value> = queues.iter().map(queue).collect();
+    json!({"brokers": brokers(&[0, 1, 2]), "running": brokers(running), "silent": [], "stoppedVhosts": [], "queues": queues})
 }
 
 fn healthy() -> World {
@@ -39,7 +52,7 @@ fn healthy() -> World {
 pub fn probed(world: World) -> World {
     let mut set = objects::stateful_set(3, "d");
     set["spec"]["podManagementPolicy"] = "Parallel".into();
-    set["spec"]["volumeClaimTemplates"] = serde_json::json!([{"metadata": {"name": "data"}}]);
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     world.object("statefulset.prodmq", &set);
     for pod in PODS {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, true));
@@ -53,8 +66,9 @@ fn without_image() -> World {
     let world = healthy();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
     world.write("cluster/probe.prodmq-2", "");
-    let text =
-        probe("prodmq-0", true).replace("\"login\":true", "\"login\":true,\"trouble\":{\"minority\":[\"orders\"]}");
+    let queues =
+        format!("\"login\":true,\"impaired\":{}", impaired("prodmq", &[0, 1], &[("orders", "quorum", &[1, 2])]));
+    let text = probe("prodmq-0", true).replace("\"login\":true", &queues);
     world.write("cluster/probe.prodmq-0", &text);
     world
 }
@@ -208,7 +222,7 @@ fn prints_findings_as_json() {
             "forecast": false,
             "message": "1 quorum queue has no leader",
             "proof": [
-              "orders"
+              "`orders`: 1 of 2 members online; broker down: prodmq-2"
             ],
             "risk": "none; but deleting such a queue loses its messages",
             "severity": "error",

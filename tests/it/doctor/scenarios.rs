@@ -94,6 +94,11 @@ impl Scenario {
         self.probes.iter_mut().for_each(|probe| *probe = probe.replace(replace, with));
     }
 
+    /// Lets every broker report these queues.
+    pub fn queues(&mut self, answer: &Value) {
+        self.answers("\"impaired\":", &format!("\"impaired\":{answer},\"replaced\":"));
+    }
+
     pub fn picture(&self) -> Snapshot {
         let profile = self.profile();
         let names = profile.names();

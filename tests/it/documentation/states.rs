@@ -21,6 +21,7 @@ pub fn given(state: &str) -> World {
         "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
         "a full shutdown" => recover::deadlock(),
         "a tie after a full shutdown" => recover::trap(),
+        "queues that do not run" => recover::queues::given("stopped-processes"),
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),

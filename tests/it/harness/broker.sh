@@ -24,6 +24,8 @@ run_inside() {
             all_come_up
             echo ok ;;
         *leaderless*) queues ;;
+        *failedRepairs*) echo 'mqctl {"failedRepairs":[]}' ;;
+        *stoppedVhosts*) queue_states ;;
         *force_standalone_khepri_boot* | *'kill -TERM 1'*) all_come_up ;;
         *forget_cluster_node* | *'try rabbit_nodes:list_members'* | *'touch /tmp/go'*) ;;
         *import_raw*) import_definitions ;;
@@ -32,6 +34,13 @@ run_inside() {
         *'$dir/force_load'* | *force_all_queues_shrink* | *rabbitmq-queues*) ;;
         *) answer "$@" ;;
     esac
+}
+
+# Each pod has a broker that answers, and no queue lacks anything.
+queue_states() {
+    brokers=
+    for pod in "$cluster"/pod.*; do brokers="$brokers${brokers:+,}\"rabbit@${pod##*/pod.}\""; done
+    printf 'mqctl {"brokers":[%s],"running":[%s],"silent":[],"stoppedVhosts":[],"queues":[]}\n' "$brokers" "$brokers"
 }
 
 # Durable queues, each with a leader.

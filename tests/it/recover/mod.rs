@@ -13,6 +13,7 @@ mod output;
 pub mod permissions;
 mod probe;
 pub mod prompts;
+pub mod queues;
 pub mod repair;
 pub mod resume;
 pub mod stop_order;

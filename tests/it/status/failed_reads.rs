@@ -266,7 +266,9 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     let mut status = crate::harness::objects::running(false);
     status["containerStatuses"][0]["state"]["running"]["startedAt"] = now_as_rfc3339().into();
     world.object("pod.prodmq-0", &crate::harness::objects::pod("prodmq-0", &status));
-    let queues = "\"login\":true,\"trouble\":{\"minority\":[\"orders\"],\"down\":{\"mail\":\"rabbit@prodmq-1.h\"}}";
+    let queues =
+        crate::doctor::impaired("prodmq", &[0], &[("orders", "quorum", &[0, 1, 2]), ("mail", "classic", &[1])]);
+    let queues = &format!("\"login\":true,\"impaired\":{queues}");
     world.write("cluster/probe.prodmq-0", &crate::doctor::probe("prodmq-0", true).replace("\"login\":true", queues));
     for pod in ["prodmq-1", "prodmq-2"] {
         world.remove(&format!("cluster/pod.{pod}"));

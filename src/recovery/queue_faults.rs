@@ -1,0 +1,128 @@
+//! Finds out why queues or their members do not run. `doctor` reports the result, and `recover` plans from it. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+
+use crate::tools::rabbitmq::pod_of;
+use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState, QueueType};
+use crate::tools::units::named;
+
+/// Why a classic queue, or a member of another queue, does not run on its broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The broker runs, but the process has crashed too often or failed to recover.
+    ProcessStopped,
+    VhostStopped,
+    /// The broker runs without the processes that all its quorum queues share.
+    RaftStopped,
+    /// The broker does not run now, but belongs to the release.
+    BrokerDown,
+    /// The release has no pod for the broker, or the cluster has forgotten it.
+    BrokerLost,
+}
+
+impl Cause {
+    fn describe(self, pods: &str) -> String {
+        match self {
+            Self::ProcessStopped => format!("crashed or failed to recover on {pods}"),
+            Self::VhostStopped => format!("the virtual host is stopped on {pods}"),
+            Self::RaftStopped => format!("the Raft system has stopped on {pods}"),
+            Self::BrokerDown => format!("broker down: {pods}"),
+            Self::BrokerLost => format!("broker lost: {pods}"),
+        }
+    }
+}
+
+/// A queue that lacks a leader or a member.
+#[derive(Debug)]
+pub struct QueueFault<'a> {
+    pub queue: &'a QueueMembers,
+    /// The brokers whose member does not run.
+    pub absent: Vec<(&'a str, Cause)>,
+    /// The running brokers on which the queue needs a member to reach its size.
+    pub vacant: Vec<&'a str>,
+}
+
+impl QueueFault<'_> {
+    pub fn runs(&self) -> bool {
+        self.queue.state() == QueueState::Running
+    }
+
+    pub fn has(&self, cause: Cause) -> bool {
+        self.absent.iter().any(|(_, known)| *known == cause)
+    }
+
+    /// Returns whether the members on running brokers are enough for the queue to run.
+    pub fn can_run(&self) -> bool {
+        let gone = self.absent.iter().filter(|(_, cause)| *cause >= Cause::BrokerDown).count();
+        self.queue.is_majority(self.queue.voters().saturating_sub(gone))
+    }
+}
+
+impl Display for QueueFault<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let QueueMembers { kind, members, online, size, .. } = self.queue;
+        let mut pods: BTreeMap<Cause, Vec<String>> = BTreeMap::new();
+        for (broker, cause) in &self.absent {
+            pods.entry(*cause).or_default().push(pod_of(broker));
+        }
+        let count = format!("{} of {} members online", online.len(), members.len());
+        let mut parts = match self.queue.state() {
+            _ if *kind == QueueType::Classic => Vec::new(),
+            QueueState::Leaderless => vec![format!("{count}, but no leader")],
+            QueueState::Running if pods.is_empty() => vec![format!("{count}, declared with {size}")],
+            _ => vec![count],
+        };
+        parts.extend(pods.iter().map(|(cause, pods)| cause.describe(&pods.join(", "))));
+        f.write_str(&parts.join("; "))
+    }
+}
+
+/// Returns the faults of the queues. `pods` are the pods that the release has or should have. Queues with a member on a
+/// broker that did not answer are left out, because their state is unknown.
+pub fn find<'a>(cluster: &'a ClusterQueues, pods: &[String]) -> Vec<QueueFault<'a>> {
+    let is_known = |queue: &&QueueMembers| !queue.members.iter().any(|broker| cluster.silent.contains(broker));
+    let faults = cluster.queues.iter().filter(is_known).enumerate().map(|(n, queue)| fault(cluster, pods, queue, n));
+    faults.filter(|fault| !fault.runs() || !fault.absent.is_empty() || !fault.vacant.is_empty()).collect()
+}
+
+/// `position` spreads the new members of many queues over the brokers.
+fn fault<'a>(cluster: &'a ClusterQueues, pods: &[String], queue: &'a QueueMembers, position: usize) -> QueueFault<'a> {
+    let is_absent = |broker: &&String| !queue.online.contains(broker) && !queue.joining.contains(broker);
+    let with_cause = |broker: &'a String| (broker.as_str(), cause(cluster, pods, queue, broker));
+    let absent: Vec<(&str, Cause)> = queue.members.iter().filter(is_absent).map(with_cause).collect();
+    let staying = queue.members.len() - absent.iter().filter(|(_, cause)| *cause == Cause::BrokerLost).count();
+    let is_free = |broker: &&String| !queue.members.contains(broker) && pods.contains(&pod_of(broker));
+    let mut vacant: Vec<&str> = cluster.running.iter().filter(is_free).map(String::as_str).collect();
+    let first = position.checked_rem(vacant.len()).unwrap_or(0);
+    vacant.rotate_left(first);
+    vacant.truncate(queue.size.saturating_sub(staying));
+    QueueFault { queue, absent, vacant }
+}
+
+fn cause(cluster: &ClusterQueues, pods: &[String], queue: &QueueMembers, broker: &String) -> Cause {
+    if !cluster.running.contains(broker) {
+        let is_expected = cluster.brokers.contains(broker) && pods.contains(&pod_of(broker));
+        return if is_expected { Cause::BrokerDown } else { Cause::BrokerLost };
+    }
+    let lacks_vhost = cluster.stopped_vhosts.iter().any(|it| it.vhost == queue.vhost && it.broker == *broker);
+    match queue.kind {
+        QueueType::Classic if lacks_vhost => Cause::VhostStopped,
+        QueueType::Quorum if cluster.raft_stopped.contains(broker) => Cause::RaftStopped,
+        _ => Cause::ProcessStopped,
+    }
+}
+
+/// Returns one line for each state, with the first of its queues.
+pub fn describe<'a>(faults: impl IntoIterator<Item = &'a QueueFault<'a>>) -> Vec<String> {
+    let mut queues: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for fault in faults {
+        queues.entry(fault.to_string()).or_default().push(format!("`{}`", fault.queue));
+    }
+    queues.iter().map(|(state, queues)| format!("{}: {state}", named(queues))).collect()
+}
+
+/// Returns one line for each virtual host that is stopped on a broker.
+pub fn describe_vhosts(cluster: &ClusterQueues) -> impl Iterator<Item = String> {
+    cluster.stopped_vhosts.iter().map(|it| format!("virtual host `{}` is stopped on {}", it.vhost, pod_of(&it.broker)))
+}

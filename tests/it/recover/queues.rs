@@ -1,0 +1,114 @@
+//! `mqctl doctor` and `mqctl recover` with queues that do not run, from recorded answers of real brokers.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::doctor::{self, DOCTOR};
+use crate::harness::objects::PODS;
+use crate::harness::world::{PROFILE, World};
+
+const RECOVER: [&str; 3] = ["recover", "prodmq", "--yes"];
+const DRY_RUN: [&str; 3] = ["recover", "prodmq", "--dry-run"];
+const QUESTION: &str = "kubectl * exec * <*stoppedVhosts*(all))*";
+
+/// Returns the answer that a cluster of RabbitMQ 4.3.6 gave in this state, with the brokers of this release.
+pub fn recorded(state: &str, release: &str) -> Value {
+    let file = format!("{}/scenarios/queues/{state}.json", env!("CARGO_MANIFEST_DIR"));
+    serde_json::from_str(&std::fs::read_to_string(file).unwrap().replace("rmq", release)).unwrap()
+}
+
+/// The brokers give this answer to the doctor, and to the first question of `recover`. Afterwards all queues run.
+fn answering(answer: &Value) -> World {
+    let world = doctor::probed(World::installed());
+    for pod in PODS {
+        let with_queues = format!("\"login\":true,\"impaired\":{answer}");
+        world.write(&format!("cluster/probe.{pod}"), &doctor::probe(pod, true).replace("\"login\":true", &with_queues));
+    }
+    world.respond_once(QUESTION, &format!("mqctl {answer}"));
+    world
+}
+
+pub fn given(state: &str) -> World {
+    answering(&recorded(state, "prodmq"))
+}
+
+/// The repairs change nothing.
+pub fn lasting(state: &str) -> World {
+    let world = given(state);
+    world.respond(QUESTION, 0, &format!("mqctl {}", recorded(state, "prodmq")), "");
+    world
+}
+
+/// Removes the last pod from the profile and from the StatefulSet.
+fn with_two_pods(world: World) -> World {
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
+    let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
+    world.write("cluster/statefulset.prodmq", &set.replace("eplicas\":3", "eplicas\":2"));
+    world.remove("cluster/pod.prodmq-2");
+    world
+}
+
+#[test]
+fn names_and_plans_each_recorded_state() {
+    for state in ["stopped-processes", "stopped-vhost-and-raft-system", "lost-broker", "small-queues"] {
+        let world = if state == "lost-broker" { with_two_pods(given(state)) } else { given(state) };
+        let found = world.run(&DOCTOR).stdout;
+        let found: Vec<&str> = found.lines().skip_while(|line| !line.starts_with("broker")).collect();
+        let run = world.run(&DRY_RUN).assert_exit(0);
+        run.assert_unchanged();
+        assert_snapshot!(state, format!("{}\n\n{}", found.join("\n"), run.output()));
+    }
+}
+
+#[test]
+fn repairs_queues_and_reads_them_again() {
+    let run = given("stopped-processes").run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
+    assert_eq!(run.json()["done"].as_array().unwrap().last().unwrap()["title"], "all queues checked", "{run}");
+    assert!(!run.stderr.contains("rebuild"), "{run}");
+}
+
+#[test]
+fn offers_a_rebuild_after_the_repairs_have_failed() {
+    let world = lasting("lost-majority");
+    let failed = json!({"failedRepairs": [{"name": "orders", "reason": "the member has no data"}]});
+    world.respond("kubectl * exec * <Repair = start,*", 0, &format!("mqctl {failed}"), "");
+    assert_snapshot!(world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(3).output());
+}
+
+#[test]
+fn leaves_a_queue_alone_whose_majority_is_on_lost_brokers() {
+    let mut answer = recorded("lost-broker", "prodmq");
+    answer["queues"].as_array_mut().unwrap().retain(|queue| queue["name"] == "orders");
+    for list in ["members", "online"] {
+        answer["queues"][0][list].as_array_mut().unwrap().remove(0);
+    }
+    let run = with_two_pods(answering(&answer)).run(&RECOVER).assert_exit(78);
+    run.assert_unchanged();
+    assert_snapshot!(run.output());
+}
+
+#[test]
+fn unread_queues_are_not_healthy() {
+    let mut silent = recorded("lost-broker", "prodmq");
+    silent["silent"] = json!([silent["brokers"][2]]);
+    for answer in [silent, Value::Null] {
+        let world = answering(&answer);
+        world.run(&DOCTOR).assert_exit(69);
+        world.run(&RECOVER).assert_exit(69).assert_unchanged();
+    }
+}
+
+#[test]
+fn starts_an_election_if_the_members_have_no_leader() {
+    let mut answer = recorded("healthy", "prodmq");
+    answer["queues"][0]["leader"] = Value::Null;
+    let run = answering(&answer).run(&DRY_RUN).assert_exit(0);
+    assert!(run.stdout.contains("start an election on prodmq-0"), "{run}");
+}
+
+#[test]
+fn changes_nothing_if_all_queues_run() {
+    let run = given("healthy").run(&RECOVER).assert_exit(0);
+    run.assert_unchanged();
+    assert!(run.stdout.contains("healthy"), "{run}");
+}
