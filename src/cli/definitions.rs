@@ -35,7 +35,7 @@ pub struct ExportDefinitions {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Write this file (default: a new one in ~/.local/state/mqctl)
+    /// Write this file (default: a new one in the folder of --backup-dir)
     #[arg(long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }

@@ -28,6 +28,7 @@ pub use man::Manual;
 pub use migrate::Migrate;
 pub use parse::parse;
 pub use profile::{Check, List, ProfileArgs, ProfileCommand, Schema};
+pub use rebuild::Rebuild;
 pub use recover::Recover;
 pub use scale::{Restart, Scale};
 pub use stop::{Start, Stop};
@@ -53,6 +54,7 @@ mod man;
 mod migrate;
 mod parse;
 mod profile;
+mod rebuild;
 pub mod recover;
 mod scale;
 mod stop;
@@ -120,6 +122,9 @@ pub struct Globals {
         help_heading = "Target"
     )]
     pub namespace: Option<String>,
+    /// Keep backups of definitions in this folder (default: ~/.local/state/mqctl)
+    #[arg(long, global = true, value_name = "PATH", value_parser = path(), env = "MQCTL_BACKUP_DIR", hide_env_values = true, help_heading = "Target")]
+    pub backup_dir: Option<PathBuf>,
     /// Print the result as text or as JSON
     #[arg(short, long, global = true, value_enum, default_value_t = Output::Text, env = "MQCTL_OUTPUT", hide_env_values = true, help_heading = "Output")]
     pub output: Output,
@@ -196,6 +201,7 @@ impl Globals {
         self.timeout = self.timeout.filter(|time| !time.is_zero());
         self.profile = self.profile.filter(some);
         self.kubeconfig = self.kubeconfig.filter(some);
+        self.backup_dir = self.backup_dir.filter(some);
         for text in [&mut self.context, &mut self.namespace, &mut self.confirm] {
             *text = text.take().filter(|text| !text.is_empty());
         }
@@ -242,6 +248,7 @@ pub enum Command {
     Logs(Logs),
     Recover(Recover),
     ForceBoot(ForceBoot),
+    Rebuild(Rebuild),
     Credentials(Credentials),
     Definitions(DefinitionsArgs),
     Profile(ProfileArgs),
@@ -326,7 +333,7 @@ pub struct Status {
 /// Service for external clients and the profile are kept. `mqctl install` brings the cluster back with its data.
 ///
 /// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs the release name,
-/// typed or as --confirm RELEASE. The profile and its secrets file are kept.
+/// typed or as --confirm RELEASE. mqctl saves the definitions first. The profile and its secrets file are kept.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  mqctl delete prodmq                              keep the data\n  mqctl delete prodmq --purge                      delete the data; asks for the release name\n  mqctl delete prodmq --purge --confirm prodmq     delete the data without a prompt"

@@ -28,6 +28,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("reboot rollout", "mqctl restart NAME   # restarts one broker at a time"),
     ("grow shrink replicas", "mqctl scale NAME 5   # changes the number of brokers"),
     ("debug diagnose fix repair troubleshoot", "mqctl doctor NAME   # finds the cause of a problem"),
+    ("reinstall reset recreate", "mqctl rebuild NAME   # new volumes, the same definitions, no messages"),
     ("lint validate", "mqctl profile check NAME   # finds mistakes in a profile"),
     ("render template", "mqctl inspect NAME   # shows the settings and objects of a profile"),
 ];

@@ -16,6 +16,7 @@ use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::{SecretKind, SecretStore};
 
 use crate::tools::kubectl::lease_object::Lease;
+use crate::tools::kubectl::rebuild_note::REBUILD;
 use crate::tools::kubectl::stop_note::{STOPPED, StopNote};
 use crate::tools::target::Target;
 pub use helm_records::UnusableRecord;
@@ -39,6 +40,7 @@ pub mod preview;
 pub(crate) mod probe_login;
 mod queue_type;
 mod readable;
+mod rebuild;
 pub(crate) mod render;
 mod scaled_to_zero;
 #[cfg(test)]
@@ -182,6 +184,8 @@ pub struct SecretAnnotations {
     pub outgoing: Vec<String>,
     /// The uids of the pods that existed before an unfinished rotation.
     pub rotating: Option<Vec<String>>,
+    /// The note of the last rebuild.
+    pub rebuild: Option<String>,
 }
 
 impl SecretAnnotations {
@@ -202,6 +206,7 @@ impl SecretAnnotations {
             keys: secret.data.keys().cloned().collect(),
             outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
             rotating: list(ROTATING_ANNOTATION),
+            rebuild: annotation(REBUILD),
         }
     }
 }

@@ -84,7 +84,21 @@ pub(crate) const DELETE_PERMISSIONS: [Permission; 8] = [
 ];
 
 /// The additional permissions that `delete --purge` needs.
-pub(crate) const PURGE_PERMISSIONS: [Permission; 1] = [("delete", "", "persistentvolumeclaims")];
+pub(crate) const PURGE_PERMISSIONS: [Permission; 2] =
+    [("delete", "", "persistentvolumeclaims"), ("create", "", "pods/exec")];
+
+/// The permissions that `rebuild` needs besides those of an installation.
+pub(crate) const REBUILD_PERMISSIONS: [Permission; 6] = [
+    ("delete", "apps", "statefulsets"),
+    ("delete", "", "pods"),
+    ("delete", "", "services"),
+    ("delete", "", "secrets"),
+    ("delete", "", "configmaps"),
+    ("delete", "", "persistentvolumeclaims"),
+];
+
+/// The permission that `rebuild --abandon` needs besides reading the release.
+pub(crate) const REBUILD_NOTE_PERMISSIONS: [Permission; 1] = [("patch", "", "secrets")];
 
 /// The permissions to create the Service for clients outside the cluster. mqctl applies it server-side, which needs
 /// `patch`.

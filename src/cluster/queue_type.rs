@@ -6,8 +6,13 @@ use super::ClusterState;
 const ANNOTATION: &str = "mqctl/initial-queue-type";
 
 impl ClusterState {
-    /// Returns `classic` or `quorum`, or `None` if the release has neither a StatefulSet nor volumes.
+    /// Returns `classic` or `quorum`, or `None` if the release has neither a StatefulSet nor volumes. A rebuild
+    /// keeps the type of the old volumes.
     pub(crate) fn initial_queue_type(&self) -> Option<&str> {
+        if !self.has_existing_data() {
+            let noted = self.rebuild()?.queue_type?;
+            return ["classic", "quorum"].into_iter().find(|kind| *kind == noted);
+        }
         let recorded = match &self.stateful_set {
             Some(set) => {
                 set.manifest["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"][ANNOTATION].as_str()

@@ -24,7 +24,7 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     let target = &release.target;
     let file = match &args.file {
         Some(file) => file.clone(),
-        None => backup::file(&context.state_folder()?, &target.release, context.now()),
+        None => backup::file(context, target)?,
     };
     require_replaceable(&file, &release.profile)?;
     context.require_tools()?;
@@ -81,12 +81,7 @@ pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<Exit
         );
     }
     let is_partial = !diff.conflicts.is_empty() && !context.globals.dry_run;
-    let input = RestoreInput {
-        release: &release,
-        state: &state,
-        pod,
-        backup: backup::file(&context.state_folder()?, &release.target.release, context.now()),
-    };
+    let input = RestoreInput { release: &release, state: &state, pod, backup: backup::file(context, &release.target)? };
     let code = context.run_plan(&import_definitions::restore(&input, checked, diff)?, &mut SecretStore::default())?;
     Ok(if is_partial && code == ExitCode::Success { ExitCode::PartialFailure } else { code })
 }

@@ -9,7 +9,7 @@ use crate::cluster::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
 use crate::cluster::{ClusterState, helm_records};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::execute::lease;
+use crate::execute::{export_first, lease};
 use crate::plan::preconditions::deletes_volumes;
 use crate::plan::{Plan, delete, pending_release, repair_record};
 use crate::profile::Release;
@@ -21,6 +21,13 @@ pub(crate) fn run(args: &Delete, context: &Context) -> Result<ExitCode> {
     let (mut plan, state) = plan(context, &release, args)?;
     let first = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, first);
+    if args.purge && state.has_existing_data() {
+        let hint = format!("mqctl delete {}   # then --purge needs no export", release.profile.name);
+        export_first::unless_down(context, &mut plan, &state, hint)?;
+    } else if state.stateful_set.is_some() && state.claims.is_empty() {
+        // Without volumes, the data is in the pods.
+        export_first::if_possible(context, &mut plan, &Vec::from_iter(state.ready()))?;
+    }
     context.run_plan(&plan, &mut SecretStore::default())
 }
 

@@ -30,6 +30,7 @@ mod migrate;
 mod open_users;
 mod plan;
 pub mod profile;
+mod rebuild;
 mod recover;
 mod recover_queues;
 mod restart;
@@ -66,6 +67,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Logs(args) => logs::run(args, context),
         Command::Recover(args) => recover::run(args, context),
         Command::ForceBoot(args) => force_boot::run(args, context),
+        Command::Rebuild(args) => rebuild::run(args, context),
         Command::Credentials(args) => match &args.command {
             CredentialsCommand::Show(show) => show::run(show, context),
             CredentialsCommand::Verify(verify) => verify::run(verify, context),

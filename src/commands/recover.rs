@@ -13,6 +13,7 @@ use crate::credentials;
 use crate::doctor::outage::Outage;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::execute::export_first;
 use crate::plan::preconditions::require_started;
 use crate::plan::recover::start_first::ForceBootMethod;
 use crate::plan::recover::{RecoveryInput, abandon, recover};
@@ -21,7 +22,7 @@ use crate::plan::{Impact, Plan, pending_release, replaced_secrets};
 use crate::profile::Release;
 use crate::recovery::in_progress::{RecoveryInProgress, clear_note};
 use crate::recovery::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate, evaluate_all, recommended};
-use crate::recovery::strategy_table::{EXPLANATION, last_resort, render};
+use crate::recovery::strategy_table::{EXPLANATION, last_resort, rebuild_hint, render};
 use crate::recovery::tried::TimedOutStrategy;
 use crate::terminal::prompt::{self, Interactivity};
 use crate::terminal::screen::Stream;
@@ -241,12 +242,11 @@ fn with_last_resort(failure: Failure, outage: &Outage) -> Failure {
 fn no_strategy_possible(outage: &Outage, options: &[StrategyOption]) -> Failure {
     let why = options.iter().find_map(|option| option.details.as_ref().err()).map(String::as_str).unwrap_or_default();
     let name = &outage.release.profile.name;
-    let mut failure = Failure::before_changes(ExitCode::Mismatch, format!("no recovery strategy is possible: {why}"))
-        .hint(format!("mqctl recover {name} --evidence-only   # show the evidence"));
+    let failure = Failure::before_changes(ExitCode::Mismatch, format!("no recovery strategy is possible: {why}"));
     if outage.tried().is_some() {
-        failure = failure.hint(format!("mqctl doctor {name}   # why brokers fail to start"));
+        return failure.hint(format!("mqctl doctor {name}   # why brokers fail to start")).hint(rebuild_hint(name));
     }
-    with_last_resort(failure, outage)
+    with_last_resort(failure.hint(format!("mqctl recover {name} --evidence-only   # show the evidence")), outage)
 }
 
 /// Lets the user choose one of the allowed strategies.
@@ -346,6 +346,10 @@ pub(super) fn carry_out(
     let outgoing = if by_chart { fetch_release(context, outage, &found.secrets)? } else { Vec::new() };
     let mut plan = make_plan(context, outage, chosen, verb, &outgoing)?;
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;
+    if plan.impact() == Impact::Destructive {
+        let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
+        export_first::if_possible(context, &mut plan, &Vec::from_iter(serving.map(|node| node.pod.as_str())))?;
+    }
     let keep = outage.plan_to_save_readings();
     if keep.impact() > Impact::Additive {
         plan.steps.splice(0..0, keep.steps);

@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Scale, context: &Context) -> Result<ExitCode> {
         profile_text,
         queues: fetch_queues(context, &release, state.ready().next())?,
         inventory: if set.replicas > args.brokers { count_messages(context, &release)? } else { None },
-        backup: backup::file(&context.state_folder()?, release.name(), context.now()),
+        backup: backup::file(context, &release.target)?,
     };
     scale::check(&input)?;
     let verb = Operation::Upgrade { enable_feature_flags: false };

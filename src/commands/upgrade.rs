@@ -19,6 +19,7 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
     }
     let verb = Operation::Upgrade { enable_feature_flags: args.enable_feature_flags };
     let opt_ins = OptIns {
+        replaces_release: false,
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),

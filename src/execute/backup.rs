@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
-use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use super::backup_folder::BackupFolder;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -15,10 +15,9 @@ use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::{kubectl, rabbitmq};
 
-/// Returns the path of a new backup, such as `STATE/mqctl/prodmq/2026-01-31T09-40-12Z.json`. `state` is the XDG state
-/// folder. The time is in UTC and has no colons, because some file systems do not allow them in names.
-pub(crate) fn file(state: &Path, release: &str, now: Timestamp) -> PathBuf {
-    state.join("mqctl").join(release).join(format!("{}.json", now.strftime("%Y-%m-%dT%H-%M-%SZ")))
+/// Returns the path of a new backup of this release.
+pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
+    Ok(BackupFolder::of(context, target)?.new_file())
 }
 
 /// Fetches all definitions from one broker.
@@ -55,8 +54,7 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "the test looks at the file that was written")]
     fn saves_only_definitions_and_only_for_the_owner() {
         let state = tempfile::tempdir().unwrap();
-        let file = file(state.path(), "prodmq", Timestamp::UNIX_EPOCH);
-        assert!(file.ends_with("mqctl/prodmq/1970-01-01T00-00-00Z.json"), "{}", file.display());
+        let file = state.path().join("prodmq/backup.json");
         assert!(save(&file, "Error: unable to perform an operation").is_err() && !file.exists());
         save(&file, "deprecated\n{\"users\": []}\n").unwrap();
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "{\"users\": []}\n");

@@ -10,6 +10,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::outcome_of;
 use crate::execute::execution::{Execution, ExecutionReport};
 use crate::plan::lint::LintWarning;
+use crate::plan::rebuild::LostMessages;
 use crate::plan::{Impact, Plan};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt::Interactivity;
@@ -121,6 +122,7 @@ impl Context {
         lines.extend(plan.diffs().map(str::to_owned));
         lines.extend(plan.notes.forecast.iter().map(LintWarning::in_one_line));
         lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.extend(plan.notes.lost_messages.iter().flat_map(LostMessages::lines));
         output::print_status(&lines.join("\n"));
     }
 

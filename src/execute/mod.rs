@@ -1,11 +1,13 @@
 //! Carries out a plan: confirmation, Lease, steps, waiting, health checks and the report.
 
 pub(crate) mod backup;
+pub(crate) mod backup_folder;
 pub(crate) mod carry_out;
 mod certificate;
 pub(crate) mod consent;
 pub(crate) mod create_secret;
 pub(crate) mod execution;
+pub(crate) mod export_first;
 pub(crate) mod external_address;
 pub(crate) mod health;
 pub(crate) mod lease;

@@ -39,7 +39,7 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
         | Action::ActivateNextSecret { file: Some(file), .. }
         | Action::BackUpSecretsFile { copy: file, .. }
         | Action::WriteFile { path: file, .. } => Some((file, "use a profile in a folder that you can write to")),
-        Action::RunAndSave { file, .. } => Some((file, "export XDG_STATE_HOME=/a/writable/folder")),
+        Action::RunAndSave { file, .. } => Some((file, "add --backup-dir /a/writable/folder")),
         _ => None,
     }
 }

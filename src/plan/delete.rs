@@ -110,7 +110,7 @@ fn uninstall(target: &Target, state: &ClusterState, purge: bool) -> Step {
 }
 
 /// Returns the step that deletes the volumes, and the ConfigMap with the evidence that was saved from them.
-fn delete_volumes(release: &Release, state: &ClusterState) -> Option<Step> {
+pub(super) fn delete_volumes(release: &Release, state: &ClusterState) -> Option<Step> {
     if state.claims.is_empty() {
         return None;
     }

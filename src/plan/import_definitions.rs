@@ -29,7 +29,7 @@ impl Import {
         step.done(format!("definitions imported and verified: {}{left_out}", self.summary))
     }
 
-    fn unverified_step(&self, target: &Target, pod: &str) -> Step {
+    pub(super) fn unverified_step(&self, target: &Target, pod: &str) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
         let when = if self.diff.is_some() { "nothing is deleted" } else { "after the first boot" };
         let import = rabbitmq::import(self.definitions.clone());

@@ -37,6 +37,7 @@ mod notes;
 mod object_changes;
 pub(crate) mod pending_release;
 pub(crate) mod preconditions;
+pub mod rebuild;
 pub mod recover;
 pub(crate) mod recreate_statefulset;
 pub mod release_change;
@@ -158,12 +159,16 @@ impl Plan {
         let notes = &self.notes;
         let explanations: Value =
             notes.explanations.iter().map(|(label, text)| json!({"about": label, "text": text})).collect();
-        json!({
+        let mut json = json!({
             "apiVersion": "mqctl/v1", "kind": "Plan", "target": self.target, "verb": self.verb, "steps": steps,
             "changes": self.changes(), "objects": self.changes, "warnings": self.warnings,
             "told": explanations, "forecast": lint::to_json(&notes.forecast),
             "drift": drift::to_json(notes.fixed_by_steps.iter().chain(&notes.drift)),
-        })
+        });
+        if let Some(lost) = &notes.lost_messages {
+            json["lostMessages"] = json!(lost);
+        }
+        json
     }
 
     /// Returns the plan as text, without a line break at the end.
@@ -176,6 +181,7 @@ impl Plan {
         }
         lines.extend(self.notes.lines());
         lines.extend(self.warnings.iter().map(|w| format!("warning: {w}")));
+        lines.extend(self.notes.lost_messages.iter().flat_map(rebuild::LostMessages::lines));
         lines.join("\n")
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::drift::{self, Difference, DriftKind};
 use super::lint::{self, LintWarning};
+use super::rebuild::LostMessages;
 use super::summary::summarize;
 use super::{recreate_statefulset, upgrade_path};
 use crate::plan::release_change::ReleaseChange;
@@ -22,6 +23,8 @@ pub struct PlanNotes {
     pub drift: Vec<Difference>,
     /// Lint warnings for the release as the plan leaves it.
     pub forecast: Vec<LintWarning>,
+    /// The messages that the plan destroys. They are printed last, right before the prompt.
+    pub lost_messages: Option<LostMessages>,
 }
 
 impl PlanNotes {
@@ -48,6 +51,7 @@ impl PlanNotes {
             fixed_by_steps: foreign.chain(unseen).collect(),
             drift,
             forecast: change.forecast.to_vec(),
+            lost_messages: None,
         }
     }
 

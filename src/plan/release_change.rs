@@ -170,6 +170,8 @@ pub struct OptIns<'a> {
     pub feature_flags: bool,
     /// Apply fewer replicas. `mqctl scale` removes the brokers before Helm runs.
     pub scale: bool,
+    /// The release still exists, although the state lacks it: a rebuild deletes it before the installation.
+    pub replaces_release: bool,
     /// The image tags of intermediate versions.
     pub via: &'a [String],
 }

@@ -25,7 +25,7 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
     Some(backup_step(&change.release.target, change.state.ready().next()?, change.next?.backup.clone()))
 }
 
-pub(super) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
+pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
     let call = kubectl::export_definitions(target, pod);
     let detail = format!("to {}; messages are not included", file.display());
     let done = format!("definitions saved to {}", file.display());

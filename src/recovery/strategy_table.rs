@@ -26,8 +26,8 @@ pub(crate) fn render(options: &[StrategyOption], folds: bool) -> Vec<String> {
     lines
 }
 
-/// Returns a command, with its cost, if no strategy is allowed. It suggests a purge only if every volume was read and is
-/// empty.
+/// Returns a command, with its cost, if no strategy is allowed. It suggests a rebuild only if every volume was read and
+/// is empty.
 pub fn last_resort(name: &str, evidence: &Evidence) -> Option<String> {
     // `--node` is ignored: the refusal of one broker does not rule out a strategy.
     if evidence.healthy() || evaluate_all(evidence, None).iter().any(|option| option.details.is_ok()) {
@@ -38,9 +38,13 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<String> {
             "mqctl explain METADATA-LOST   # if an upgrade to 4.3 was refused; copy the volumes first".to_owned(),
         );
     }
-    let loses = "loses all messages, and all queues and users except those in the profile's `definitions:`";
     let is_all_lost = evidence.nodes.iter().all(NodeEvidence::is_blank);
-    is_all_lost.then(|| format!("mqctl delete {name} --purge && mqctl install {name}   # the last resort: {loses}"))
+    is_all_lost.then(|| rebuild_hint(name))
+}
+
+/// Returns the command for a cluster that no strategy can start, with its cost.
+pub(crate) fn rebuild_hint(name: &str) -> String {
+    format!("mqctl rebuild {name}   # the last resort: loses all messages; imports the last backup")
 }
 
 /// The background that the user can read before choosing a strategy.

@@ -65,7 +65,7 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 30] = [
+pub(crate) const COMMANDS: [&str; 31] = [
     "chart",
     "check",
     "completions",
@@ -87,6 +87,7 @@ pub(crate) const COMMANDS: [&str; 30] = [
     "migrate",
     "plan",
     "profile",
+    "rebuild",
     "recover",
     "restart",
     "scale",

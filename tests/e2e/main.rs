@@ -59,6 +59,7 @@ mod processes;
 mod program;
 mod promises;
 mod queues;
+mod rebuild;
 mod recover;
 mod recover_killed;
 mod recover_time;
@@ -129,6 +130,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(recover_time::tests());
     tests.extend(lost::tests());
     tests.extend(queues::tests());
+    tests.extend(rebuild::tests());
     tests.extend(wizard::tests());
     tests.extend(dialects::tests());
     tests.extend(dialect_life::tests());

@@ -68,7 +68,15 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
             return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
         }
     }
-    Ok(yaml::parse_documents(&helm::read_rendered(&context.tools.run(&call, &change.credentials.secrets)?)?))
+    let reply = context.tools.run(&call, &change.credentials.secrets)?;
+    // Helm renders an upgrade of the release that a rebuild has yet to delete, and refuses that if it is pending.
+    if change.opt_ins.replaces_release && !reply.success() {
+        let objects = render_offline(context, change)?;
+        if !objects.is_empty() {
+            return Ok(objects);
+        }
+    }
+    Ok(yaml::parse_documents(&helm::read_rendered(&reply)?))
 }
 
 /// Renders all objects of the chart without the cluster, if Helm refuses to compare them with the existing ones.
@@ -139,7 +147,7 @@ fn next_revision(
         &SecretKind::BOTH
     };
     credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
-    let backup = backup::file(&context.state_folder()?, change.release.name(), context.now());
+    let backup = backup::file(context, &change.release.target)?;
     Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
 }
 

@@ -20,11 +20,11 @@ use crate::cluster::{ClusterState, chart_match, users};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
-use crate::execute::lease;
+use crate::execute::{export_first, lease};
 use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
-use crate::plan::{Plan, certificate, lint, pending_release, preconditions, upgrade_path};
+use crate::plan::{Impact, Plan, certificate, lint, pending_release, preconditions, rebuild, upgrade_path};
 use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
@@ -107,6 +107,7 @@ pub(super) fn prepare_for(
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
     let mut state = read_to_change(context, release, verb.is_none(), opt_ins)?;
+    rebuild::require_finished(&release.profile, &state)?;
     state.users = users::fetch(&context.tools, release, &state)?;
     if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
@@ -120,7 +121,7 @@ pub(super) fn prepare_for(
 }
 
 /// Previews the change and plans it.
-fn plan_change(
+pub(super) fn plan_change(
     context: &Context,
     release: &Release,
     state: &ClusterState,
@@ -165,7 +166,7 @@ fn plan_change(
     chart_match::require_match(release, state.stateful_set_spec(), rendered.as_ref())?;
     // Without values, the built-in chart has no risks to report.
     let by_default = profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_none();
-    if state.release.is_none() && state.stateful_set.is_none() {
+    if state.release.is_none() && state.stateful_set.is_none() && !opt_ins.replaces_release {
         require_accepted(&context.tools, target, state.namespace, &preview.objects)?;
     }
     let change = ReleaseChange { next: preview.next.as_ref(), ..change };
@@ -177,6 +178,9 @@ fn plan_change(
     add_tls_login(context, &mut plan, release, &found.secrets)?;
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
+    }
+    if plan.impact() == Impact::Destructive {
+        export_first::unless_down(context, &mut plan, state, format!("mqctl doctor {}", profile.name))?;
     }
     require_permissions_for(plan.calls(), state, target)?;
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
@@ -203,7 +207,12 @@ fn opens_network(profile: &Profile, state: &ClusterState, objects: &[Value]) -> 
 
 /// Reads the state of the release and checks that it can be changed. If the command only shows the plan (`is_plan`), it
 /// does not wait for other mqctl processes.
-fn read_to_change(context: &Context, release: &Release, is_plan: bool, opt_ins: OptIns<'_>) -> Result<ClusterState> {
+pub(super) fn read_to_change(
+    context: &Context,
+    release: &Release,
+    is_plan: bool,
+    opt_ins: OptIns<'_>,
+) -> Result<ClusterState> {
     let storage_class = release.profile.storage.class.as_deref();
     let mut rights = install_permissions(&release.profile);
     if release.profile.expose.is_some() {

@@ -14,7 +14,7 @@ use crate::tools::helm;
 use crate::tools::helm::manifest_diff::{ChangeKind, object_name};
 
 /// Returns the plan to repair a release record that Helm cannot use. Refuses the change if the repair is not allowed.
-pub(super) fn repair(
+pub(crate) fn repair(
     context: &Context,
     release: &Release,
     state: &ClusterState,

@@ -9,8 +9,8 @@ use crate::cli::{Delete, Migrate};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::execute::backup;
 use crate::execute::transfer::still_in_use;
+use crate::execute::{backup, export_first};
 use crate::plan::migrate::{self, MigrationInput, RetirementCheck};
 use crate::plan::release_change::{Operation, OptIns};
 use crate::plan::transfer::{TransferCheck, TransferStage};
@@ -106,7 +106,7 @@ fn side_by_side(
         rows,
         queues,
         missing: &missing,
-        backup: backup::file(&context.state_folder()?, old.release.name(), context.now()),
+        backup: backup::file(context, &old.release.target)?,
         timeout: context.timeout_or(new.release.profile.timeouts.boot),
     })?;
     plan.warnings.extend(new.warnings.iter().cloned().chain(warning));
@@ -128,7 +128,7 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
         let hint = format!("mqctl migrate {name} --to-chart builtin   # migrate it first");
         return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
-    let plan = match state.migration() {
+    let mut plan = match state.migration() {
         Some(mark) if !is_half_stopped(profile, &state) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
             require_independent(context, release, &new)?;
@@ -148,6 +148,9 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
         }
         _ => migrate::retire(deletion, profile, None),
     };
+    if state.ready().next().is_some() {
+        export_first::if_possible(context, &mut plan, &Vec::from_iter(state.ready()))?;
+    }
     context.run_plan(&plan, &mut SecretStore::default())
 }
 

@@ -1,5 +1,6 @@
 //! `mqctl status NAME`: one page from `helm list`, one `kubectl get` and one question to each broker, all in parallel
 
+mod last_backup;
 pub(crate) mod page;
 
 use anyhow::{Result, bail};
@@ -24,6 +25,7 @@ use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::verdict::FailedRead;
 use crate::tools::{helm, kubectl, rabbitmq};
+use last_backup::LastBackup;
 use page::Page;
 
 pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
@@ -112,7 +114,8 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     let answered =
         names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
     let drift = DriftInput { release, state: &state, answers: answered.collect(), definitions }.differences();
-    Ok(Page { release, state, records: unusable_records, answers, secrets, drift, scaled_to_zero, failed })
+    let last_backup = LastBackup::of(context, target);
+    Ok(Page { release, state, records: unusable_records, answers, secrets, drift, scaled_to_zero, failed, last_backup })
 }
 
 /// Returns who scaled the release to zero. A recovery does that too, but it has its own line on the page.

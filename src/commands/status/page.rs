@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::last_backup::LastBackup;
 use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
@@ -54,6 +55,7 @@ pub(crate) struct Page<'a> {
     pub(crate) scaled_to_zero: Option<ScaledToZero>,
     /// Reads without a usable answer.
     pub(crate) failed: Vec<FailedRead>,
+    pub(crate) last_backup: LastBackup,
 }
 
 impl Page<'_> {
@@ -208,8 +210,11 @@ impl Page<'_> {
         Some(format!("by {lease}{dead}"))
     }
 
-    /// Describes an interrupted recovery, whose changes are still in place.
+    /// Describes an interrupted recovery or rebuild, whose changes are still in place.
     fn recovery(&self) -> Option<String> {
+        if self.state.rebuild().is_some() {
+            return Some(format!("a rebuild was interrupted: mqctl rebuild {}", self.release.profile.name));
+        }
         Some(format!("{} was interrupted: mqctl recover {}", self.state.recovery()?, self.release.profile.name))
     }
 
@@ -255,6 +260,7 @@ impl Page<'_> {
             ("queues", or_dash(queues)),
             ("messages", or_dash(self.messages())),
             ("credentials", self.credentials()),
+            ("last backup", self.last_backup.to_text(name)),
         ];
         if let Some(scaled) = &self.scaled_to_zero {
             facts.extend([("brokers", scaled.to_string()), ("start them", format!("mqctl start {name}"))]);
@@ -326,6 +332,7 @@ impl Page<'_> {
             "exposed": self.external().map(|service| self.exposed_json(service)),
             "lockedBy": lease.map(|l| json!({"holder": l.holder, "since": l.acquired, "dead": l.is_expired})),
             "recovery": self.state.recovery(),
+            "rebuildInterrupted": self.state.rebuild().is_some(), "lastBackup": self.last_backup.to_json(),
             "outdatedRecord": self.outdated(),
             "drift": drift::to_json(&self.drift),
             "queues": self.running().filter_map(|a| a.queues).max(),

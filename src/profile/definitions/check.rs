@@ -31,10 +31,15 @@ impl DefinitionsFile {
     /// The file cannot be read, is not a JSON object with definitions, or conflicts with `users`. Exit code 65.
     pub(crate) fn examine(self, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
         let text = self.text()?;
-        let map = self.parsed(&text)?;
+        self.examine_text(&text, profile)
+    }
+
+    /// Examines the text that the file will contain, like `examine`.
+    pub(crate) fn examine_text(self, text: &str, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
+        let map = self.parsed(text)?;
         // Any other file may be a backup, which contains all users.
         if profile.definitions.as_ref() == Some(&self.file) {
-            self.require_other_users(profile, &map, &text)?;
+            self.require_other_users(profile, &map, text)?;
         }
         let (mut faults, mut plugins) = (find_malformed_entries(&map), None);
         if faults.is_empty() {
@@ -42,7 +47,7 @@ impl DefinitionsFile {
         }
         let (errors, warnings): (Vec<Fault>, Vec<Fault>) = faults.into_iter().partition(|fault| fault.is_error);
         let locate =
-            |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(&text)).collect());
+            |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(text)).collect());
         let (mistakes, warnings) = (locate(errors), locate(warnings));
         Ok(CheckedDefinitions { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
     }

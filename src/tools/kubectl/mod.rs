@@ -23,6 +23,7 @@ pub mod lease;
 pub mod lease_object;
 pub mod objects;
 pub mod permissions;
+pub mod rebuild_note;
 pub mod recovery;
 pub mod restart;
 pub mod stop_note;

@@ -58,6 +58,7 @@ fn purge_deletes_volumes_and_secret() {
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     purged. Profile and secrets file are kept: mqctl install prodmq creates an empty cluster with the same credentials.
     test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+       0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s shutdown announced
        0.0s prodmq-2 stopped
        0.0s prodmq-1 stopped
@@ -77,13 +78,14 @@ fn dry_run_lists_what_a_purge_deletes() {
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     delete release, volumes, Secret
 
-      1  changes   announce the shutdown            so that no broker waits for a quorum
-      2  changes   stop prodmq-2
-      3  changes   stop prodmq-1
-      4  changes   stop prodmq-0                    last, so that it has the newest metadata
-      5  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
-      6  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
-      7  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
+      1  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  changes   announce the shutdown            so that no broker waits for a quorum
+      3  changes   stop prodmq-2
+      4  changes   stop prodmq-1
+      5  changes   stop prodmq-0                    last, so that it has the newest metadata
+      6  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
+      7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
+      8  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
     ");
 }
 

@@ -1,6 +1,7 @@
 //! `mqctl stop`, `start`, `restart`, `scale` and `delete`.
 
 mod delete;
+mod rebuild;
 pub mod restart;
 pub mod scale;
 mod stop_start;

@@ -264,11 +264,11 @@ fn recommends_nothing_without_evidence() {
 
 /// The brokers know members beyond the replicas of the profile, and one of those may be the newest.
 #[test]
-fn suggests_a_purge_only_if_all_volumes_are_empty() {
+fn suggests_a_rebuild_only_if_all_volumes_are_empty() {
     let suggested = |nodes| last_resort("prodmq", &weighed(nodes));
     let mut lost = nodes("4.0-kill9-all");
     blank(&mut lost, &[0, 1, 2]);
-    assert!(suggested(lost).unwrap().contains("--purge"));
+    assert!(suggested(lost).unwrap().contains("mqctl rebuild prodmq"));
     for count in [1, 2] {
         let known = nodes("4.0-kill9-all").into_iter().take(count).collect();
         assert_eq!(suggested(known), None, "{count} of 3 members");

@@ -1,0 +1,214 @@
+//! `mqctl rebuild`, and the export before other commands destroy data.
+
+use std::fs;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+const REBUILD: [&str; 4] = ["rebuild", "prodmq", "--confirm", "prodmq"];
+const PLAN: [&str; 3] = ["rebuild", "prodmq", "--dry-run"];
+const PURGE: [&str; 5] = ["delete", "prodmq", "--purge", "--confirm", "prodmq"];
+const BACKUPS: &str = "home/.local/state/mqctl/prodmq";
+
+fn with_queue(name: &str) -> Value {
+    json!({"vhosts": [{"name": "/"}], "queues": [{"vhost": "/", "name": name, "durable": true}]})
+}
+
+/// Returns a running release. Only its volumes have uids, those of the next installation do not.
+fn running() -> World {
+    let world = World::installed();
+    for pod in objects::PODS {
+        let mut claim = objects::claim(&format!("data-{pod}"));
+        claim["metadata"]["uid"] = format!("old-{pod}").into();
+        world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+    }
+    let queue = |name: &str, kind: &str, ready: Option<u64>| json!({"vhost": "Lw==", "name": STANDARD.encode(name), "type": kind, "ready": ready, "unacked": ready.map(|n| n / 100)});
+    let queues = [
+        queue("bills", "classic", Some(4)),
+        queue("idle", "classic", Some(0)),
+        queue("orders", "quorum", Some(1200)),
+        queue("stuck", "quorum", None),
+        queue("events", "stream", Some(0)),
+    ];
+    world.write("cluster/census.prodmq", &format!("{}\n", json!({"queues": queues, "passing": 3})));
+    world.object("definitions.json", &with_queue("orders"));
+    world
+}
+
+fn down() -> World {
+    let world = running();
+    for pod in objects::PODS {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::unscheduled()));
+    }
+    world
+}
+
+fn save_backup(world: &World, name: &str, queue: &str) {
+    fs::create_dir_all(world.path(BACKUPS)).unwrap();
+    world.write(&format!("{BACKUPS}/{name}.json"), &with_queue(queue).to_string());
+}
+
+/// Returns the name of the queue that the run has imported.
+fn imported_queue(run: &Transcript) -> Option<String> {
+    let call = run.calls.iter().find(|call| call.stdin.contains("import_raw"))?;
+    let sent: Value = serde_json::from_slice(&STANDARD.decode(call.stdin.split('"').nth(1)?).ok()?).ok()?;
+    Some(sent["queues"][0]["name"].as_str()?.to_owned())
+}
+
+fn deletes_volumes(run: &Transcript) -> bool {
+    run.changes().iter().any(|call| call.args.iter().any(|arg| arg.starts_with("persistentvolumeclaim/")))
+}
+
+#[test]
+fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
+    let world = running();
+    assert_snapshot!(world.run(&PLAN).assert_exit(0).stdout, @"
+    test / rabbitmq / prodmq     rebuild: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+
+      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  changes   note the rebuild      so that the same command can finish it
+      3  DESTROYS  delete the brokers    all at once; disconnects all clients
+      4  changes   helm uninstall        keeps the Erlang cookie and the password
+      5  DESTROYS  3 volumes (24Gi)      with all messages, queues, users and definitions
+      6  changes   reset mqctl's notes   on the version and the recovery of the old volumes
+      7  changes   helm install          1 StatefulSet, 2 Services, 4 other objects
+      8  waits     3 brokers booted      up to 10m
+      9  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+     10  changes   import the backup     1 virtual host, 1 queue
+     11  reads     compare               the brokers with the backup; each queue must have a leader
+     12  changes   finish the rebuild
+
+    1219 messages will be lost, and an unknown number in 2 queues
+          1212  / orders
+             4  / bills
+       unknown  / events (a stream)
+       unknown  / stuck (the queue did not answer)
+             3  in temporary queues
+    ");
+    let refused = world.run(&["rebuild", "prodmq", "--yes"]).assert_exit(64);
+    refused.assert_unchanged();
+    assert!(refused.stderr.contains("1212  / orders"), "{refused}");
+    let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
+    assert_eq!(plan["lostMessages"]["queues"][0], json!({"queue": "/ orders", "messages": 1212, "stream": false}));
+}
+
+#[test]
+fn rebuild_keeps_the_credentials_and_the_default_queue_type() {
+    let world = running();
+    let run = world.run(&REBUILD).assert_exit(0);
+    assert_eq!(imported_queue(&run).as_deref(), Some("orders"));
+    assert!(deletes_volumes(&run) && !run.wrote.iter().any(|file| file.contains("secrets")), "{run}");
+    assert!(run.calls.iter().any(|call| call.stdin.contains(r#""initialQueueType":"classic""#)), "{run}");
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["credentialsAgree"], true);
+}
+
+#[test]
+fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
+    for (call, has_old_volumes) in [
+        ("*annotate secret*mqctl/rebuild=*", true),
+        ("*--cascade=orphan*", true),
+        ("*delete*pod/prodmq-0*", true),
+        ("helm uninstall*", true),
+        ("*delete*persistentvolumeclaim/*", false),
+        ("*booted-tag-*", false),
+        ("helm upgrade*", false),
+        ("*booted-tag=*", false),
+        ("*import_raw*", false),
+    ] {
+        let world = running();
+        world.run_killed("kill/after", call, &REBUILD);
+        let backups = world.files_below(BACKUPS);
+        let run = world.run(&REBUILD).assert_exit(0);
+        assert_eq!(imported_queue(&run).as_deref(), Some("orders"), "{call}");
+        assert_eq!(deletes_volumes(&run), has_old_volumes, "{call}: {run}");
+        assert!(has_old_volumes || world.files_below(BACKUPS) == backups, "{call}: {run}");
+        assert!(has_old_volumes || !run.stderr.contains("definitions saved"), "{call}: {run}");
+        world.run(&["plan", "prodmq"]).assert_exit(0);
+    }
+    let world = running();
+    world.run_killed("kill/after", "*mqctl/rebuild=finished*", &REBUILD);
+    let run = world.run(&REBUILD).assert_exit(0);
+    assert!(run.plan_changes().is_empty() && run.stdout.contains("rebuild is complete"), "{run}");
+    assert!(world.run(&PLAN).stdout.contains("DESTROYS"), "a later rebuild is a new one");
+}
+
+#[test]
+fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
+    let world = running();
+    world.run_killed("kill/after", "helm upgrade*", &REBUILD);
+    assert!(world.run(&["status", "prodmq"]).stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
+
+    fs::rename(world.path(BACKUPS), world.path("work/prodmq")).unwrap();
+    let lost = world.run(&REBUILD).assert_exit(78);
+    lost.assert_unchanged();
+    assert!(lost.stderr.contains("the backup of the interrupted rebuild was not found"), "{lost}");
+    world.run(&[&PLAN[..], &["--backup-dir", "."]].concat()).assert_exit(0);
+
+    assert_eq!(world.run(&["rebuild", "prodmq", "--abandon", "--yes"]).assert_exit(0).changing_verbs(), ["annotate"]);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+}
+
+#[test]
+fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
+    let world = down();
+    save_backup(&world, "staging_rabbitmq_2020-03-01T00-00-00Z", "of-another-context");
+    save_backup(&world, "test_other_2020-03-01T00-00-00Z", "of-another-namespace");
+    let refused = world.run(&REBUILD).assert_exit(78);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.output(), @"
+    $ mqctl rebuild prodmq --confirm prodmq   [exit 78]
+    error: no broker of `prodmq` exports its definitions, and `~/home/.local/state/mqctl/prodmq` contains no backup; nothing was changed
+    hint: mqctl rebuild prodmq --file PATH   # a backup in another place
+    hint: mqctl rebuild prodmq --no-import   # only what the profile declares
+    ");
+    assert_eq!(imported_queue(&down().run(&[&REBUILD[..], &["--no-import"]].concat()).assert_exit(0)), None);
+
+    save_backup(&world, "test_rabbitmq_2020-02-01T00-00-00Z", "orders");
+    save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
+    let status = world.run(&["status", "prodmq", "-o", "json"]).json();
+    assert_eq!(status["lastBackup"]["savedAt"], "2020-02-01T00:00:00Z");
+    let run = world.run(&REBUILD).assert_exit(0);
+    assert_eq!(imported_queue(&run).as_deref(), Some("orders"));
+    assert!(run.stderr.contains("h ago, ") && run.stderr.contains("their number is unknown"), "{run}");
+}
+
+#[test]
+fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
+    let world = running();
+    world.object("definitions.json", &json!({"users": [{"name": "admin", "password": "admin", "tags": []}]}));
+    let run = world.run(&REBUILD).assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("everyone can log in as user `admin`"), "{run}");
+
+    save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
+    world.truncate_output("*export_definitions*");
+    world.run(&REBUILD).assert_exit(69).assert_unchanged();
+    world.run(&PURGE).assert_exit(69).assert_unchanged();
+}
+
+#[test]
+fn rebuild_does_not_export_an_empty_broker_beside_the_cluster() {
+    let world = running();
+    world.respond_once("*exec prodmq-0*export_definitions*", r#"{"vhosts": [{"name": "/"}]}"#);
+    let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
+    assert!(plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec prodmq-1"), "{plan:#}");
+}
+
+#[test]
+fn purge_exports_the_definitions_first_or_names_the_last_backup() {
+    let run = running().run_with(("MQCTL_BACKUP_DIR", "saved"), &PURGE).assert_exit(0);
+    let is_backup = |file: &String| file.starts_with("work/saved/prodmq/test_rabbitmq_") && file.ends_with("(600)");
+    assert!(run.wrote.iter().any(is_backup), "{run}");
+
+    let world = down();
+    save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "orders");
+    let run = world.run(&PURGE).assert_exit(0);
+    assert!(run.stderr.contains("no broker can export the definitions first; the last backup was saved "), "{run}");
+}
