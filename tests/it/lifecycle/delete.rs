@@ -67,7 +67,8 @@ fn purge_deletes_volumes_and_secret() {
        0.0s 3 volumes (24Gi) deleted
        0.0s Secret prodmq-mqctl-credentials deleted
     ");
-    assert!(world.path(SECRETS_FILE).is_file() && run.wrote.is_empty(), "{run}");
+    let is_backup = |file: &String| file.contains("/state/mqctl/prodmq/");
+    assert!(world.path(SECRETS_FILE).is_file() && run.wrote.iter().all(is_backup), "{run}");
 }
 
 #[test]

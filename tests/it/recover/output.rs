@@ -30,9 +30,9 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
     error: no recovery strategy is possible: no volume contains data: there is nothing to recover; nothing was changed
     hint: mqctl recover prodmq --evidence-only   # show the evidence
-    hint: mqctl delete prodmq --purge && mqctl install prodmq   # the last resort: loses all messages, and all queues and users except those in the profile's `definitions:`
+    hint: mqctl rebuild prodmq   # the last resort: loses all messages; imports the last backup
     error: force-boot is refused: no volume contains data: there is nothing to recover; nothing was changed
-    hint: mqctl delete prodmq --purge && mqctl install prodmq   # the last resort: loses all messages, and all queues and users except those in the profile's `definitions:`
+    hint: mqctl rebuild prodmq   # the last resort: loses all messages; imports the last backup
     ");
 }
 
