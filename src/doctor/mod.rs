@@ -4,6 +4,7 @@
 pub(crate) mod collect;
 mod failure;
 pub mod finding;
+pub(crate) mod known_failures;
 mod long_log;
 pub(crate) mod outage;
 pub mod page;

@@ -253,7 +253,7 @@ fn read_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<Vec<(String, Strin
         if let PodState::Booting(phase) = &mut pod.state {
             *phase = rabbitmq::phase(&log, &pod.name);
         }
-        logs.push((pod.name.clone(), log));
+        logs.push((pod.name.clone(), run.secrets.redact(&rabbitmq::character_codes::as_text(&log))));
     }
     Ok(logs)
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cli::Level;
-use crate::tools::rabbitmq::{self, BootPhase};
+use crate::tools::rabbitmq::{self, BootPhase, character_codes};
 use crate::tools::secret::SecretStore;
 
 /// One line of a container's log: the kubelet's time in RFC 3339, which sorts as text, and the broker's text.
@@ -106,11 +106,37 @@ pub struct PodLog {
     phase: Option<BootPhase>,
     /// The severity of the last line that has one. In a message of several lines, only the first line has it.
     severity: Severity,
+    /// A line that ends within a list of character codes. It is shown when the list is complete.
+    unfinished: Option<Line>,
 }
 
+/// The length in bytes from which an unfinished list is shown as it is.
+const LONGEST_LIST: usize = 1 << 16;
+
 impl PodLog {
-    /// Returns the output for one line of the log: nothing, the line, or a mark and the line.
+    /// Returns the output for one line of the log. The lines of a list of character codes become one line.
     pub fn next(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
+        let (mut output, mut line) = (Vec::new(), line.clone());
+        match (self.unfinished.take(), character_codes::continuation(&line.text)) {
+            (Some(start), Some(rest)) => line = Line { text: start.text + rest, ..start },
+            (Some(start), None) => output = self.show(pod, &start, filter),
+            (None, _) => {}
+        }
+        if character_codes::is_unfinished(&line.text) && line.text.len() < LONGEST_LIST {
+            self.unfinished = Some(line);
+        } else {
+            output.extend(self.show(pod, &line, filter));
+        }
+        output
+    }
+
+    /// Returns the output that is left at the end of the log.
+    pub fn finish(&mut self, pod: &str, filter: &LogFilter) -> Vec<String> {
+        self.unfinished.take().map_or_else(Vec::new, |line| self.show(pod, &line, filter))
+    }
+
+    /// Returns nothing, the line, or a mark and the line.
+    fn show(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
         self.severity = severity_of(&line.text).unwrap_or(self.severity);
         if let Some(level) = filter.level {
             return if self.severity >= level { vec![filter.line(pod, line, self.severity)] } else { Vec::new() };
@@ -130,7 +156,8 @@ impl LogFilter {
     }
 
     fn line(&self, pod: &str, line: &Line, severity: Severity) -> String {
-        let text = self.secrets.iter().fold(line.text.clone(), |text, secrets| secrets.redact(&text));
+        let text = character_codes::as_text(&line.text).into_owned();
+        let text = self.secrets.iter().fold(text, |text, secrets| secrets.redact(&text));
         self.object(json!({"kind": "LogLine", "pod": pod, "time": line.time, "level": severity.word(), "line": text}))
             .unwrap_or_else(|| format!("{pod} | {text}"))
     }

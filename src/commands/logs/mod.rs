@@ -72,11 +72,15 @@ fn explained(context: &Context, release: &Release, error: anyhow::Error) -> anyh
 /// Prints the lines. If the reader closes the pipe (`| head`), the command ends without an error.
 fn show(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> {
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
-    reader.each(follow, |pod, line| {
+    let result = reader.each(follow, |pod, line| {
         let lines = logs.entry(pod.to_owned()).or_default().next(pod, line, filter);
         let is_printed = lines.iter().all(|line| output::print_verbatim(line));
         if is_printed { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })
+    });
+    for line in logs.iter_mut().flat_map(|(pod, log)| log.finish(pod, filter)) {
+        output::print_verbatim(&line);
+    }
+    result
 }
 
 /// Returns the pods that `--pod` selects, or all pods without that flag.

@@ -9,13 +9,13 @@ use regex_lite::{Captures, Regex};
 use crate::tools::pattern::pattern;
 
 /// Matches a list or a binary of numbers. It may continue on the next line of the log, after the pod's name and the
-/// timestamp. A list may end with a word: `[…,32|directory]`.
+/// timestamp. A list may end with a word: `[…,32|directory]`. A shortened list ends with dots.
 static LIST: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?x)
         \[ (?<numbers> [0-9]{1,7}
             (?: ,\s*? (?: \n\[pod/[^\]]+\]\x20 (?: [0-9]{4}-[0-9-]+\x20[0-9:.+]+\x20\[[a-z]+\]\x20<[0-9.]+> )? )? [\x20\t]* [0-9]{1,7} ){5,}
-        ) (?: \| (?<end>\w+) )? \]
+        ) (?: \| (?<end>\w+) | [,|]\s* (?<cut> \.\.\. | … ) )? \]
         | << (?<bytes> [0-9]{1,3}
             (?: ,\s*? (?: \n\[pod/[^\]]+\]\x20 (?: [0-9]{4}-[0-9-]+\x20[0-9:.+]+\x20\[[a-z]+\]\x20<[0-9.]+> )? )? [\x20\t]* [0-9]{1,3} )*
         ) >>",
@@ -24,14 +24,59 @@ static LIST: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Returns the log with readable texts. The caller must mask it afterwards, because a text may contain a secret.
 pub(crate) fn as_text(log: &str) -> Cow<'_, str> {
+    if !has_numbers(log) {
+        return Cow::Borrowed(log);
+    }
     LIST.replace_all(log, |list: &Captures<'_>| {
-        let end = list.name("end").map_or("", |end| end.as_str());
+        let end = list.name("end").or_else(|| list.name("cut")).map_or("", |end| end.as_str());
         let text = match list.name("bytes") {
             Some(bytes) => utf8(bytes.as_str()).map(|text| format!("<<{text:?}>>")),
             None => text(&list["numbers"]).map(|text| format!("{:?}", text + end)),
         };
         text.unwrap_or_else(|| list[0].to_owned())
     })
+}
+
+/// Returns whether a list or a binary begins with a digit. This is much faster than a search with `LIST`.
+fn has_numbers(log: &str) -> bool {
+    let is_number = |at: usize| log.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
+    ["[", "<<"].iter().any(|open| log.match_indices(open).any(|(at, _)| is_number(at + open.len())))
+}
+
+/// Returns whether the line ends within a list of numbers, which continues on the next line.
+pub(crate) fn is_unfinished(line: &str) -> bool {
+    let line = line.trim_end();
+    let before = line.trim_end_matches(|c: char| c.is_ascii_digit() || c == ',');
+    line.ends_with(',') && line.len() > before.len() + 1 && (before.ends_with('[') || before.ends_with("<<"))
+}
+
+/// Returns the rest of an unfinished list. The line may begin with the pod, the time, the level and the Erlang process.
+pub(crate) fn continuation(line: &str) -> Option<&str> {
+    let text = line.split_once(".0> ").map_or(line, |(_, text)| text).trim_start();
+    let after_number = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    (after_number.len() < text.len() && after_number.starts_with([',', ']', '|', '>'])).then_some(text)
+}
+
+/// Returns the lines of a log that contain character codes, as text.
+pub(crate) fn decoded_lines(log: &str) -> impl Iterator<Item = String> {
+    let mut lines = log.lines().peekable();
+    let joined = std::iter::from_fn(move || {
+        let mut line = lines.next()?.to_owned();
+        while let Some(rest) = lines.peek().and_then(|next| continuation(next)).filter(|_| is_unfinished(&line)) {
+            line.push_str(rest);
+            lines.next();
+        }
+        Some(line)
+    });
+    joined.filter_map(|line| Some(as_text(&line)).filter(|text| *text != line).map(|text| text.trim().to_owned()))
+}
+
+/// Returns the text for an input that consists only of character codes, however short and whatever it says.
+pub(crate) fn decode(input: &str) -> Option<String> {
+    let list = input.trim_matches(|c: char| c.is_whitespace() || "[]<>,|.…".contains(c));
+    let numbers = list.split([',', ' ', '\n']).filter(|number| !number.is_empty());
+    let text: String = numbers.map(|number| char::from_u32(number.parse().ok()?)).collect::<Option<_>>()?;
+    (list.contains(',') && text.chars().all(|c| !c.is_control() || c.is_whitespace())).then_some(text)
 }
 
 fn numbers(list: &str) -> impl Iterator<Item = Option<u32>> + '_ {

@@ -3,6 +3,7 @@
 mod completions;
 mod escape_sequences;
 mod explain;
+mod explain_pasted;
 pub mod help;
 pub mod prompts;
 mod screen;

@@ -223,3 +223,14 @@ fn ctrl_c_ends_all_processes() {
     assert!(!rest.contains("error"), "{rest}");
     all_gone(&world, 3);
 }
+
+#[test]
+fn shows_character_codes_as_text_without_secrets() {
+    let world = World::installed();
+    let password = PASSWORD.bytes().map(|code| code.to_string()).collect::<Vec<_>>().join(",");
+    let rest = format!("[error] <0.1.0>     111,116,32,{password}]}}");
+    says(&world, PODS[0], 1, 0, &["[error] <0.1.0> {error,[67,97,110,110,", &rest, "[error] <0.1.0> {sizes,[1,2,"]);
+    let run = world.run(&["logs", "prodmq", "--pod", "0"]).assert_exit(0);
+    assert!(run.stdout.contains("{error,\"Cannot ") && !run.stdout.contains(PASSWORD), "{run}");
+    assert!(run.stdout.lines().count() == 2 && run.stdout.ends_with("{sizes,[1,2,\n"), "{run}");
+}
