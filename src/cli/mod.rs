@@ -16,7 +16,9 @@ pub use chart::{ChartArgs, ChartCommand, Export};
 pub use check::CheckArgs;
 pub use completions::Completions;
 pub use connect::Connect;
-pub use definitions::{DefinitionsArgs, DefinitionsCommand, ExportDefinitions, ImportDefinitions};
+pub use definitions::{
+    DefinitionsArgs, DefinitionsCommand, DiffDefinitions, ExportDefinitions, ImportDefinitions, SyncDefinitions,
+};
 pub use doctor::{Doctor, FailOn};
 pub use explain::Explain;
 pub use expose::Expose;
@@ -302,6 +304,9 @@ pub struct PlanArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
+    /// Also show the definitions that `mqctl upgrade --prune` would delete
+    #[arg(long)]
+    pub prune: bool,
     /// Exit with 2 if the plan contains changes
     #[arg(long)]
     pub detailed_exitcode: bool,

@@ -54,4 +54,9 @@ pub struct Upgrade {
     /// --yes.
     #[arg(long)]
     pub repair_record: bool,
+    /// Delete definitions that the profile's `definitions` file lacks
+    ///
+    /// See `mqctl definitions sync --help` for what is never deleted.
+    #[arg(long)]
+    pub prune: bool,
 }

@@ -77,6 +77,8 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Definitions(args) => match &args.command {
             DefinitionsCommand::Export(export) => definitions::export(export, context),
             DefinitionsCommand::Import(import) => definitions::import(import, context),
+            DefinitionsCommand::Diff(diff) => definitions::diff::run(diff, context),
+            DefinitionsCommand::Sync(sync) => definitions::sync(sync, context),
         },
         Command::Profile(args) => match &args.command {
             ProfileCommand::Check(check) => profile::check::run(check, context),

@@ -9,12 +9,14 @@ use crate::plan::release_change::OptIns;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
-    let plan = super::install::prepare(args.name.as_deref(), None, OptIns::default(), context)?.plan;
+    let opt_ins = OptIns { prune: args.prune, ..OptIns::default() };
+    let plan = super::install::prepare(args.name.as_deref(), None, opt_ins, context)?.plan;
     output::print_result(&if context.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
     if !plan.steps.is_empty() && !context.json() {
         let file = context.globals.profile.as_ref().map(|path| path.to_string_lossy());
         let mut words = vec!["mqctl", plan.verb];
         words.extend(args.name.as_deref());
+        words.extend((args.prune && plan.verb == "upgrade").then_some("--prune"));
         if let Some(file) = file.as_deref() {
             words.extend(["--profile", file]);
         }

@@ -25,6 +25,7 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
         adopt: context.allows(args.adopt_objects),
         feature_flags: context.allows(args.enable_feature_flags),
         scale: false,
+        prune: args.prune,
         via: &args.via,
     };
     install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), opt_ins, context))

@@ -63,7 +63,7 @@ impl ExitCode {
         match self {
             Self::Success => "done or healthy",
             Self::Failed => "failed",
-            Self::ChangesFound => "difference or warning, only with `--detailed-exitcode`",
+            Self::ChangesFound => "difference or warning, with `--detailed-exitcode` or from `diff`",
             Self::PartialFailure => "partly done",
             Self::ErrorsFound => "unhealthy, as `doctor` found",
             Self::Usage => "usage error or missing confirmation",

@@ -4,12 +4,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
-use serde_json::{Map, Value};
 
 use super::backup_folder::BackupFolder;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::profile::definitions::Document;
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -24,13 +24,15 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 ///
 /// # Errors
 /// The broker does not answer, or its answer is incomplete.
-pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Map<String, Value>> {
-    let reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
+pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Document> {
+    let mut reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     if !reply.success() {
-        return Err(kubectl::from_output("rabbitmqctl export_definitions", &reply).into());
+        return Err(rabbitmq::definitions::call_failure("rabbitmqctl export_definitions", &reply).into());
     }
-    serde_json::from_str(rabbitmq::definitions_json(&reply.stdout))
+    let warnings = reply.stdout.len() - rabbitmq::definitions_json(&reply.stdout).len();
+    reply.stdout.drain(..warnings);
+    Document::parse(reply.stdout)
         .map_err(|_| Failure::new(ExitCode::Unreachable, format!("`{pod}` did not return its definitions")).into())
 }
 

@@ -37,8 +37,8 @@ impl Exporter {
     }
 
     fn count(&self) -> Option<usize> {
-        let map = content::parse(self.json()).ok().filter(|_| self.reply.success())?;
-        Some(KINDS.iter().filter_map(|kind| map.get(kind.key)?.as_array()).map(Vec::len).sum())
+        let document = content::parse(self.json().to_owned().into()).ok().filter(|_| self.reply.success())?;
+        Some(KINDS.iter().map(|kind| document.count(kind.key)).sum())
     }
 }
 

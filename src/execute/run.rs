@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 
 use super::{
-    backup, certificate, create_secret, external_address, health, queue_check, queue_repair, read_back, read_volumes,
+    backup, certificate, create_secret, definitions, external_address, health, queue_check, queue_repair, read_volumes,
     transfer, wait,
 };
 use crate::chart;
@@ -112,8 +112,10 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::CountMessages(pod) => queue_check::count(run, pod)?,
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
         Action::WaitForMajorities(pod) => queue_check::wait_for_majorities(run, pod)?,
-        Action::VerifyDefinitions { definitions, pod } => read_back::read_back(run, definitions, pod)?,
-        Action::CompareDefinitions { definitions, pod } => read_back::compare(run, definitions, pod)?,
+        Action::ImportDefinitions { call, definitions, pod } => definitions::import(run, call, definitions, pod)?,
+        Action::VerifyDefinitions { definitions, pod } => definitions::verify(run, definitions, pod)?,
+        Action::CompareDefinitions { definitions, pod } => definitions::compare(run, definitions, pod)?,
+        Action::VerifyDeleted { entries, pod } => definitions::verify_deleted(run, entries, pod)?,
         Action::CheckTransfer(check) => transfer::check(run, check)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
         Action::CreateAuthority(authority) => certificate::create_authority(run, authority)?,

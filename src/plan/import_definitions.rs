@@ -8,13 +8,19 @@ use crate::cluster::{ClusterState, StatefulSet};
 use crate::error::Failure;
 use crate::plan::release_change::ReleaseChange;
 use crate::profile::Release;
-use crate::profile::definitions::{CheckedDefinitions, DefinitionsDiff, Import};
+use crate::profile::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
+use crate::tools::rabbitmq;
 use crate::tools::target::Target;
 use crate::tools::units::named;
-use crate::tools::{kubectl, rabbitmq};
 
-/// The time limit for an import, in seconds. Importing ten thousand quorum queues takes 261.
-pub(super) const IMPORT_LIMIT: u32 = 600;
+/// The end of the description of an import into running brokers.
+pub(super) const DELETES_NOTHING: &str = "; nothing is deleted";
+
+/// Returns the action that imports the definitions through this pod.
+pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Action {
+    let call = rabbitmq::import(target, pod, definitions.clone());
+    Action::ImportDefinitions { call, definitions: definitions.clone(), pod: pod.to_owned() }
+}
 
 impl Import {
     /// Returns the step that imports the definitions. It runs when all brokers are ready, so that quorum queues get a
@@ -31,11 +37,10 @@ impl Import {
 
     pub(super) fn unverified_step(&self, target: &Target, pod: &str) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
-        let when = if self.diff.is_some() { "nothing is deleted" } else { "after the first boot" };
-        let import = rabbitmq::import(self.definitions.clone());
-        Step::changes("import definitions", format!("{file}: {}; {when}", self.summary))
+        let when = if self.diff.is_some() { DELETES_NOTHING } else { "; after the first boot" };
+        Step::changes("import definitions", format!("{file}: {}{when}", self.summary))
             .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
-            .run(kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, target, pod, import))
+            .action(action(target, pod, &self.definitions))
     }
 }
 
@@ -61,12 +66,12 @@ pub(crate) fn restore(
     let file = definitions.file.display().to_string();
     let mut warnings = checked.warnings();
     warnings.extend(checked.content.left_out.lines());
-    let comparison = if diff.conflicts.is_empty() {
-        format!("{} has the definitions of {file}: {}", release.target.release, checked.summary())
-    } else {
-        let conflicts = named(&diff.conflicts);
-        warnings.push(format!("RabbitMQ keeps the type and the arguments of the existing {conflicts}"));
-        format!("{} has the definitions of {file}, except for {conflicts}", release.target.release)
+    warnings.extend(diff.warnings());
+    let comparison = match diff.conflicts().as_slice() {
+        [] => format!("{} has the definitions of {file}: {}", release.target.release, checked.summary()),
+        conflicts => {
+            format!("{} has the definitions of {file}, except for {}", release.target.release, named(conflicts))
+        }
     };
     let mut steps = Vec::new();
     if let Some(import) = checked.import_only(diff)? {

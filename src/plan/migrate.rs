@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::import_definitions::IMPORT_LIMIT;
+use super::import_definitions;
 use super::init::{self, Files};
 use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use super::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
@@ -15,7 +15,7 @@ use crate::profile::helm::chart_change::LayoutComparison;
 use crate::tools::kubectl;
 use crate::tools::kubectl::annotations::Migration;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
-use crate::tools::rabbitmq::{self, shovels};
+use crate::tools::rabbitmq::shovels;
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration, named, show_clients, show_messages, show_queues};
 
@@ -225,13 +225,11 @@ fn import(input: &MigrationInput<'_>) -> Option<Step> {
         queue_types: input.queues.types,
     };
     let save = kubectl::export_definitions(&input.old.target, &input.old.pod);
-    let code = rabbitmq::import(definitions.clone());
-    let call = kubectl::eval_erlang_with_timeout(IMPORT_LIMIT, &input.new.target, &input.new.pod, code);
     let what = if missing.is_empty() { "users, queues, policies, bindings".to_owned() } else { named(missing) };
     let detail = format!("{what} of {}; saved in {}", input.old.name, input.backup.display());
     let step = Step::changes("import definitions", detail)
         .action(Action::RunAndSave { call: save, file: input.backup.clone() })
-        .run(call)
+        .action(import_definitions::action(&input.new.target, &input.new.pod, &definitions))
         .action(Action::VerifyDefinitions { definitions, pod: input.new.pod.clone() });
     Some(step.done("definitions imported and verified"))
 }

@@ -37,6 +37,7 @@ mod notes;
 mod object_changes;
 pub(crate) mod pending_release;
 pub(crate) mod preconditions;
+pub(crate) mod prune_definitions;
 pub mod rebuild;
 pub mod recover;
 pub(crate) mod recreate_statefulset;
@@ -124,6 +125,7 @@ impl Plan {
             Action::Run(call)
             | Action::RunIgnoringErrors(call)
             | Action::RepairQueues(call)
+            | Action::ImportDefinitions { call, .. }
             | Action::Wait(Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call)) => Some(call),
             _ => None,
         })

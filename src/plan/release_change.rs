@@ -172,6 +172,8 @@ pub struct OptIns<'a> {
     pub scale: bool,
     /// The release still exists, although the state lacks it: a rebuild deletes it before the installation.
     pub replaces_release: bool,
+    /// Delete the definitions that the file of the profile lacks.
+    pub prune: bool,
     /// The image tags of intermediate versions.
     pub via: &'a [String],
 }

@@ -9,6 +9,7 @@ use crate::plan::{ExpectedHealth, transfer};
 use crate::profile::definitions::DefinitionsFile;
 use crate::tools::kubectl::lease::create_with;
 use crate::tools::process::{CommandSpec, StdinPart};
+use crate::tools::rabbitmq::definitions::Identity;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
 
@@ -100,12 +101,23 @@ pub enum Action {
     WaitForQueueLeaders(String),
     /// Waits until all brokers run, and every queue has a majority without the broker in this pod.
     WaitForMajorities(String),
-    /// Checks that the definitions that the broker exports contain all of these.
+    /// Runs an import, and repeats it while the cluster is not ready for it.
+    ImportDefinitions {
+        call: CommandSpec,
+        definitions: DefinitionsFile,
+        pod: String,
+    },
+    /// Checks that the broker no longer exports these definitions.
+    VerifyDeleted {
+        entries: Vec<Identity>,
+        pod: String,
+    },
+    /// Checks that the definitions that the broker exports contain all of these. Imports missing ones again.
     VerifyDefinitions {
         definitions: DefinitionsFile,
         pod: String,
     },
-    /// Checks that another import of the file would add and change nothing.
+    /// Checks that another import of the file would add and change nothing. Imports remaining differences again.
     CompareDefinitions {
         definitions: DefinitionsFile,
         pod: String,
@@ -231,7 +243,8 @@ impl Step {
             Action::Run(call)
             | Action::RunIgnoringErrors(call)
             | Action::RepairQueues(call)
-            | Action::RunAndSave { call, .. } => Some(call.to_string()),
+            | Action::RunAndSave { call, .. }
+            | Action::ImportDefinitions { call, .. } => Some(call.to_string()),
             Action::CreateSecret { .. } => Some(create_with(target, None, None, &[]).to_string()),
             _ => None,
         };

@@ -60,9 +60,9 @@ pub(crate) fn read(path: &Path, kind: Kind) -> Result<Zeroizing<Vec<u8>>> {
 /// # Errors
 /// The errors of `read`, or the file is not UTF-8.
 pub(crate) fn read_text(path: &Path, kind: Kind) -> Result<Zeroizing<String>> {
-    let bytes = read(path, kind)?;
-    let text = std::str::from_utf8(&bytes).map_err(|_| Error::new(ErrorKind::InvalidData, "not UTF-8 text"))?;
-    Ok(Zeroizing::new(text.to_owned()))
+    let mut bytes = read(path, kind)?;
+    std::str::from_utf8(&bytes).map_err(|_| Error::new(ErrorKind::InvalidData, "not UTF-8 text"))?;
+    Ok(Zeroizing::new(String::from_utf8(std::mem::take(&mut *bytes)).unwrap_or_default()))
 }
 
 /// Adds the file name to an error.

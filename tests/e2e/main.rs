@@ -26,6 +26,7 @@ mod causes;
 mod chart_features;
 mod classic_queues;
 mod cluster;
+mod definitions;
 mod dialect_life;
 mod dialects;
 mod doctor;
@@ -109,6 +110,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(unready::tests());
     tests.extend(upgrade::tests());
     tests.extend(drift::tests());
+    tests.extend(definitions::tests());
     tests.extend(pipelines::tests());
     tests.extend(rotate::tests());
     tests.extend(users::tests());

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::Result;
 use serde_json::Value;
 
+use super::definitions::pending::PendingDefinitions;
 use super::open_users;
 use crate::chart::lookup::LookupPolicy;
 use crate::cli::Install;
@@ -25,15 +26,15 @@ use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
 use crate::plan::{Impact, Plan, certificate, lint, pending_release, preconditions, rebuild, upgrade_path};
-use crate::profile::definitions::{Definitions, DefinitionsFile, Import};
+use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
+use crate::tools::git;
 use crate::tools::helm::HelmRelease;
 use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::rabbitmq::tls_login::{self, TlsLogin};
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::tools::timestamp::Timestamp;
-use crate::tools::{git, kubectl, rabbitmq};
 use change_preview::ChangePreview;
 
 pub(crate) fn run(args: &Install, context: &Context) -> Result<ExitCode> {
@@ -153,8 +154,8 @@ pub(super) fn plan_change(
         opt_ins,
     };
     preconditions::check_local(&change)?;
-    let import = to_import(context, &change)?;
-    let change = ReleaseChange { import: import.as_ref(), ..change };
+    let pending = PendingDefinitions::fetch(context, &change)?;
+    let change = ReleaseChange { import: pending.import.as_ref(), ..change };
     let definitions = DefinitionsFile::readable(profile);
     let preview = ChangePreview::fetch(context, &change, verb.is_none(), definitions.as_ref());
     if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
@@ -174,6 +175,7 @@ pub(super) fn plan_change(
     let forecast = lint::beside(forecast, state, release);
     let drift = find_drift(&change, definitions);
     let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
+    pending.add_to(&mut plan);
     certificate::add_to(&mut plan, release, state, Timestamp(context.now().as_second()))?;
     add_tls_login(context, &mut plan, release, &found.secrets)?;
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
@@ -238,22 +240,4 @@ fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> V
     let ReleaseChange { release, state, .. } = *change;
     let answers = change.answers().filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?))).collect();
     DriftInput { release, state, answers, definitions }.differences()
-}
-
-/// Returns all definitions of the profile before the first boot, and afterwards only those that the brokers lack.
-fn to_import(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Import>> {
-    let ReleaseChange { release, state, .. } = *change;
-    let (profile, target) = (change.final_profile(), &release.target);
-    let Some(definitions) = DefinitionsFile::from_profile(profile) else { return Ok(None) };
-    if state.secret_annotations.booted.is_none() {
-        return Ok(Some(definitions.examine(profile)?.import()?));
-    }
-    let examined = definitions.examine(profile)?;
-    let Some(pod) = state.ready().next() else { return Ok(None) };
-    let reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
-    context.stop_if_interrupted()?;
-    match serde_json::from_str(rabbitmq::definitions_json(&reply.stdout)) {
-        Ok(exported) if reply.success() => Ok(examined.import_changes(&exported)?),
-        _ => Ok(None),
-    }
 }

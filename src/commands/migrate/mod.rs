@@ -89,8 +89,8 @@ fn side_by_side(
     let mut missing = Vec::new();
     if is_installed {
         let mut desired = old.fetch_definitions(context, &new.release.profile)?;
-        queues.types.apply(&mut desired.map);
-        missing = desired.missing(&Value::from(backup::fetch(context, &endpoint.target, &endpoint.pod)?));
+        desired.set_queue_types(queues.types);
+        missing = desired.missing(&backup::fetch(context, &endpoint.target, &endpoint.pod)?);
     }
     let mut plan = migrate::migrate(MigrationInput {
         mark: old.state.migration(),

@@ -59,7 +59,7 @@ pub(super) fn keep(context: &Context, old: &OldRelease<'_>, new: &Profile) -> Re
         return change(QueueTypes::AsExported);
     }
     if Series::parse(&old.inventory.version).is_some_and(|series| series < NO_MIRRORS) {
-        let policies = queue_types::mirroring_policies(&old.fetch_definitions(context, new)?.map);
+        let policies = queue_types::mirroring_policies(&old.fetch_definitions(context, new)?.document.to_map());
         if !policies.is_empty() {
             let text = format!("RabbitMQ 4 has no mirrored queues, but policies ask for them: {}", named(&policies));
             let hint = "add --queues quorum to turn them into quorum queues";
@@ -87,7 +87,7 @@ pub(super) fn convert(
             format!("--queues quorum needs RabbitMQ {CONVERTS} or newer in `{}`, not {}", new.name, new.image.tag);
         return refusal(text, &format!("choose a newer version: --image-tag {}", crate::profile::Image::TAG));
     }
-    let mut definitions = old.fetch_definitions(context, new)?.map;
+    let mut definitions = old.fetch_definitions(context, new)?.document.to_map();
     let converted = queue_types::convertible_queues(&definitions);
     let mut classic = Vec::new();
     for queue in existing.map_or(&[][..], |inventory| &inventory.queues) {

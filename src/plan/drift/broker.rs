@@ -129,7 +129,7 @@ fn application_users(input: &DriftInput<'_>, existing: &[BrokerUser]) -> Vec<Dif
 fn definitions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Vec<Difference> {
     let existing = running.iter().find_map(|(_, answer)| answer.defined.as_ref());
     let Some((content, existing)) = input.definitions.as_ref().zip(existing) else { return Vec::new() };
-    let [missing, other] = DefinitionsDiff::between(content, existing).summaries();
+    let [missing, other] = DefinitionsDiff::for_restore(content, &existing.into()).summaries();
     let missing = missing.map(|names| format!("the brokers lack {names} of `definitions`"));
     let other = other.map(|names| format!("the brokers have {names} with other values than `definitions`"));
     let to_difference = |message| {

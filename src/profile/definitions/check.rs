@@ -1,10 +1,10 @@
 //! Checks a definitions file and lists all faults with their positions.
 
-use serde_json::{Map, Value};
+use std::sync::Arc;
 
-use super::content::entries;
+use super::content::{invalid, parse, read_document};
 use super::faults::{self, Fault};
-use super::{Definitions, DefinitionsDiff, DefinitionsFile, Import, KINDS, LeftOut, position};
+use super::{Definitions, DefinitionsDiff, DefinitionsFile, Document, Import, KINDS, LeftOut, position};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{InvalidProfile, Profile};
@@ -30,36 +30,42 @@ impl DefinitionsFile {
     /// # Errors
     /// The file cannot be read, is not a JSON object with definitions, or conflicts with `users`. Exit code 65.
     pub(crate) fn examine(self, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
-        let text = self.text()?;
-        self.examine_text(&text, profile)
+        let document = read_document(&self.file)?;
+        self.examine_document(document, profile)
     }
 
     /// Examines the text that the file will contain, like `examine`.
     pub(crate) fn examine_text(self, text: &str, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
-        let map = self.parsed(text)?;
+        let document = parse(text.to_owned().into()).map_err(|why| invalid(&self.file, &why))?;
+        self.examine_document(document, profile)
+    }
+
+    fn examine_document(self, document: Document, profile: &Profile) -> Result<CheckedDefinitions, Failure> {
         // Any other file may be a backup, which contains all users.
         if profile.definitions.as_ref() == Some(&self.file) {
-            self.require_other_users(profile, &map, text)?;
+            self.require_other_users(profile, &document)?;
         }
-        let (mut faults, mut plugins) = (find_malformed_entries(&map), None);
+        let (mut faults, mut plugins) = (find_malformed_entries(&document), None);
         if faults.is_empty() {
-            (faults, plugins) = faults::find(&map, &self.excluded_user, profile);
+            (faults, plugins) = faults::find(&document, &self.excluded_user, profile);
         }
         let (errors, warnings): (Vec<Fault>, Vec<Fault>) = faults.into_iter().partition(|fault| fault.is_error);
-        let locate =
-            |faults: Vec<Fault>| yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(text)).collect());
+        let locate = |faults: Vec<Fault>| {
+            yaml::sorted(faults.into_iter().map(|fault| fault.into_diagnostic(document.text())).collect())
+        };
         let (mistakes, warnings) = (locate(errors), locate(warnings));
-        Ok(CheckedDefinitions { content: self.selected(map), definitions: self, mistakes, warnings, plugins })
+        Ok(CheckedDefinitions { content: self.selected(document), definitions: self, mistakes, warnings, plugins })
     }
 
     /// Refuses entries for the profile's `users`. Otherwise the file and the profile would overwrite each other.
-    fn require_other_users(&self, profile: &Profile, map: &Map<String, Value>, text: &str) -> Result<(), Failure> {
+    fn require_other_users(&self, profile: &Profile, document: &Document) -> Result<(), Failure> {
         let mut mistakes = Vec::new();
         for (kind, field) in [("users", "name"), ("permissions", "user")] {
-            for (n, entry) in entries(map, kind).iter().enumerate() {
+            for (n, entry) in document.entries(kind).enumerate() {
                 if let Some(user) = profile.users.iter().find(|user| entry[field] == user.name) {
                     let message = format!("`{}` is also in `users` of the profile: keep it in one place", user.name);
-                    mistakes.push(Fault::error(&format!("{kind}/{n}/{field}"), message).into_diagnostic(text));
+                    let fault = Fault::error(&format!("{kind}/{n}/{field}"), message);
+                    mistakes.push(fault.into_diagnostic(document.text()));
                 }
             }
         }
@@ -123,24 +129,17 @@ impl CheckedDefinitions {
         })
     }
 
-    /// Returns an import of the entries that a broker lacks or has with other values. `exported` is the broker's
-    /// export. Returns `None` if the broker has all entries.
+    /// Returns an import of the entries in `diff`, or `None` if the broker has all entries.
     ///
     /// # Errors
     /// There is something to import, but the file has mistakes. The error lists all of them.
-    pub(crate) fn import_changes(self, exported: &Value) -> Result<Option<Import>, Failure> {
-        let diff = DefinitionsDiff::between(&self.content, exported);
-        self.import_only(diff)
-    }
-
-    /// Returns an import of the entries in `diff`, like `import_changes`.
     pub(crate) fn import_only(mut self, diff: DefinitionsDiff) -> Result<Option<Import>, Failure> {
         if diff.is_empty() {
             return Ok(None);
         }
         let names = diff.names();
         self.content.keep(&names);
-        self.definitions.only = Some(names);
+        self.definitions.only = Some(Arc::new(names));
         let import = self.import()?;
         Ok(Some(Import { diff: Some(diff), left_out: LeftOut::default(), ..import }))
     }
@@ -159,15 +158,13 @@ impl Fault {
 
 /// Finds kinds of definitions that are not lists, and entries without a field that identifies them. For example, an
 /// export of one virtual host has no `vhost` fields.
-fn find_malformed_entries(map: &Map<String, Value>) -> Vec<Fault> {
+fn find_malformed_entries(document: &Document) -> Vec<Fault> {
     let mut found = Vec::new();
     for kind in &KINDS {
-        let Some(value) = map.get(kind.key) else { continue };
-        let Some(entries) = value.as_array() else {
+        if document.fields.contains_key(kind.key) {
             found.push(Fault::error(kind.key, "expected a list".to_owned()));
-            continue;
-        };
-        for (n, entry) in entries.iter().enumerate() {
+        }
+        for (n, entry) in document.entries(kind.key).enumerate() {
             if let Some(field) = kind.identity.iter().find(|field| !entry[**field].is_string()) {
                 let text = "expected text; export the whole broker, not one virtual host".to_owned();
                 found.push(Fault::error(&format!("{}/{n}/{field}", kind.key), text));

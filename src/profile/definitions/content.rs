@@ -2,22 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use semver::Version;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use zeroize::Zeroizing;
 
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
 use crate::profile::definitions::queue_types::QueueTypes;
-use crate::profile::definitions::{DefinitionsDiff, LeftOut, diff, left_out};
+use crate::profile::definitions::{DefinitionsDiff, Document, LeftOut, diff, left_out};
 use crate::terminal::output;
-use crate::tools::input_file;
 use crate::tools::process::{CommandOutput, StdinSource};
+use crate::tools::{input_file, rabbitmq};
 
 /// The definitions file that a profile names, and which of its entries mqctl imports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub struct DefinitionsFile {
     /// Whether durable auto-delete queues are imported. A migration moves their messages, so it needs these queues.
     pub with_auto_delete: bool,
     /// The names of the entries to import. `None` imports all entries.
-    pub only: Option<BTreeSet<String>>,
+    pub only: Option<Arc<BTreeSet<String>>>,
     pub queue_types: QueueTypes,
 }
 
@@ -85,8 +84,11 @@ pub(crate) const KINDS: [Kind; 10] = [
 
 /// The definitions to import, without the entries that mqctl leaves out.
 pub struct Definitions {
-    pub(crate) map: Map<String, Value>,
+    pub(crate) document: Document,
     pub(crate) left_out: LeftOut,
+    pub(super) left_out_names: BTreeSet<String>,
+    /// The user of the profile.
+    pub(super) own_user: String,
 }
 
 impl fmt::Display for DefinitionsFile {
@@ -95,10 +97,10 @@ impl fmt::Display for DefinitionsFile {
     }
 }
 
-/// Provides the definitions as base64 for `rabbitmq::import`.
+/// Provides the definitions for `rabbitmq::import`.
 impl StdinSource for DefinitionsFile {
     fn read(&self) -> anyhow::Result<Zeroizing<String>> {
-        Ok(self.read()?.base64())
+        Ok(rabbitmq::definitions::pack(&self.read()?.document)?)
     }
 
     fn explain(&self, reply: &CommandOutput) -> Option<Failure> {
@@ -140,32 +142,29 @@ impl DefinitionsFile {
     /// The file cannot be read, or it is not a RabbitMQ export. The error names the position in the file, but never the
     /// content. Exit code 65.
     pub fn read(&self) -> Result<Definitions, Failure> {
-        Ok(self.selected(self.parsed(&self.text()?)?))
-    }
-
-    pub(crate) fn text(&self) -> Result<Zeroizing<String>, Failure> {
-        input_file::read_text(&self.file, input_file::Kind::Definitions).map_err(|error| self.invalid(&reason(&error)))
-    }
-
-    pub(crate) fn parsed(&self, text: &str) -> Result<Map<String, Value>, Failure> {
-        parse(text).map_err(|why| self.invalid(&why))
-    }
-
-    fn invalid(&self, why: &str) -> Failure {
-        let text = format!("`definitions`: `{}`: {why}", self.file.display());
-        Failure::new(ExitCode::InvalidProfile, text)
-            .hint("rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions")
+        Ok(self.selected(read_document(&self.file)?))
     }
 
     /// Returns the definitions to import from the content of the file.
-    pub(crate) fn selected(&self, map: Map<String, Value>) -> Definitions {
-        let mut content = Definitions::select(map, &self.excluded_user, self.with_auto_delete);
-        self.queue_types.apply(&mut content.map);
+    pub(crate) fn selected(&self, document: Document) -> Definitions {
+        let mut content = Definitions::select(document, &self.excluded_user, self.with_auto_delete);
+        content.set_queue_types(self.queue_types);
         if let Some(only) = &self.only {
             content.keep(only);
         }
         content
     }
+}
+
+/// Reads all entries of a file. The errors are those of `DefinitionsFile::read`.
+pub(crate) fn read_document(file: &Path) -> Result<Document, Failure> {
+    let text = input_file::read_text(file, input_file::Kind::Definitions).map_err(|error| reason(&error));
+    text.and_then(parse).map_err(|why| invalid(file, &why))
+}
+
+pub(super) fn invalid(file: &Path, why: &str) -> Failure {
+    Failure::new(ExitCode::InvalidProfile, format!("`definitions`: `{}`: {why}", file.display()))
+        .hint("rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions")
 }
 
 /// Returns the reason without the path, because the message already contains the path.
@@ -178,125 +177,112 @@ fn reason(error: &std::io::Error) -> String {
     }
 }
 
-pub(crate) fn parse(text: &str) -> Result<Map<String, Value>, String> {
-    let value: Value = serde_json::from_str(text)
-        .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
-    let Value::Object(map) = value else { return Err("expected a JSON object".to_owned()) };
-    let is_empty = |kind: &Kind| map.get(kind.key).is_none_or(|entries| entries.as_array().is_some_and(Vec::is_empty));
-    if KINDS.iter().all(is_empty) {
+pub(crate) fn parse(text: Zeroizing<String>) -> Result<Document, String> {
+    let document = Document::parse(text)?;
+    if KINDS.iter().all(|kind| document.count(kind.key) == 0 && !document.fields.contains_key(kind.key)) {
         let keys = KINDS.map(|kind| kind.key).join(", ");
         return Err(format!("no definitions found; expected at least one of {keys}"));
     }
-    Ok(map)
+    Ok(document)
 }
 
 impl Definitions {
-    pub(crate) fn select(mut map: Map<String, Value>, own_user: &str, with_auto_delete: bool) -> Self {
-        let left_out = left_out::leave_out(&mut map, own_user, with_auto_delete);
-        for vhost in map.get_mut("vhosts").and_then(Value::as_array_mut).into_iter().flatten() {
-            remove_undefined_queue_type(vhost);
+    pub(crate) fn select(document: impl Into<Document>, own_user: &str, with_auto_delete: bool) -> Self {
+        let mut document = document.into();
+        let (left_out, left_out_names) = left_out::leave_out(&mut document, own_user, with_auto_delete);
+        document.update("vhosts", &remove_undefined_queue_type);
+        restore_objects(&mut document);
+        Self { document, left_out, left_out_names, own_user: own_user.to_owned() }
+    }
+
+    pub(crate) fn set_queue_types(&mut self, types: QueueTypes) {
+        if types != QueueTypes::AsExported {
+            let mut map = self.document.to_map();
+            types.apply(&mut map);
+            self.document = map.into();
         }
-        restore_objects(&mut map);
-        Self { map, left_out }
     }
 
     /// Returns whether the brokers' default decides the type of a queue, because neither its arguments nor its virtual
     /// host name one.
     pub(crate) fn has_untyped_queues(&self) -> bool {
-        let has_default = |name: &Value| {
-            let mut vhosts = entries(&self.map, "vhosts").iter();
-            vhosts.any(|vhost| vhost["name"] == *name && vhost["metadata"]["default_queue_type"].is_string())
-        };
-        let mut queues = entries(&self.map, "queues").iter();
+        let vhosts = self.document.entries("vhosts");
+        let typed: Vec<Value> = vhosts.filter(|vhost| vhost["metadata"]["default_queue_type"].is_string()).collect();
+        let has_default = |name: &Value| typed.iter().any(|vhost| vhost["name"] == *name);
+        let mut queues = self.document.entries("queues");
         queues.any(|queue| queue["arguments"]["x-queue-type"].is_null() && !has_default(&queue["vhost"]))
     }
 
     /// Returns all definitions of an export, in an order that does not depend on the broker.
-    pub(crate) fn sorted(mut map: Map<String, Value>) -> Self {
-        restore_objects(&mut map);
+    pub(crate) fn sorted(document: impl Into<Document>) -> Self {
+        let mut document = document.into();
+        restore_objects(&mut document);
         for kind in &KINDS {
-            if let Some(Value::Array(entries)) = map.get_mut(kind.key) {
-                entries.sort_by_cached_key(|entry| (kind.describe(entry), entry.to_string()));
-            }
+            document.sort(kind);
         }
-        Self { map, left_out: LeftOut::default() }
+        Self { document, left_out: LeftOut::default(), left_out_names: BTreeSet::new(), own_user: String::new() }
     }
 
     /// Returns the text of a file, with sorted keys and one value on each line.
     pub(crate) fn to_json_text(&self) -> serde_json::Result<Zeroizing<String>> {
-        Ok(Zeroizing::new(serde_json::to_string_pretty(&self.map)? + "\n"))
+        Ok(Zeroizing::new(serde_json::to_string_pretty(&self.document)? + "\n"))
     }
 
     pub(crate) fn keep(&mut self, names: &BTreeSet<String>) {
         for kind in &KINDS {
-            if let Some(Value::Array(entries)) = self.map.get_mut(kind.key) {
-                entries.retain(|entry| names.contains(&kind.describe(entry)));
-            }
+            self.document.retain(kind.key, &mut |entry| names.contains(&kind.describe(entry)));
         }
     }
 
-    pub(crate) fn entries(&self, kind: &Kind) -> &[Value] {
-        entries(&self.map, kind.key)
-    }
-
     pub(crate) fn has_user(&self, name: &str) -> bool {
-        entries(&self.map, "users").iter().any(|user| user["name"] == name)
+        self.document.entries("users").any(|user| user["name"] == name)
     }
 
     /// Returns a text such as `1 virtual host, 2 users, 3 queues`.
     pub fn summary(&self) -> String {
-        let counted = KINDS.iter().filter(|kind| !self.entries(kind).is_empty());
-        counted.map(|kind| counted_words(self.entries(kind).len(), kind.word)).collect::<Vec<_>>().join(", ")
+        summarize(&|kind| self.document.count(kind))
     }
 
-    /// Returns the definitions as base64, which needs no quoting in an Erlang expression.
-    pub(crate) fn base64(&self) -> Zeroizing<String> {
-        let json = Zeroizing::new(Value::Object(self.map.clone()).to_string());
-        Zeroizing::new(STANDARD.encode(json.as_bytes()))
+    /// Returns the description of the entry at this position in the list of its kind.
+    pub(super) fn describe(&self, key: &str, position: usize) -> Option<String> {
+        let kind = KINDS.iter().find(|kind| kind.key == key)?;
+        Some(kind.describe(&self.document.entries(key).nth(position)?))
     }
 
     /// Returns the definitions that the broker's export lacks. An import reports success even if it did not create the
     /// quorum queues.
-    pub(crate) fn missing(&self, exported: &Value) -> Vec<String> {
+    pub(crate) fn missing(&self, exported: &Document) -> Vec<String> {
         let mut missing = Vec::new();
         for kind in &KINDS {
-            let existing = exported[kind.key].as_array().map_or(&[][..], Vec::as_slice);
-            let is_same = |a: &Value, b: &Value| kind.identity.iter().all(|field| a[*field] == b[*field]);
-            for entry in self.entries(kind) {
-                if !may_be_missing(kind, entry) && !existing.iter().any(|other| is_same(entry, other)) {
-                    missing.push(kind.describe(entry));
-                }
-            }
+            let existing = exported.index(kind);
+            let required = self.document.entries(kind.key).filter(|entry| !may_be_missing(kind, entry));
+            missing.extend(required.map(|entry| kind.describe(&entry)).filter(|name| existing.find(name).is_empty()));
         }
         missing
     }
 }
 
-/// Returns the entries of one kind.
-pub(super) fn entries<'a>(map: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
-    map.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
-}
-
-/// Returns the version of the broker that exported the definitions.
-pub(super) fn version(map: &Map<String, Value>) -> Option<&str> {
-    ["rabbitmq_version", "rabbit_version"].iter().find_map(|key| map.get(*key)?.as_str())
+/// Returns a text such as `2 users, 3 queues`. `count` returns the number of entries for the key of a kind.
+pub(crate) fn summarize(count: &dyn Fn(&str) -> usize) -> String {
+    let counted = KINDS.iter().map(|kind| (count(kind.key), kind.word)).filter(|(count, _)| *count > 0);
+    counted.map(|(count, word)| counted_words(count, word)).collect::<Vec<_>>().join(", ")
 }
 
 /// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints some objects in this
 /// form. An import refuses such an operator policy, and stores such a global parameter as a list.
-fn restore_objects(map: &mut Map<String, Value>) {
-    let exported_by = version(map).and_then(|version| Version::parse(version).ok());
+fn restore_objects(document: &mut Document) {
+    let exported_by = document.version().and_then(|version| Version::parse(version).ok());
     if exported_by.is_some_and(|version| version >= Version::new(4, 2, 6)) {
         return;
     }
     for (kind, pointer) in [("parameters", "/value/definition"), ("global_parameters", "/value")] {
-        for entry in map.get_mut(kind).and_then(Value::as_array_mut).into_iter().flatten() {
-            let Some(value) = entry.pointer_mut(pointer) else { continue };
+        document.update(kind, &|entry| {
+            let Some(value) = entry.pointer_mut(pointer) else { return };
             let pairs = diff::pairs(value).filter(|pairs| !pairs.is_empty());
             if let Some(object) = pairs.and_then(|pairs| serde_json::to_value(pairs).ok()) {
                 *value = object;
             }
-        }
+        });
     }
 }
 
@@ -315,7 +301,7 @@ fn remove_undefined_queue_type(vhost: &mut Value) {
 
 /// Returns whether a broker's export may lack this entry. Brokers create some entries themselves, and delete others
 /// when nothing uses them.
-pub(crate) fn may_be_missing(kind: &Kind, entry: &Value) -> bool {
+fn may_be_missing(kind: &Kind, entry: &Value) -> bool {
     let name = |field: &str| entry[field].as_str().unwrap_or_default();
     match kind.key {
         "exchanges" => left_out::is_built_in(name("name")) || entry["auto_delete"] == true,

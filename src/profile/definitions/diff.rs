@@ -1,21 +1,25 @@
 //! Finds the entries of a definitions file that a broker lacks or has with other values. An upgrade imports only these
 //! entries. Pure.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::left_out::is_built_in;
-use super::{Definitions, KINDS, Kind, may_be_missing};
+use super::changes::{Change, ChangeKind};
+use super::left_out::{is_built_in, restricts};
+use super::{Definitions, Document, KINDS, Kind};
 use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
+use crate::tools::units::named;
 
 /// The names of the entries that an import would add or change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DefinitionsDiff {
     added: Vec<String>,
-    changed: Vec<String>,
-    /// Existing queues and exchanges with other properties, which no import can change. Only `for_restore` finds them.
-    pub(crate) conflicts: Vec<String>,
+    changed: Vec<Change>,
+    /// Existing queues and exchanges with other properties, which no import can change.
+    conflicts: Vec<Change>,
+    /// Existing permissions of the profile's user that the file restricts. An import leaves them as they are.
+    kept: Vec<Change>,
 }
 
 /// More entries than this are counted, not listed.
@@ -24,17 +28,17 @@ const LISTED: usize = 20;
 impl DefinitionsDiff {
     /// Compares the kinds of definitions that `exported` contains. An export contains all kinds, but the answer to
     /// `rabbitmq::DEFINED` contains only some.
-    pub(crate) fn between(content: &Definitions, exported: &Value) -> Self {
+    pub(crate) fn for_restore(content: &Definitions, exported: &Document) -> Self {
         let mut diff = Self::default();
-        for kind in &KINDS {
-            let Some(existing) = exported[kind.key].as_array() else { continue };
-            let existing: HashMap<String, &Value> =
-                existing.iter().map(|entry| (kind.describe(entry), entry)).collect();
-            for entry in content.entries(kind).iter().filter(|entry| !may_be_missing(kind, entry)) {
-                let name = kind.describe(entry);
-                match existing.get(&name) {
+        for kind in KINDS.iter().filter(|kind| exported.has_list(kind.key)) {
+            let existing = exported.index(kind);
+            for entry in content.document.entries(kind.key).filter(|entry| !is_implicit(kind, entry)) {
+                let name = kind.describe(&entry);
+                let others = existing.find(&name);
+                // The bindings of a headers exchange differ only in their arguments.
+                match others.iter().find(|other| kind.key != "bindings" || has_same_properties(&entry, other)) {
                     None => diff.added.push(name),
-                    Some(other) if differs(kind, entry, other) => diff.changed.push(name),
+                    Some(other) if differs(kind, &entry, other) => diff.add_change(content, kind, &entry, other),
                     Some(_) => {}
                 }
             }
@@ -42,37 +46,35 @@ impl DefinitionsDiff {
         diff
     }
 
-    /// Compares with a complete export. Unlike `between`, it also compares arguments and plain passwords, and finds
-    /// missing queues and exchanges that brokers delete when nothing uses them.
-    pub(crate) fn for_restore(content: &Definitions, exported: &Value) -> Self {
-        let mut diff = Self::between(content, exported);
-        for kind in KINDS.iter().filter(|kind| ["exchanges", "queues", "bindings"].contains(&kind.key)) {
-            let mut existing: HashMap<String, Vec<&Value>> = HashMap::new();
-            for entry in exported[kind.key].as_array().into_iter().flatten() {
-                existing.entry(kind.describe(entry)).or_default().push(entry);
-            }
-            for entry in content.entries(kind) {
-                let name = kind.describe(entry);
-                let is_declared = entry["name"].as_str().is_some_and(|name| !is_built_in(name));
-                match existing.get(&name) {
-                    Some(others) if others.iter().any(|other| has_same_properties(entry, other)) => {}
-                    // The bindings of a headers exchange differ only in their arguments.
-                    Some(_) if kind.key == "bindings" => diff.added.push(name),
-                    Some(_) => diff.conflicts.push(name),
-                    None if is_declared && may_be_missing(kind, entry) => diff.added.push(name),
-                    None => {}
-                }
-            }
-        }
-        for kind in KINDS.iter().filter(|kind| kind.key == "users") {
-            for user in content.entries(kind).iter().filter(|user| plain_password_differs(user, exported)) {
-                let name = kind.describe(user);
-                if !diff.changed.contains(&name) {
-                    diff.changed.push(name);
-                }
-            }
-        }
-        diff
+    fn add_change(&mut self, content: &Definitions, kind: &Kind, desired: &Value, existing: &Value) {
+        let list = match kind.key {
+            "queues" | "exchanges" => &mut self.conflicts,
+            _ if desired["user"] == content.own_user && restricts(desired) => &mut self.kept,
+            _ => &mut self.changed,
+        };
+        list.push(Change::between(kind, existing, &completed(desired, existing)));
+    }
+
+    /// Returns the existing queues and exchanges that differ from the file.
+    pub(crate) fn conflicts(&self) -> Vec<String> {
+        self.conflicts.iter().map(|change| change.object.clone()).collect()
+    }
+
+    /// Returns the warnings about differences that remain after the import.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let kept: Vec<String> = self.kept.iter().map(|change| change.object.clone()).collect();
+        let reasons = [
+            (self.conflicts(), "RabbitMQ keeps the type and the arguments of the existing"),
+            (kept, "the file would restrict the user of the profile, so mqctl keeps the existing"),
+        ];
+        let found = reasons.into_iter().filter(|(names, _)| !names.is_empty());
+        found.map(|(names, reason)| format!("{reason} {}", named(&names))).collect()
+    }
+
+    /// Returns all differences, also those that no import removes.
+    pub(crate) fn into_changes(self) -> Vec<Change> {
+        let added = self.added.into_iter().map(|name| Change::new(ChangeKind::Added, name));
+        added.chain(self.changed).chain(self.conflicts).chain(self.kept).collect()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -80,12 +82,13 @@ impl DefinitionsDiff {
     }
 
     pub(crate) fn names(&self) -> BTreeSet<String> {
-        self.added.iter().chain(&self.changed).cloned().collect()
+        self.added.iter().chain(self.changed.iter().map(|change| &change.object)).cloned().collect()
     }
 
     /// Returns the entries that the broker lacks, and the entries that it has with other values.
     pub(crate) fn summaries(&self) -> [Option<String>; 2] {
-        [&self.added, &self.changed].map(|names| {
+        let changed = self.changed.iter().map(|change| change.object.clone()).collect();
+        [&self.added, &changed].map(|names| {
             let more = names.len().saturating_sub(LISTED);
             let more = (more > 0).then(|| format!("{more} more"));
             let all: Vec<String> = names.iter().take(LISTED).cloned().chain(more).collect();
@@ -95,21 +98,36 @@ impl DefinitionsDiff {
 
     /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed one.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let (added, changed) = (self.added.iter().map(|n| ("+", n)), self.changed.iter().map(|n| ("~", n)));
+        let added = self.added.iter().map(|name| format!("+ {name}"));
         let all = self.added.len() + self.changed.len();
         let more = (all > LISTED).then(|| format!("and {} more", all - LISTED));
-        added.chain(changed).take(LISTED).map(|(sign, name)| format!("{sign} {name}")).chain(more).collect()
+        added.chain(self.changed.iter().map(Change::to_string)).take(LISTED).chain(more).collect()
     }
 }
 
-/// Returns whether an import would change the broker's entry. RabbitMQ never changes existing queues, exchanges and
-/// bindings.
+/// Returns whether each virtual host or each queue has this entry, so that exports leave it out.
+fn is_implicit(kind: &Kind, entry: &Value) -> bool {
+    match kind.key {
+        "exchanges" => entry["name"].as_str().is_some_and(is_built_in),
+        "bindings" => entry["source"] == "",
+        _ => false,
+    }
+}
+
+/// Returns the entry of the file, with the broker's values for the fields that the file leaves out.
+fn completed(desired: &Value, existing: &Value) -> Value {
+    let fields = [existing, desired].into_iter().filter_map(Value::as_object).flatten();
+    Value::Object(fields.map(|(key, value)| (key.clone(), value.clone())).collect())
+}
+
+/// Returns whether the broker's entry has other values than the entry in the file.
 fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
     let fields: &[&str] = match kind.key {
         "permissions" => &["configure", "write", "read"],
         "topic_permissions" => &["write", "read"],
         "policies" => &["pattern", "apply-to", "priority", "definition"],
-        "users" => return user_differs(desired, existing),
+        "users" => return user_differs(desired, existing) || plain_password_differs(desired, existing),
+        "queues" | "exchanges" => return !has_same_properties(desired, existing),
         "parameters" | "global_parameters" => return value_differs(&desired["value"], &existing["value"]),
         _ => &[],
     };
@@ -117,7 +135,7 @@ fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
 }
 
 /// Compares two queues, exchanges or bindings. Some versions of RabbitMQ add the type of a queue to its arguments.
-fn has_same_properties(desired: &Value, existing: &Value) -> bool {
+pub(super) fn has_same_properties(desired: &Value, existing: &Value) -> bool {
     let [(desired_type, desired_arguments), (existing_type, existing_arguments)] = [desired, existing].map(|entry| {
         let mut arguments = pairs(&entry["arguments"]).unwrap_or_default();
         (arguments.remove("x-queue-type").unwrap_or(&entry["type"]), arguments)
@@ -125,7 +143,7 @@ fn has_same_properties(desired: &Value, existing: &Value) -> bool {
     let matches = |one: &Value, other: &Value| one.is_null() || other.is_null() || one == other;
     desired_arguments == existing_arguments
         && matches(desired_type, existing_type)
-        && ["durable", "auto_delete"].iter().all(|field| matches(&desired[*field], &existing[*field]))
+        && ["durable", "auto_delete", "internal"].iter().all(|field| matches(&desired[*field], &existing[*field]))
 }
 
 /// Returns whether an import would change the user. A file without a usable hash says nothing about the password, which
@@ -139,16 +157,15 @@ fn user_differs(desired: &Value, existing: &Value) -> bool {
 }
 
 /// Returns whether the user exists with another password than the plain one in the file. mqctl cannot compute MD5.
-fn plain_password_differs(desired: &Value, exported: &Value) -> bool {
+fn plain_password_differs(desired: &Value, existing: &Value) -> bool {
     let Some(password) = desired["password"].as_str().filter(|password| !password.is_empty()) else { return false };
-    let mut users = exported["users"].as_array().into_iter().flatten();
-    let Some(existing) = users.find(|user| user["name"] == desired["name"]) else { return false };
-    well_known_passwords::fault(existing, None) != Some(HashFault::Md5)
+    existing["password_hash"].is_string()
+        && well_known_passwords::fault(existing, None) != Some(HashFault::Md5)
         && !well_known_passwords::has_password(existing, None, password)
 }
 
 /// Returns the tags of a user. Old exports have a text with commas instead of a list.
-fn tags(user: &Value) -> BTreeSet<&str> {
+pub(super) fn tags(user: &Value) -> BTreeSet<&str> {
     let list = user["tags"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let text = user["tags"].as_str().into_iter().flat_map(|tags| tags.split(','));
     list.chain(text).map(str::trim).filter(|tag| !tag.is_empty()).collect()
@@ -200,12 +217,17 @@ mod tests {
         };
         let diff = |desired: &Value, existing: &Value| {
             let map = desired.as_object().unwrap().clone();
-            DefinitionsDiff::between(&Definitions::select(map, "user", false), existing).lines()
+            DefinitionsDiff::for_restore(&Definitions::select(map, "user", false), &existing.into()).lines()
         };
         let one = entry(1, "", &json!([]), "AA==");
         assert_eq!(diff(&one, &one), [""; 0]);
         assert_eq!(diff(&entry(1, "", &json!(""), ""), &one), [""; 0], "no hash is no other password");
-        let changed = ["~ user `shop`", "~ permission `/ shop`", "~ parameter `/ shovel s`", "~ policy `/ limit`"];
+        let changed = [
+            r#"~ user `shop`: tags none -> ["monitoring"]"#,
+            r#"~ permission `/ shop`: read "" -> "x""#,
+            "~ parameter `/ shovel s`: value",
+            r#"~ policy `/ limit`: definition {"max-length":1} -> {"max-length":2}"#,
+        ];
         assert_eq!(diff(&entry(2, "x", &json!("monitoring"), "AA=="), &one), changed);
         assert_eq!(diff(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &one), ["+ virtual host `new`"]);
     }
@@ -222,10 +244,11 @@ mod tests {
         };
         let desired = parameters(&json!({"O=client": "/"}), &json!({"max-length": 10}));
         let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
-        let lines =
-            |global: &Value, limits: &Value| DefinitionsDiff::between(&content, &parameters(global, limits)).lines();
+        let lines = |global: &Value, limits: &Value| {
+            DefinitionsDiff::for_restore(&content, &(&parameters(global, limits)).into()).lines()
+        };
         assert_eq!(lines(&json!([["O=client", "/"]]), &json!([["max-length", 10]])), [""; 0]);
-        let changed = ["~ global parameter `mqtt_default_vhosts`", "~ parameter `/ operator_policy p`"];
+        let changed = ["~ global parameter `mqtt_default_vhosts`: value", "~ parameter `/ operator_policy p`: value"];
         assert_eq!(lines(&json!([]), &json!([["max-length", 11]])), changed);
     }
 }

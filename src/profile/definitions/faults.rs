@@ -5,10 +5,9 @@ use std::collections::{BTreeSet, HashSet};
 
 use serde_json::{Map, Value};
 
-use super::content::{entries, version};
 use super::known::{self, Support};
 use super::left_out::{ImportFilter, Reason, is_built_in};
-use super::{KINDS, users};
+use super::{Document, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change;
@@ -35,9 +34,9 @@ impl Fault {
 
 /// The check of one file against the profile's brokers, with the faults that it has found so far.
 struct Checker<'a> {
-    content: &'a Map<String, Value>,
+    content: &'a Document,
     own_user: &'a str,
-    filter: ImportFilter<'a>,
+    filter: &'a ImportFilter<'a>,
     /// `None` if the image's tag contains no version.
     series: Option<Series>,
     /// The enabled plugins. For an external chart, all values of the profile as one text, because any of them may name
@@ -50,18 +49,14 @@ struct Checker<'a> {
 }
 
 /// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks some.
-pub(super) fn find(
-    content: &Map<String, Value>,
-    own_user: &str,
-    profile: &Profile,
-) -> (Vec<Fault>, Option<Vec<String>>) {
+pub(super) fn find(content: &Document, own_user: &str, profile: &Profile) -> (Vec<Fault>, Option<Vec<String>>) {
     let lists_plugins = profile.chart == ChartRef::Builtin;
     let plugins = if lists_plugins {
         profile.builtin_plugins().into_iter().map(str::to_owned).collect()
     } else {
         vec![Value::Object(profile.values.clone()).to_string()]
     };
-    let filter = ImportFilter::new(content, own_user, false);
+    let filter = &ImportFilter::new(content, own_user, false);
     let series = Series::parse(&profile.image.tag);
     let mut checker = Checker {
         content,
@@ -83,7 +78,7 @@ pub(super) fn find(
 impl<'a> Checker<'a> {
     fn run(&mut self) {
         for (n, user) in self.imported("users") {
-            let faults = users::faults(user, version(self.content)).into_iter();
+            let faults = users::faults(&user, self.content.version()).into_iter();
             self.found.extend(faults.map(|fault| Fault { path: format!("users/{n}/{}", fault.path), ..fault }));
         }
         self.virtual_hosts();
@@ -103,18 +98,14 @@ impl<'a> Checker<'a> {
         self.series.unwrap_or(Series(4, 3))
     }
 
-    fn all(&self, kind: &str) -> &'a [Value] {
-        entries(self.content, kind)
-    }
-
-    fn names(&self, kind: &str) -> HashSet<&'a str> {
-        self.all(kind).iter().filter_map(|entry| entry["name"].as_str()).collect()
+    fn names(&self, kind: &str) -> HashSet<String> {
+        self.content.entries(kind).filter_map(|entry| Some(entry["name"].as_str()?.to_owned())).collect()
     }
 
     /// Returns the entries that are imported, with their indexes in the list.
-    fn imported(&self, kind: &str) -> Vec<(usize, &'a Value)> {
-        let stays = |(_, entry): &(usize, &Value)| self.filter.reason(kind, entry).is_none();
-        self.all(kind).iter().enumerate().filter(stays).collect()
+    fn imported(&self, kind: &'static str) -> impl Iterator<Item = (usize, Value)> + use<'a> {
+        let filter = self.filter;
+        self.content.entries(kind).enumerate().filter(move |(_, entry)| filter.reason(kind, entry).is_none())
     }
 
     fn error(&mut self, path: String, text: String) {
@@ -131,7 +122,7 @@ impl<'a> Checker<'a> {
         let vhosts = self.names("vhosts");
         for kind in KINDS.iter().filter(|kind| kind.identity.contains(&"vhost")) {
             for (n, entry) in self.imported(kind.key) {
-                let vhost = text_field(entry, "vhost");
+                let vhost = text_field(&entry, "vhost");
                 if vhost != "/" && !vhosts.contains(vhost) {
                     let text = format!("virtual host `{vhost}` is not in the file: add it to `vhosts`");
                     self.error(format!("{}/{n}/vhost", kind.key), text);
@@ -140,10 +131,10 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn permissions(&mut self, kind: &str) {
+    fn permissions(&mut self, kind: &'static str) {
         let users = self.names("users");
         for (n, permission) in self.imported(kind) {
-            let user = text_field(permission, "user");
+            let user = text_field(&permission, "user");
             if user != self.own_user && !users.contains(user) {
                 let text = format!("user `{user}` is not in the file: add it to `users`, or delete the permission");
                 self.error(format!("{kind}/{n}/user"), text);
@@ -152,20 +143,20 @@ impl<'a> Checker<'a> {
     }
 
     fn parameters(&mut self) {
+        let queues = if self.content.count("parameters") > 0 { self.names("queues") } else { HashSet::new() };
         for (n, parameter) in self.imported("parameters") {
-            let (component, name) = (text_field(parameter, "component"), text_field(parameter, "name"));
+            let (component, name) = (text_field(&parameter, "component"), text_field(&parameter, "name"));
             let subject = format!("{component} `{name}`");
             self.require(&format!("parameters/{n}/component"), &subject, component, known::component(component));
             if component == "shovel" {
-                self.shovel(n, name, parameter);
+                self.shovel(n, name, &parameter, &queues);
             }
         }
     }
 
     /// Warns if the file lacks a queue that a shovel uses. A shovel to another broker uses queues of that broker, so
     /// only local addresses are checked.
-    fn shovel(&mut self, n: usize, name: &str, shovel: &Value) {
-        let queues = self.names("queues");
+    fn shovel(&mut self, n: usize, name: &str, shovel: &Value, queues: &HashSet<String>) {
         for (side, verb) in [("src", "reads from"), ("dest", "writes to")] {
             let uri = &shovel["value"][format!("{side}-uri")];
             let uri = uri.as_str().or_else(|| uri.get(0)?.as_str()).unwrap_or_default();
@@ -185,7 +176,7 @@ impl<'a> Checker<'a> {
     fn policies(&mut self) {
         const TARGETS: [&str; 6] = ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
         for (n, policy) in self.imported("policies") {
-            let subject = format!("policy `{}`", text_field(policy, "name"));
+            let subject = format!("policy `{}`", text_field(&policy, "name"));
             let path = format!("policies/{n}/definition");
             let keys = policy["definition"].as_object().into_iter().flat_map(Map::keys);
             let mut removed = Vec::new();
@@ -219,7 +210,7 @@ impl<'a> Checker<'a> {
 
     fn exchanges(&mut self) {
         for (n, exchange) in self.imported("exchanges") {
-            let (name, kind) = (text_field(exchange, "name"), text_field(exchange, "type"));
+            let (name, kind) = (text_field(&exchange, "name"), text_field(&exchange, "type"));
             if !is_built_in(name) {
                 let support = known::exchange_type(kind, self.series());
                 self.require(&format!("exchanges/{n}/type"), &format!("exchange `{name}`"), kind, support);
@@ -230,7 +221,7 @@ impl<'a> Checker<'a> {
     fn queues(&mut self) {
         for (n, queue) in self.imported("queues") {
             let arguments = &queue["arguments"];
-            let (name, path) = (text_field(queue, "name"), format!("queues/{n}/arguments"));
+            let (name, path) = (text_field(&queue, "name"), format!("queues/{n}/arguments"));
             let kind = arguments["x-queue-type"].as_str().unwrap_or("classic");
             if !["classic", "quorum", "stream"].contains(&kind) {
                 let text = format!("queue `{name}`: expected the type classic, quorum or stream, found `{kind}`");
@@ -247,9 +238,9 @@ impl<'a> Checker<'a> {
             }
         }
         let mut transient = Vec::new();
-        for (n, queue) in self.all("queues").iter().enumerate() {
+        for (n, queue) in self.content.entries("queues").enumerate() {
             if queue["durable"] == false && queue["auto_delete"] != true && queue["exclusive"] != true {
-                transient.push((n, text_field(queue, "name")));
+                transient.push((n, text_field(&queue, "name").to_owned()));
             }
         }
         let text = "neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out";
@@ -258,13 +249,16 @@ impl<'a> Checker<'a> {
 
     /// Warns about bindings to queues that are not in the file.
     fn bindings(&mut self) {
+        if self.content.count("bindings") == 0 {
+            return;
+        }
         let queues = self.names("queues");
         let mut dangling = Vec::new();
-        for (n, binding) in self.all("bindings").iter().enumerate() {
-            let destination = text_field(binding, "destination");
-            let is_left_out = self.filter.reason("bindings", binding) == Some(Reason::Client);
+        for (n, binding) in self.content.entries("bindings").enumerate() {
+            let destination = text_field(&binding, "destination");
+            let is_left_out = self.filter.reason("bindings", &binding) == Some(Reason::Client);
             if is_left_out && !queues.contains(destination) && !destination.starts_with("amq.") {
-                dangling.push((n, destination));
+                dangling.push((n, destination.to_owned()));
             }
         }
         self.warn_once("bindings", &dangling, "not in the file, so mqctl leaves out the binding to it");
@@ -279,7 +273,7 @@ impl<'a> Checker<'a> {
                 let values = entry.as_object().map(walk).unwrap_or_default();
                 if let Some((path, _)) = values.iter().find(|(path, value)| path[0] == field && value.is_null()) {
                     let text =
-                        format!("{}: RabbitMQ refuses `null`; write a value, or delete the key", kind.describe(entry));
+                        format!("{}: RabbitMQ refuses `null`; write a value, or delete the key", kind.describe(&entry));
                     self.error(format!("{}/{n}/{}", kind.key, path.join("/")), text);
                 }
             }
@@ -287,7 +281,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Adds one warning for all of these entries, because an export of a busy broker has hundreds of them.
-    fn warn_once(&mut self, kind: &str, named: &[(usize, &str)], what: &str) {
+    fn warn_once(&mut self, kind: &str, named: &[(usize, String)], what: &str) {
         let Some((first, name)) = named.first() else { return };
         let more = if named.len() > 1 { format!(" (and {} more)", named.len() - 1) } else { String::new() };
         self.warn(format!("{kind}/{first}"), format!("`{name}` is {what}{more}"));

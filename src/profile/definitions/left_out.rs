@@ -2,12 +2,11 @@
 //! parameters that identify one cluster, and the user `guest` if everyone knows its password. An export of a running
 //! broker contains all of them.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::content::{entries, version};
-use super::{KINDS, counted_words};
+use super::{Document, KINDS, counted_words};
 use crate::tools::rabbitmq::{shovels, well_known_passwords};
 
 /// Why an entry is not imported.
@@ -21,6 +20,8 @@ pub(super) enum Reason {
     Configuration,
     /// The user `guest` with a password that everyone knows, and the permissions of this user.
     Guest,
+    /// A permission that takes away the full access of the profile's user to the default virtual host.
+    Restriction,
     /// The profile's own user, or the user of a migration's shovels. Their passwords do not come from the file.
     Own,
 }
@@ -44,6 +45,7 @@ impl LeftOut {
             (Reason::Identity, "it identifies the cluster that was exported"),
             (Reason::Configuration, "brokers take `cluster_tags` from `rabbitmq.conf` at each start"),
             (Reason::Guest, "the password of `guest` is well known"),
+            (Reason::Restriction, "the user of the profile keeps its full access to the virtual host `/`"),
         ] {
             let counted = self.0.iter().filter(|((counted, _), _)| *counted == reason);
             let counted: Vec<String> = counted.map(|((_, kind), n)| counted_words(*n, KINDS[*kind].word)).collect();
@@ -55,31 +57,28 @@ impl LeftOut {
     }
 }
 
-/// The virtual host and the name, which identify a queue or an exchange.
-type Named<'a> = (&'a str, &'a str);
-
 /// Decides which entries of one file are imported.
 pub(super) struct ImportFilter<'a> {
     own_user: &'a str,
     keeps_auto_delete: bool,
     guest: bool,
-    queues: HashSet<Named<'a>>,
-    exchanges: HashSet<Named<'a>>,
+    /// The queues and exchanges that bindings can refer to. Both are empty if the file has no bindings.
+    queues: HashSet<String>,
+    exchanges: HashSet<String>,
 }
 
 impl<'a> ImportFilter<'a> {
     /// `keeps_auto_delete` must be set if mqctl moves the messages of durable queues after the import.
-    pub(super) fn new(content: &'a Map<String, Value>, own_user: &'a str, keeps_auto_delete: bool) -> Self {
+    pub(super) fn new(content: &Document, own_user: &'a str, keeps_auto_delete: bool) -> Self {
         let open =
-            |user: &Value| user["name"] == GUEST && well_known_passwords::known(user, version(content)).is_some();
-        let queues = entries(content, "queues").iter().filter(|queue| !is_temporary(queue, keeps_auto_delete));
-        Self {
-            own_user,
-            keeps_auto_delete,
-            guest: entries(content, "users").iter().any(open),
-            queues: queues.map(|queue| named(queue, "name")).collect(),
-            exchanges: entries(content, "exchanges").iter().map(|exchange| named(exchange, "name")).collect(),
+            |user: Value| user["name"] == GUEST && well_known_passwords::known(&user, content.version()).is_some();
+        let (mut queues, mut exchanges) = (HashSet::new(), HashSet::new());
+        if content.count("bindings") > 0 {
+            let durable = content.entries("queues").filter(|queue| !is_temporary(queue, keeps_auto_delete));
+            queues.extend(durable.map(|queue| named(&queue, "name")));
+            exchanges.extend(content.entries("exchanges").map(|exchange| named(&exchange, "name")));
         }
+        Self { own_user, keeps_auto_delete, guest: content.entries("users").any(open), queues, exchanges }
     }
 
     pub(super) fn reason(&self, kind: &str, entry: &Value) -> Option<Reason> {
@@ -92,6 +91,11 @@ impl<'a> ImportFilter<'a> {
         match kind {
             "users" if text("name") == self.own_user => Some(Reason::Own),
             "users" => user(text("name")),
+            "permissions" | "topic_permissions"
+                if text("user") == self.own_user && text("vhost") == "/" && restricts(entry) =>
+            {
+                Some(Reason::Restriction)
+            }
             "permissions" | "topic_permissions" => user(text("user")),
             "global_parameters" if text("name") == "cluster_tags" => Some(Reason::Configuration),
             "global_parameters" => identifies_a_cluster(text("name")).then_some(Reason::Identity),
@@ -106,8 +110,7 @@ impl<'a> ImportFilter<'a> {
     /// whole file for such a binding.
     fn dangles(&self, binding: &Value) -> bool {
         let exchange = |field: &str| {
-            let (vhost, name) = named(binding, field);
-            is_built_in(name) || self.exchanges.contains(&(vhost, name))
+            binding[field].as_str().is_none_or(is_built_in) || self.exchanges.contains(&named(binding, field))
         };
         let reaches = match binding["destination_type"].as_str() {
             Some("exchange") => exchange("destination"),
@@ -135,8 +138,15 @@ pub(super) fn is_built_in(exchange: &str) -> bool {
     exchange.is_empty() || exchange.starts_with("amq.")
 }
 
-fn named<'a>(entry: &'a Value, field: &str) -> Named<'a> {
-    (entry["vhost"].as_str().unwrap_or_default(), entry[field].as_str().unwrap_or_default())
+/// Returns the virtual host and the name in this field, which identify a queue or an exchange.
+pub(super) fn named(entry: &Value, field: &str) -> String {
+    ["vhost", field].map(|field| entry[field].as_str().unwrap_or_default()).join("\0")
+}
+
+/// Returns whether a permission or a topic permission allows less than everything.
+pub(super) fn restricts(permission: &Value) -> bool {
+    let patterns = ["configure", "write", "read"].map(|field| permission[field].as_str());
+    patterns.into_iter().flatten().any(|pattern| !matches!(pattern, ".*" | "^.*" | "^.*$"))
 }
 
 /// Returns whether a queue is temporary. RabbitMQ 4.3 refuses queues that are neither durable nor exclusive.
@@ -146,22 +156,23 @@ fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
     server_named || is("exclusive") || queue["durable"] == false || (is("auto_delete") && !keeps_auto_delete)
 }
 
-/// Removes the entries that are not imported, and counts them.
-pub(super) fn leave_out(content: &mut Map<String, Value>, own_user: &str, keeps_auto_delete: bool) -> LeftOut {
-    let mut left_out = LeftOut::default();
+/// Removes the entries that are not imported. Returns their numbers and their names.
+pub(super) fn leave_out(
+    content: &mut Document,
+    own_user: &str,
+    keeps_auto_delete: bool,
+) -> (LeftOut, BTreeSet<String>) {
+    let (mut left_out, mut names) = (LeftOut::default(), BTreeSet::new());
     let filter = ImportFilter::new(content, own_user, keeps_auto_delete);
-    let decide = |kind: &super::Kind| -> Vec<Option<Reason>> {
-        entries(content, kind.key).iter().map(|entry| filter.reason(kind.key, entry)).collect()
-    };
-    let decided = KINDS.each_ref().map(decide);
-    for (n, (kind, reasons)) in KINDS.iter().zip(decided).enumerate() {
-        for reason in reasons.iter().flatten().filter(|reason| **reason != Reason::Own) {
-            *left_out.0.entry((*reason, n)).or_default() += 1;
-        }
-        if let Some(Value::Array(entries)) = content.get_mut(kind.key) {
-            let mut reasons = reasons.into_iter();
-            entries.retain(|_| reasons.next().flatten().is_none());
-        }
+    for (n, kind) in KINDS.iter().enumerate() {
+        content.retain(kind.key, &mut |entry| {
+            let Some(reason) = filter.reason(kind.key, entry) else { return true };
+            if reason != Reason::Own {
+                *left_out.0.entry((reason, n)).or_default() += 1;
+            }
+            names.insert(kind.describe(entry));
+            false
+        });
     }
-    left_out
+    (left_out, names)
 }

@@ -1,22 +1,26 @@
 //! Definitions that mqctl imports: virtual hosts, users, queues and policies, in RabbitMQ's JSON format. They contain
 //! password hashes, so mqctl never prints them.
 
-use crate::profile::definitions::content::{KINDS, Kind, counted_words, may_be_missing};
+use crate::profile::definitions::content::{KINDS, Kind, counted_words};
 
 pub use crate::profile::definitions::content::{Definitions, DefinitionsFile, Import};
 pub use check::CheckedDefinitions;
 pub use diff::DefinitionsDiff;
+pub use document::Document;
 pub use left_out::LeftOut;
 
+pub(crate) mod changes;
 mod check;
 pub mod content;
 mod diff;
+mod document;
 mod faults;
 mod known;
 mod left_out;
 mod position;
 pub mod queue_types;
 mod refusal;
+mod surplus;
 mod users;
 
 #[cfg(test)]
@@ -28,8 +32,8 @@ mod tests {
 
     #[test]
     fn rejects_files_that_are_no_export() {
-        let why = |value: Value| parse(&value.to_string()).err().unwrap();
-        assert_eq!(parse("{\n  nonsense").err().unwrap(), "invalid JSON at line 2, column 3");
+        let why = |value: Value| parse(value.to_string().into()).err().unwrap();
+        assert_eq!(parse("{\n  nonsense".to_owned().into()).err().unwrap(), "invalid JSON at line 2, column 3");
         assert_eq!(why(json!([])), "expected a JSON object");
         assert!(
             why(json!({"rabbit_version": "4.0.5"}))
@@ -46,9 +50,9 @@ mod tests {
             "policies": [{"name": "all", "vhost": "/"}, {"name": "some", "vhost": "/"}],
             "queues": [{"name": "orders", "vhost": "/", "type": "quorum"}],
         });
-        let desired = Definitions::select(parse(&desired.to_string()).unwrap(), "user", false);
+        let desired = Definitions::select(&desired, "user", false);
         assert_eq!(desired.summary(), "1 user, 2 policies, 1 exchange, 1 queue");
         let existing = json!({"users": [{"name": "shop"}], "policies": [{"name": "all", "vhost": "/"}], "queues": []});
-        assert_eq!(desired.missing(&existing), ["policy `/ some`", "queue `/ orders`"]);
+        assert_eq!(desired.missing(&Document::from(&existing)), ["policy `/ some`", "queue `/ orders`"]);
     }
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use super::content::entries;
 use crate::chart::set;
 
 /// Lets a client declare an existing quorum queue with `x-queue-type: classic`.
@@ -164,6 +163,10 @@ fn is_convertible(queue: &Value) -> bool {
 
 fn shown(entry: &Value) -> String {
     format!("{} {}", entry["vhost"].as_str().unwrap_or_default(), entry["name"].as_str().unwrap_or_default())
+}
+
+fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {
+    definitions.get(kind).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn entries_mut<'a>(definitions: &'a mut Map<String, Value>, kind: &str) -> &'a mut [Value] {

@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::tools::kubectl;
 use crate::tools::pattern::pattern;
 use crate::tools::process::CommandOutput;
-use crate::tools::rabbitmq::character_codes;
+use crate::tools::rabbitmq::{character_codes, definitions};
 use crate::tools::secret::detector::contains_secret;
 
 /// Matches the texts and the words of a term.
@@ -35,8 +35,19 @@ const MEANINGS: [(&str, &str); 5] = [
 ];
 
 /// Parts of reasons that come from the state of the cluster, not from the file.
-const TEMPORARY: [&str; 5] =
-    ["timed out", "cluster_not_formed", "store is unavailable", "unable to perform an operation", "not running"];
+const TEMPORARY: [&str; 10] = [
+    "timed out",
+    "cluster_not_formed",
+    "cluster not formed",
+    "store is unavailable",
+    "unable to perform an operation",
+    "not running",
+    "nodedown",
+    "noproc",
+    "no exists",
+    // The queue is in the file, because mqctl leaves out bindings to other queues.
+    "resources missing: not found: queue",
+];
 
 /// The maximum length of a reason, in characters. A longer reason is mostly a stack trace.
 const LONGEST: usize = 500;
@@ -44,8 +55,9 @@ const LONGEST: usize = 500;
 impl DefinitionsFile {
     /// Returns the error for a failed import.
     pub(crate) fn refusal(&self, reply: &CommandOutput) -> Failure {
-        let Some(reason) = kubectl::container_error(&reply.stderr).filter(|reason| !reason.is_empty()) else {
-            return kubectl::from_output("kubectl exec", reply);
+        let reason = kubectl::container_error(&reply.stderr).filter(|_| !definitions::was_ended(reply));
+        let Some(reason) = reason.filter(|reason| !reason.is_empty()) else {
+            return definitions::call_failure("kubectl exec", reply);
         };
         let (why, file) = (readable(reason), self.file.display());
         let is_temporary = why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words));
@@ -55,7 +67,9 @@ impl DefinitionsFile {
         }
         let why = if contains_secret(&why) { "the reason contains a secret; see the broker's log" } else { &why };
         let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
-        Failure::new(ExitCode::Failed, format!("RabbitMQ refuses to import `{file}`: {why}"))
+        let entry = definitions::refused_entry(reply).and_then(|(key, n)| self.read().ok()?.describe(&key, n));
+        let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
+        Failure::new(ExitCode::Failed, format!("RabbitMQ refuses to import {entry}`{file}`: {why}"))
             .hint(format!("correct this {place}, then run the same command again"))
     }
 }

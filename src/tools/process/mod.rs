@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 
 use super::atomic_file::TemporaryFile;
 use super::pause::interruptible_sleep;
+use super::rabbitmq::character_codes;
 use super::secret::{SecretKind, SecretStore};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -259,15 +260,16 @@ impl CommandRunner {
                 |time: Duration| time < call.limit && matches!(child.wait_deadline(begun + time), Ok(None));
             spinner::show_while(call.program.name(), &runs_after);
         }
-        let reply = if let Some(output) = child.wait_deadline(begun + call.limit)? {
+        let reply = if child.wait_deadline(begun + call.limit)?.is_some() {
+            let output = child.into_output()?;
             if output.status.signal() == Some(SIGINT) {
                 self.interrupted.store(true, Ordering::SeqCst);
             }
             CommandOutput {
                 code: output.status.code(),
-                stdout: Zeroizing::new(String::from_utf8_lossy(&output.stdout).into_owned()),
+                stdout: into_text(output.stdout),
                 // An error message of the API server may repeat a secret that was sent to it.
-                stderr: secrets.redact(&String::from_utf8_lossy(&output.stderr)),
+                stderr: secrets.redact(&character_codes::as_text(&into_text(output.stderr))),
                 timed_out: false,
             }
         } else {
@@ -374,6 +376,12 @@ fn each_line(child: &ReaderHandle, each: &mut dyn FnMut(&str) -> ControlFlow<()>
         line.clear();
     }
     ControlFlow::Continue(())
+}
+
+/// Converts an output without copying it, because an export of definitions can have many megabytes.
+fn into_text(mut bytes: Vec<u8>) -> Zeroizing<String> {
+    bytes.shrink_to_fit();
+    Zeroizing::new(String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into()))
 }
 
 /// Returns the output, or an error if the program was not started.

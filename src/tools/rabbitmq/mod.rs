@@ -1,7 +1,5 @@
 //! Builds the commands that ask brokers, and reads their answers and logs. Nothing here runs a command.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
@@ -9,16 +7,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::kubectl;
-use super::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
+use super::process::{CommandOutput, CommandSpec, StdinPart};
 use super::secret::{SecretKind, SecretStore};
 use crate::tools::target::Target;
 
 pub use boot_phase::{BootPhase, phase, phase_at};
+pub use definitions::import;
 pub use login::{change_password, not_tested, read_secrets};
 
 pub mod alarm;
 mod boot_phase;
 pub(crate) mod character_codes;
+pub mod definitions;
 pub mod inventory;
 pub(crate) mod login;
 pub(crate) mod membership;
@@ -135,15 +135,6 @@ pub fn status_commands_with<'a>(
         kubectl::eval_erlang(target, pod, parts)
     };
     pods.into_iter().map(question).collect()
-}
-
-/// Imports definitions, which the source provides as base64. A failure contains RabbitMQ's own reason.
-pub fn import(definitions: impl StdinSource + 'static) -> Vec<StdinPart> {
-    vec![
-        StdinPart::Text(r#"case rabbit_definitions:import_raw(base64:decode(""#.to_owned()),
-        StdinPart::Source(Arc::new(definitions)),
-        StdinPart::Text(r#"")) of ok -> ok; {error, Reason} -> exit(Reason) end."#.to_owned()),
-    ]
 }
 
 /// Returns the pod of a broker, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.

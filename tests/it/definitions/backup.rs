@@ -76,7 +76,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     }
     let world = with_brokers(&before);
     world.run(&IMPORT[..5]).assert_exit(64).assert_unchanged();
-    assert_snapshot!(world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout, @"
+    assert_snapshot!(world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout, @r#"
     test / rabbitmq / prodmq     import b.json
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
@@ -84,11 +84,11 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
                    + user `shop`
                    + queue `/ idle`
                    + binding `/ amq.headers queue orders `
-                   ~ policy `/ limit`
+                   ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
       3  reads     compare               the brokers with the file
 
     warning: left out: 1 user: the password of `guest` is well known
-    ");
+    "#);
 
     world.object("definitions.json", &backup());
     world.respond_once("*export_definitions*", &before.to_string());
@@ -183,4 +183,61 @@ fn import_compares_a_plain_password_with_the_hash() {
     assert!(plan_import(&existing, &with_user("password", "first-Zq8")).contains("nothing to import"));
     let plan = plan_import(&existing, &with_user("password", "second-Zq8"));
     assert!(plan.contains("~ user `shop`") && !plan.contains("Zq8"), "{plan}");
+}
+
+/// Returns brokers that lack the queues once, and have them afterwards.
+fn lacking_queues() -> World {
+    let world = with_brokers(&backup());
+    world.respond_once("*export_definitions*", r#"{"queues": []}"#);
+    world
+}
+
+fn refusal(reason: &str) -> String {
+    format!("Error:\n{reason}\ncommand terminated with exit code 69")
+}
+
+#[test]
+fn import_repeats_transient_refusals_until_the_timeout() {
+    let unavailable = "Error from server (ServiceUnavailable): the server is currently unable to handle the request";
+    let no_container = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
+    for stderr in
+        [&refusal("{:error, :cluster_not_formed}"), &refusal(":broker_not_running"), unavailable, no_container]
+    {
+        let world = lacking_queues();
+        world.fail_times("*import_raw*", 2, stderr);
+        let run = world.run(&IMPORT).assert_exit(0);
+        assert_eq!((imported(&run).len(), run.stderr.matches("trying again").count()), (3, 1), "{run}");
+    }
+    let world = lacking_queues();
+    world.respond("*import_raw*", 69, "", &refusal("timeout"));
+    let run = world.run(&[&IMPORT[..], &["--timeout", "1s"]].concat()).assert_exit(75);
+    assert!(run.stderr.contains("RabbitMQ did not import `b.json`: timeout"), "{run}");
+}
+
+#[test]
+fn import_waits_for_a_booting_broker() {
+    let world = with_brokers(&backup());
+    world.fail_times("*export_definitions*", 1, "Error: this command requires the 'rabbit' app to be running");
+    assert!(world.run(&IMPORT).assert_exit(0).stderr.contains("trying again"));
+}
+
+#[test]
+fn import_sends_skipped_entries_again() {
+    let world = lacking_queues();
+    let without_orders = json!({"queues": [backup()["queues"][1]]}).to_string();
+    // The backup and the first comparison.
+    for _ in 0..2 {
+        world.respond_once("*export_definitions*", &without_orders);
+    }
+    let sent = imported(&world.run(&IMPORT).assert_exit(0));
+    assert!(sent.len() == 2 && sent[1].contains("orders") && !sent[1].contains("idle"), "{sent:?}");
+}
+
+#[test]
+fn a_final_refusal_names_the_entry() {
+    let world = lacking_queues();
+    world.respond("*Halve*", 69, "mqctl queues 1", &refusal(":function_clause"));
+    world.respond("*import_raw*", 69, "", &refusal(":function_clause"));
+    let run = world.run(&IMPORT).assert_exit(1);
+    assert!(run.stderr.contains("refuses to import queue `/ idle` of `b.json`: function clause"), "{run}");
 }

@@ -35,17 +35,17 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     world.object("definitions.json", &there);
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     plan.assert_unchanged();
-    assert_snapshot!(plan.stdout, @"
+    assert_snapshot!(plan.stdout, @r#"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  changes   import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
                    + virtual host `reports`
                    + user `reports`
                    + permission `reports reports`
-                   ~ policy `/ limit`
+                   ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
 
     warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
-    ");
+    "#);
     let mut after = wished.clone();
     after["users"][1] = clerk;
     world.object("definitions.json", &after);

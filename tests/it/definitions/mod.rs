@@ -2,7 +2,9 @@
 
 mod backup;
 mod changed;
+mod diff;
 mod invalid;
+pub mod sync;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -43,9 +45,10 @@ fn exports(world: &World, queues: &str) {
 /// Returns the definitions that the broker received.
 pub fn imported(run: &Transcript) -> Vec<String> {
     let import = |call: &Recorded| {
-        let (_, rest) = call.stdin.split_once("import_raw(base64:decode(\"")?;
+        let (_, rest) = call.stdin.split_once("zlib:gunzip(base64:decode(\"")?;
         let bytes = STANDARD.decode(rest.split_once('"')?.0).unwrap();
-        Some(String::from_utf8(bytes).unwrap())
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(&bytes[..])).unwrap();
+        call.stdin.contains("import_raw").then_some(text)
     };
     run.calls.iter().filter_map(import).collect()
 }

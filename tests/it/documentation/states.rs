@@ -19,6 +19,7 @@ pub fn given(state: &str) -> World {
         "a release with queues" => lifecycle::scale::with_messages(World::installed()),
         "a changed profile" => upgrade::more_memory(),
         "larger volumes in the profile" => upgrade::recreate_statefulset::larger(),
+        "a changed definitions file" => crate::definitions::sync::with_removed_queue(),
         "a full shutdown" => recover::deadlock(),
         "a tie after a full shutdown" => recover::trap(),
         "queues that do not run" => recover::queues::given("stopped-processes"),

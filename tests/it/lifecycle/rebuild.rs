@@ -56,8 +56,7 @@ fn save_backup(world: &World, name: &str, queue: &str) {
 
 /// Returns the name of the queue that the run has imported.
 fn imported_queue(run: &Transcript) -> Option<String> {
-    let call = run.calls.iter().find(|call| call.stdin.contains("import_raw"))?;
-    let sent: Value = serde_json::from_slice(&STANDARD.decode(call.stdin.split('"').nth(1)?).ok()?).ok()?;
+    let sent: Value = serde_json::from_str(crate::definitions::imported(run).first()?).ok()?;
     Some(sent["queues"][0]["name"].as_str()?.to_owned())
 }
 

@@ -1,6 +1,5 @@
 //! The types of the queues in the new release.
 
-use base64::Engine as _;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
@@ -37,9 +36,7 @@ fn migrate(world: &World, flags: &[&str]) -> Transcript {
 }
 
 fn imported(run: &Transcript) -> Value {
-    let call = run.calls.iter().find(|call| call.stdin.contains("import_raw")).unwrap();
-    let json = base64::engine::general_purpose::STANDARD.decode(call.stdin.split('"').nth(1).unwrap()).unwrap();
-    serde_json::from_slice(&json).unwrap()
+    serde_json::from_str(&crate::definitions::imported(run)[0]).unwrap()
 }
 
 #[test]

@@ -1,0 +1,89 @@
+//! Deletes the definitions that a file lacks. Pure.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+
+use super::import_definitions::DELETES_NOTHING;
+use super::{Action, Impact, Plan, Step, count, upgrade};
+use crate::profile::definitions::changes::Change;
+use crate::profile::definitions::content::summarize;
+use crate::tools::rabbitmq::definitions::{self, Identity, QueueContent};
+use crate::tools::target::Target;
+use crate::tools::units::show_messages;
+
+/// The steps that `--prune` adds to a plan.
+pub(crate) struct Pruning {
+    backup: Step,
+    /// `None` if all entries must stay.
+    deletion: Option<Step>,
+    warnings: Vec<String>,
+}
+
+impl Pruning {
+    /// `queues` contains the queues of `surplus`, and all queues in its virtual hosts.
+    pub(crate) fn new(
+        target: &Target,
+        pod: &str,
+        mut surplus: Vec<Identity>,
+        queues: &[QueueContent],
+        backup: PathBuf,
+    ) -> std::io::Result<Self> {
+        let warnings = keep_used_vhosts(&mut surplus, queues);
+        let deletion = if surplus.is_empty() { None } else { Some(deletion(target, pod, surplus, queues)?) };
+        Ok(Self { backup: upgrade::backup_step(target, pod, backup), deletion, warnings })
+    }
+
+    /// Begins the plan with a backup, unless it has one, and ends it with the deletion.
+    pub(crate) fn add_to(&self, plan: &mut Plan) {
+        plan.warnings.extend(self.warnings.iter().cloned());
+        let Some(deletion) = &self.deletion else { return };
+        if plan.steps.iter().all(|step| step.title != self.backup.title) {
+            plan.steps.insert(0, self.backup.clone());
+        }
+        for step in &mut plan.steps {
+            step.detail = step.detail.replace(DELETES_NOTHING, "");
+        }
+        plan.steps.push(deletion.clone());
+    }
+}
+
+/// Takes out the virtual hosts that contain queues of clients, and returns a warning for each of them.
+fn keep_used_vhosts(surplus: &mut Vec<Identity>, queues: &[QueueContent]) -> Vec<String> {
+    let deleted: HashSet<&[String]> =
+        surplus.iter().filter(|entry| entry.kind == "queues").map(|entry| entry.names.as_slice()).collect();
+    let staying = queues.iter().filter(|queue| !deleted.contains(queue.names.as_slice()));
+    let used: HashSet<&String> = staying.map(|queue| &queue.names[0]).collect();
+    let kept = surplus.extract_if(.., |entry| entry.kind == "vhosts" && used.contains(&entry.names[0]));
+    kept.map(|entry| format!("{} stays, because it contains queues of clients", entry.description)).collect()
+}
+
+/// Returns the step that deletes the entries. It names all of them in its diff, which pipelines and JSON show too.
+fn deletion(target: &Target, pod: &str, entries: Vec<Identity>, queues: &[QueueContent]) -> std::io::Result<Step> {
+    let contents: HashMap<&[String], &QueueContent> = queues.iter().map(|queue| (&queue.names[..], queue)).collect();
+    let (mut lines, mut in_use) = (Vec::new(), Vec::new());
+    for entry in &entries {
+        let loss = if entry.kind == "queues" { loss(contents.get(entry.names.as_slice()).copied()) } else { None };
+        in_use.extend(loss.is_some().then_some(entry));
+        let mut change = Change::removal(entry);
+        change.fields.extend(loss);
+        lines.push(change.to_string());
+    }
+    let summary = summarize(&|kind| entries.iter().filter(|entry| entry.kind == kind).count());
+    let (impact, detail) = match in_use.len() {
+        0 => (Impact::Modifying, summary.clone()),
+        n => (Impact::Destructive, format!("{summary}; messages of {} are lost", count(n, "queue"))),
+    };
+    let step = Step { diff: Some(lines.join("\n")), ..Step::new(impact, "delete definitions", detail) };
+    let step = step.run(definitions::delete(target, pod, &entries, &in_use)?).done(format!("deleted {summary}"));
+    Ok(step.action(Action::VerifyDeleted { entries, pod: pod.to_owned() }))
+}
+
+/// Returns what is lost with a queue, or `None` if the queue is certainly empty and unused.
+fn loss(content: Option<&QueueContent>) -> Option<String> {
+    match content.and_then(|queue| queue.counts) {
+        None => Some("unknown number of messages".to_owned()),
+        Some((0, 0)) => None,
+        Some((messages, 0)) => Some(show_messages(messages)),
+        Some((messages, consumers)) => Some(format!("{}, {}", show_messages(messages), count(consumers, "consumer"))),
+    }
+}

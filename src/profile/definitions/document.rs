@@ -1,0 +1,193 @@
+//! The JSON text of a definitions file or of an export, whose entries are parsed one at a time. A parsed queue needs
+//! ten times the memory of its text, and a cluster may have tens of thousands of queues. Pure.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Range;
+
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
+use zeroize::Zeroizing;
+
+use super::{KINDS, Kind};
+
+/// Definitions in RabbitMQ's JSON format. It does not implement `Debug`, because it contains password hashes.
+#[derive(Default)]
+pub struct Document {
+    text: Zeroizing<String>,
+    /// The entries by the key of their kind.
+    lists: BTreeMap<String, Vec<Entry>>,
+    /// All other fields, such as the version of the broker.
+    pub(super) fields: Map<String, Value>,
+}
+
+enum Entry {
+    /// The position of the entry in the text.
+    Unchanged(Range<usize>),
+    Changed(Box<Value>),
+}
+
+impl Entry {
+    fn parse(&self, text: &str) -> Value {
+        match self {
+            Self::Unchanged(range) => serde_json::from_str(&text[range.clone()]).unwrap_or_default(),
+            Self::Changed(value) => (**value).clone(),
+        }
+    }
+}
+
+impl Document {
+    /// # Errors
+    /// The text is not a JSON object. The error names the position, but never the content.
+    pub(crate) fn parse(text: Zeroizing<String>) -> Result<Self, String> {
+        match Self::split(&text) {
+            Ok(document) => Ok(Self { text, ..document }),
+            Err(_) => Err(match serde_json::from_str::<Value>(&text) {
+                Ok(_) => "expected a JSON object".to_owned(),
+                Err(error) => format!("invalid JSON at line {}, column {}", error.line(), error.column()),
+            }),
+        }
+    }
+
+    /// Finds the entries in the text, and checks that each of them can be parsed.
+    fn split(text: &str) -> serde_json::Result<Self> {
+        let mut document = Self::default();
+        for (key, value) in serde_json::from_str::<BTreeMap<String, &RawValue>>(text)? {
+            if !value.get().starts_with('[') || KINDS.iter().all(|kind| kind.key != key) {
+                document.fields.insert(key, serde_json::from_str(value.get())?);
+                continue;
+            }
+            let mut list = Vec::new();
+            for entry in serde_json::from_str::<Vec<&RawValue>>(value.get())? {
+                serde_json::from_str::<Value>(entry.get())?;
+                let start = entry.get().as_ptr().addr() - text.as_ptr().addr();
+                list.push(Entry::Unchanged(start..start + entry.get().len()));
+            }
+            document.lists.insert(key, list);
+        }
+        Ok(document)
+    }
+
+    /// Returns the text as it was read.
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the version of the broker that exported the definitions.
+    pub(super) fn version(&self) -> Option<&str> {
+        ["rabbitmq_version", "rabbit_version"].iter().find_map(|key| self.fields.get(*key)?.as_str())
+    }
+
+    /// Returns whether the document has a list for this kind, even an empty one.
+    pub(super) fn has_list(&self, kind: &str) -> bool {
+        self.lists.contains_key(kind)
+    }
+
+    fn list(&self, kind: &str) -> &[Entry] {
+        self.lists.get(kind).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn count(&self, kind: &str) -> usize {
+        self.list(kind).len()
+    }
+
+    pub(super) fn entries<'a>(&'a self, kind: &str) -> impl Iterator<Item = Value> + use<'a> {
+        self.list(kind).iter().map(|entry| entry.parse(&self.text))
+    }
+
+    pub(super) fn retain(&mut self, kind: &str, keeps: &mut dyn FnMut(&Value) -> bool) {
+        if let Some(list) = self.lists.get_mut(kind) {
+            list.retain(|entry| keeps(&entry.parse(&self.text)));
+        }
+    }
+
+    pub(super) fn update(&mut self, kind: &str, change: &dyn Fn(&mut Value)) {
+        for entry in self.lists.get_mut(kind).into_iter().flatten() {
+            let mut value = entry.parse(&self.text);
+            change(&mut value);
+            if value != entry.parse(&self.text) {
+                *entry = Entry::Changed(Box::new(value));
+            }
+        }
+    }
+
+    /// Sorts the entries by name. Bindings of the same name differ in their arguments.
+    pub(super) fn sort(&mut self, kind: &Kind) {
+        if let Some(list) = self.lists.get_mut(kind.key) {
+            list.sort_by_cached_key(|entry| {
+                let entry = entry.parse(&self.text);
+                format!("{}\0{}", kind.describe(&entry), entry["arguments"])
+            });
+        }
+    }
+
+    pub(super) fn index<'a>(&'a self, kind: &'a Kind) -> Index<'a> {
+        let hasher = RandomState::new();
+        let hashes = self.entries(kind.key).map(|entry| hasher.hash_one(kind.describe(&entry)));
+        let mut positions: Vec<(u64, usize)> = hashes.zip(0..).collect();
+        positions.sort_unstable();
+        Index { document: self, kind, hasher, positions }
+    }
+
+    /// Returns all entries at once.
+    pub(crate) fn to_map(&self) -> Map<String, Value> {
+        let lists = self.lists.keys().map(|kind| (kind.clone(), self.entries(kind).collect()));
+        self.fields.clone().into_iter().chain(lists).collect()
+    }
+}
+
+impl From<Map<String, Value>> for Document {
+    fn from(map: Map<String, Value>) -> Self {
+        Self::from(&Value::Object(map))
+    }
+}
+
+/// A value that is not an object contains no definitions.
+impl From<&Value> for Document {
+    fn from(value: &Value) -> Self {
+        Self::parse(Zeroizing::new(value.to_string())).unwrap_or_default()
+    }
+}
+
+/// Writes the fields and the lists with sorted keys.
+impl Serialize for Document {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let keys: BTreeMap<&str, Field<'_>> =
+            self.fields.keys().chain(self.lists.keys()).map(|key| (key.as_str(), Field(self, key))).collect();
+        keys.serialize(serializer)
+    }
+}
+
+/// The value of one key of a document.
+struct Field<'a>(&'a Document, &'a str);
+
+impl Serialize for Field<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(document, key) = *self;
+        match document.fields.get(key) {
+            Some(value) => value.serialize(serializer),
+            None => serializer.collect_seq(document.entries(key)),
+        }
+    }
+}
+
+/// Finds the entries of one kind by name. It stores hashes, because the names need as much memory as the text.
+pub(super) struct Index<'a> {
+    document: &'a Document,
+    kind: &'a Kind,
+    hasher: RandomState,
+    /// The hash of the name and the position in the list, sorted.
+    positions: Vec<(u64, usize)>,
+}
+
+impl Index<'_> {
+    /// Returns the entries that `Kind::describe` gives this name. Only bindings can have the same name.
+    pub(super) fn find(&self, name: &str) -> Vec<Value> {
+        let (hash, list) = (self.hasher.hash_one(name), self.document.list(self.kind.key));
+        let first = self.positions.partition_point(|(other, _)| *other < hash);
+        let candidates = self.positions[first..].iter().take_while(|(other, _)| *other == hash);
+        let entries = candidates.map(|(_, position)| list[*position].parse(&self.document.text));
+        entries.filter(|entry| self.kind.describe(entry) == name).collect()
+    }
+}

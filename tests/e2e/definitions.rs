@@ -1,0 +1,224 @@
+//! `definitions export`, `import`, `diff` and `sync`, `upgrade --prune`, and the cost of a large import.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::amqp::{Broker, Kind};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
+use crate::killed::kill_after;
+use crate::runner::{Test, figure};
+use crate::running::{RunResult, polled};
+use crate::world::{NAME, World};
+
+const POD: &str = "mq-0";
+const HASH: &str = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
+const LIMIT: Duration = Duration::from_secs(900);
+const QUEUES: usize = 10_000;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let life = |tag: &'static str, replicas| {
+        let name = format!("definitions life {}", tag.trim_end_matches("-management"));
+        Test::new(name.clone(), move || life(World::new(&name, Helm::Four, tag, replicas))).long()
+    };
+    let large = Test::new("definitions of 10,000 queues", large_import).long().alone();
+    vec![life(OLD, 3), life(MNESIA, 1), life(KHEPRI, 1), large]
+}
+
+fn queue(vhost: &str, name: &str, kind: &str) -> Value {
+    json!({"vhost": vhost, "name": name, "durable": true, "auto_delete": false, "arguments": {"x-queue-type": kind}})
+}
+
+fn binding(vhost: &str, queue: &str, region: &str) -> Value {
+    json!({"vhost": vhost, "source": "amq.headers", "destination": queue, "destination_type": "queue",
+        "routing_key": "", "arguments": {"region": region}})
+}
+
+fn permission(vhost: &str, user: &str, pattern: &str) -> Value {
+    json!({"vhost": vhost, "user": user, "configure": pattern, "write": pattern, "read": pattern})
+}
+
+fn policy(vhost: &str, name: &str, pattern: &str) -> Value {
+    json!({"vhost": vhost, "name": name, "pattern": pattern, "apply-to": "queues", "priority": 1,
+        "definition": {"max-length": 100}})
+}
+
+/// The file of the profile. It tries to take all permissions from the user of the profile.
+fn declared() -> Value {
+    json!({
+        "vhosts": [{"name": "/"}, {"name": "shop"}],
+        "permissions": [permission("/", "user", ""), permission("shop", "user", ".*")],
+        "policies": [policy("shop", "short", "^tmp")],
+        "queues": [queue("shop", "orders", "quorum")],
+        "bindings": [binding("shop", "orders", "north")],
+    })
+}
+
+/// One entry of each kind that the file of the profile lacks.
+fn additions() -> Value {
+    let limit = json!({"pattern": "^tmp", "apply-to": "queues", "priority": 0, "definition": {"max-length": 5}});
+    json!({
+        "vhosts": [{"name": "shop"}, {"name": "old one"}],
+        "users": [{"name": "clerk", "password_hash": HASH, "hashing_algorithm": "rabbit_password_hashing_sha256", "tags": []}],
+        "permissions": [permission("shop", "clerk", ".*"), permission("shop", "user", "")],
+        "topic_permissions": [{"vhost": "shop", "user": "clerk", "exchange": "amq.topic", "write": "^a", "read": "^a"}],
+        "global_parameters": [{"name": "owner", "value": {"team": "shop"}}],
+        "parameters": [{"vhost": "shop", "component": "operator_policy", "name": "cap", "value": limit}],
+        "policies": [policy("shop", "long", "^log")],
+        "exchanges": [{"vhost": "shop", "name": "sales", "type": "topic", "durable": true, "auto_delete": false, "arguments": {}}],
+        "queues": [queue("shop", "orders", "quorum"), queue("shop", "Grüße", "quorum"), queue("old one", "mails", "classic")],
+        "bindings": [binding("shop", "orders", "south")],
+    })
+}
+
+fn write(world: &World, file: &str, definitions: &Value) {
+    std::fs::write(world.work().join(file), format!("{definitions:#}\n")).expect("a file");
+}
+
+#[track_caller]
+fn definitions(world: &World, args: &[&str], code: i32) -> RunResult {
+    world.mqctl(&[&["definitions"], args].concat()).expect(code)
+}
+
+fn life(mut world: World) {
+    write(&world, "profiles/d.json", &declared());
+    write(&world, "more.json", &additions());
+    world.set_field("/definitions", json!("d.json"));
+    world.install();
+    definitions(&world, &["export", NAME, "--file", "first.json"], 0);
+    import_waits_for_stopped_brokers(&world);
+    let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
+    assert_eq!(permissions.matches(".*").count(), 6, "the user keeps its access to both virtual hosts: {permissions}");
+    exports_are_comparable(&world);
+    a_refusal_names_the_entry(&world);
+    killed_runs_end_complete(&world);
+    messages_need_the_name_of_the_release(&world);
+    definitions(&world, &["export", NAME, "--file", "last.json"], 0);
+    let changes = definitions(&world, &["diff", "first.json", "last.json"], 2).stdout;
+    assert!(changes.starts_with("~ policy `shop short`: pattern \"^tmp\" -> \"^temp\"\n0 only in"), "{changes}");
+}
+
+/// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without an error.
+fn import_waits_for_stopped_brokers(world: &World) {
+    let pods: &[&str] = if world.profile["replicas"] == 1 { &[POD] } else { &["mq-1", "mq-2"] };
+    for pod in pods {
+        world.namespace.shell(pod, "rabbitmqctl stop_app");
+    }
+    let mut import = world.start(&["definitions", "import", NAME, "--file", "more.json", "--yes"]);
+    import.wait_for_stderr("trying again", LIMIT);
+    for pod in pods {
+        world.namespace.shell(pod, "rabbitmqctl start_app");
+    }
+    import.wait(LIMIT).expect(0).assert_stderr(&["mqctl keeps the existing permission `shop user`"]);
+}
+
+fn exports_are_comparable(world: &World) {
+    let [one, other] = ["one.json", "other.json"].map(|file| {
+        definitions(world, &["export", NAME, "--file", file], 0);
+        assert_eq!(world.work().join(file).metadata().expect("a file").permissions().mode() & 0o777, 0o600);
+        std::fs::read_to_string(world.work().join(file)).expect("a file")
+    });
+    assert_eq!(one, other);
+    definitions(world, &["diff", NAME, "--file", "one.json"], 0);
+    let added = definitions(world, &["diff", "first.json", "one.json", "-o", "json"], 2).json();
+    let surplus = definitions(world, &["diff", NAME, "-o", "json"], 2).json();
+    let objects = |diff: &Value, change: &str| -> Vec<Value> {
+        let all = diff["differences"].as_array().expect("a list").iter();
+        all.filter(|one| one["change"] == change).map(|one| one["object"].clone()).collect()
+    };
+    assert_eq!(objects(&added, "added").len(), 11, "{added:#}");
+    assert_eq!(objects(&added, "added"), objects(&surplus, "removed"));
+}
+
+/// mqctl does not check the patterns of policies, so only the broker refuses this file.
+fn a_refusal_names_the_entry(world: &World) {
+    let policies = [policy("/", "a", "^a"), policy("/", "broken", "("), policy("/", "c", "^c")];
+    write(world, "bad.json", &json!({"policies": policies}));
+    definitions(world, &["import", NAME, "--file", "bad.json", "--yes"], 1)
+        .assert_stderr(&["refuses to import policy `/ broken` of `bad.json`", "regular expression"]);
+}
+
+fn killed_runs_end_complete(world: &World) {
+    let mut changed = declared();
+    changed["policies"][0]["pattern"] = "^temp".into();
+    write(world, "profiles/d.json", &changed);
+    let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2).stdout;
+    assert!(plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"), "{plan}");
+    let sync = ["definitions", "sync", NAME, "--prune", "--yes"];
+    for words in ["definitions saved", "imported 1 policy", "deleted 1 virtual host"] {
+        kill_after(world, &sync, words);
+    }
+    world.mqctl(&sync).expect(0);
+    definitions(world, &["diff", NAME], 0);
+    let import = ["definitions", "import", NAME, "--file", "more.json", "--yes"];
+    for words in ["definitions saved", "imported 1 virtual host"] {
+        kill_after(world, &import, words);
+    }
+    assert!(world.mqctl(&import).expect(0).stdout.contains("nothing to import"));
+}
+
+fn messages_need_the_name_of_the_release(world: &World) {
+    let broker = Broker::of(&world.namespace, POD, world.credentials().password());
+    for kind in Kind::BOTH {
+        broker.fill(kind.word(), kind, 7, None);
+    }
+    world.mqctl(&["upgrade", NAME, "--prune", "--yes"]).expect(64).assert_stderr(&[
+        "- queue `/ classic`: 7 messages\n",
+        "- queue `/ quorum`: 7 messages\n",
+        "- queue `shop Grüße`\n",
+    ]);
+    world.mqctl(&["upgrade", NAME, "--prune", "--confirm", NAME]).expect(0);
+    world.mqctl(&["plan", NAME, "--prune", "--detailed-exitcode"]).expect(0);
+}
+
+/// Imports the same file into two new brokers, with each of the two programs.
+fn large_import() {
+    let mut world = World::new("definitions large", Helm::Four, KHEPRI, 1);
+    world.set_field("/values/resources/limits/memory", json!("3Gi"));
+    let queues = |count| (0..count).map(|n| queue("/", &format!("orders.region.{n:05}"), "classic")).collect::<Value>();
+    write(&world, "small.json", &json!({"queues": [queue("/", "first", "classic")]}));
+    write(&world, "large.json", &json!({"queues": queues(QUEUES)}));
+    let file = world.work().join("large.json");
+
+    world.install();
+    let (_, own_memory) = measured_import(&world, "small.json");
+    let (took, memory) = measured_import(&world, "large.json");
+    world.purge();
+    world.install();
+    measured_import(&world, "small.json");
+    let copy = "cat > /tmp/large.json";
+    let mut upload =
+        world.namespace.command(&["exec", "--stdin", POD, "--container", "rabbitmq", "--", "sh", "-c", copy]);
+    assert!(upload.stdin(std::fs::File::open(&file).expect("a file")).status().expect("kubectl").success());
+    let words = ["exec", POD, "--container", "rabbitmq", "--", "rabbitmqctl", "import_definitions", "/tmp/large.json"];
+    let begun = Instant::now();
+    assert!(world.namespace.command(&words).status().expect("kubectl").success());
+    let by_hand = begun.elapsed().as_secs_f64();
+    definitions(&world, &["diff", NAME, "--file", "large.json"], 2)
+        .stdout
+        .strip_prefix("- queue `/ first`\n0 only")
+        .expect("all queues");
+
+    let size = file.metadata().expect("a file").len() / 1024;
+    let growth = memory.saturating_sub(own_memory);
+    figure(format!("import {took:.1} s, rabbitmqctl {by_hand:.1} s: {:.2} times", took / by_hand));
+    figure(format!("file {size} KiB, peak RSS {memory} KiB, {growth} KiB more than for one queue"));
+    assert!(took <= 1.1 * by_hand, "the import is too slow");
+    assert!(growth <= 3 * size, "the import needs too much memory");
+}
+
+/// Returns the seconds and the peak RSS in KiB. The resource usage of a process would include that of kubectl.
+fn measured_import(world: &World, file: &str) -> (f64, u64) {
+    let mut import = world.start(&["definitions", "import", NAME, "--file", file, "--yes"]);
+    let (status, mut peak) = (format!("/proc/{}/status", import.group()), 0);
+    polled(LIMIT, Duration::from_millis(10), &mut || {
+        let text = std::fs::read_to_string(&status).unwrap_or_default();
+        let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        peak = line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(peak);
+        import.status().is_some()
+    });
+    let ran = import.wait(LIMIT).expect(0);
+    print!("{}", ran.stderr);
+    (ran.took.as_secs_f64(), peak)
+}
