@@ -27,7 +27,7 @@ use crate::tools::process::{CommandRunner, Program, StdinPart};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::units::DnsLabel;
-use crate::tools::{helm, input_file, kubectl, machine, yaml};
+use crate::tools::{helm, input_file, machine, yaml};
 
 /// Everything that a command needs besides its own arguments.
 pub(crate) struct Context {
@@ -129,13 +129,10 @@ impl Context {
         let render = helm::template(target, &profile.chart_source(&self.cache()?), values);
         let mut reply = self.tools.run(&render, &SecretStore::default())?;
         self.stop_if_interrupted()?;
-        if !reply.success() {
-            let failure = kubectl::from_output("helm template", &reply);
+        if let Err(failure) = helm::read_template(&reply) {
             reply = self.tools.run(&helm::manifest(target), &SecretStore::default())?;
             if !reply.success() {
-                let is_known = failure.exit_code != ExitCode::Failed;
-                let exit_code = if is_known { failure.exit_code } else { ExitCode::InvalidProfile };
-                return Err(Failure { exit_code, unchanged: true, ..failure }.into());
+                return Err(Failure { unchanged: true, ..failure }.into());
             }
         }
         if profile.read_names(&yaml::parse_documents(&reply.stdout))? {

@@ -21,6 +21,7 @@ pub use definitions::{
 };
 pub use doctor::{Doctor, FailOn};
 pub use explain::Explain;
+pub use export::{ExportFormat, ExportRelease};
 pub use expose::Expose;
 pub use init::Init;
 pub use inspect::Inspect;
@@ -44,6 +45,7 @@ pub mod credentials;
 mod definitions;
 mod doctor;
 mod explain;
+mod export;
 mod expose;
 pub mod force_boot;
 pub mod help;
@@ -255,6 +257,7 @@ pub enum Command {
     Definitions(DefinitionsArgs),
     Profile(ProfileArgs),
     Chart(ChartArgs),
+    Export(ExportRelease),
     Explain(Explain),
     Completions(Completions),
     Man(Manual),
@@ -287,6 +290,12 @@ pub struct Install {
     /// --yes.
     #[arg(long)]
     pub adopt_objects: bool,
+    /// Do only what the chart lacks, if another tool deploys it
+    ///
+    /// mqctl creates the namespace and the Secrets with the credentials and the generated certificate. If the
+    /// StatefulSet exists, it also adds the external Service, the definitions and the users. See `mqctl export`.
+    #[arg(long, conflicts_with = "adopt_objects")]
+    pub without_chart: bool,
 }
 
 /// Show what install or upgrade would do without changing anything

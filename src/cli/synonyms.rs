@@ -22,7 +22,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("shell exec run", "mqctl connect NAME --exec -- sh   # starts a local shell with AMQP_URL"),
     ("password secret secrets login", "mqctl credentials show NAME --reveal   # prints the password"),
     ("password passwd rotate", "mqctl credentials rotate NAME   # changes the password"),
-    ("backup export dump", "mqctl definitions export NAME   # saves users, queues and policies"),
+    ("backup dump", "mqctl definitions export NAME   # saves users, queues and policies"),
     ("restore import", "mqctl definitions import NAME --file PATH   # restores a backup"),
     ("import adopt", "mqctl init NAME --from-release RELEASE   # imports a Helm release"),
     ("reboot rollout", "mqctl restart NAME   # restarts one broker at a time"),
@@ -31,6 +31,7 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("reinstall reset recreate", "mqctl rebuild NAME   # new volumes, the same definitions, no messages"),
     ("lint validate", "mqctl profile check NAME   # finds mistakes in a profile"),
     ("render template", "mqctl inspect NAME   # shows the settings and objects of a profile"),
+    ("render template gitops", "mqctl export manifests NAME   # prints the objects; also for Flux and Argo CD"),
 ];
 
 /// Returns the commands that the user may mean by this word.

@@ -38,7 +38,7 @@ pub mod pod_secrets;
 mod pod_template;
 pub mod preview;
 pub(crate) mod probe_login;
-mod queue_type;
+pub(crate) mod queue_type;
 mod readable;
 mod rebuild;
 pub(crate) mod render;

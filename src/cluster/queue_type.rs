@@ -1,6 +1,11 @@
 //! The default queue type with which the built-in chart created the volumes of a release.
 
+use serde_json::Value;
+
 use super::ClusterState;
+
+/// The value of the built-in chart.
+pub(crate) const INITIAL_QUEUE_TYPE: &str = "initialQueueType";
 
 /// The annotation of the volume claims. Claims without it were created with classic queues as the default.
 const ANNOTATION: &str = "mqctl/initial-queue-type";
@@ -13,12 +18,14 @@ impl ClusterState {
             let noted = self.rebuild()?.queue_type?;
             return ["classic", "quorum"].into_iter().find(|kind| *kind == noted);
         }
-        let recorded = match &self.stateful_set {
-            Some(set) => {
-                set.manifest["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"][ANNOTATION].as_str()
-            }
-            None => self.claims.first()?.metadata.annotations.get(ANNOTATION).map(String::as_str),
-        };
-        Some(recorded.unwrap_or("classic"))
+        if let Some(set) = &self.stateful_set {
+            return Some(of_stateful_set(&set.manifest));
+        }
+        Some(self.claims.first()?.metadata.annotation(ANNOTATION).unwrap_or("classic"))
     }
+}
+
+/// Returns the type that a StatefulSet records on its volumes.
+pub(crate) fn of_stateful_set(set: &Value) -> &str {
+    set["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"][ANNOTATION].as_str().unwrap_or("classic")
 }

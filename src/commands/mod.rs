@@ -17,6 +17,7 @@ mod definitions;
 mod delete;
 mod doctor;
 mod explain;
+mod export;
 mod expose;
 mod force_boot;
 mod help;
@@ -88,6 +89,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Chart(args) => match &args.command {
             ChartCommand::Export(export) => chart_export::run(export, context),
         },
+        Command::Export(args) => export::run(args, context),
         Command::Explain(args) => explain::run(args, context),
         Command::Completions(args) => Ok(completions::run(args)),
         Command::Help(args) => help::run(args),

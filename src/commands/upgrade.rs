@@ -26,6 +26,7 @@ pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
         feature_flags: context.allows(args.enable_feature_flags),
         scale: false,
         prune: args.prune,
+        without_chart: false,
         via: &args.via,
     };
     install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), opt_ins, context))

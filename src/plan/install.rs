@@ -27,10 +27,13 @@ use crate::tools::{helm, kubectl};
 /// has another owner.
 pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     preconditions::check_all(change)?;
+    if change.awaits_chart() {
+        return Ok(before_chart(change));
+    }
     let exposing = change.exposing();
     let service = exposing.as_ref().map(expose::apply).transpose()?.flatten();
     let mut steps = change_release(change);
-    let notes = PlanNotes::new(change, !steps.is_empty());
+    let notes = PlanNotes::new(change, !steps.is_empty() && !change.opt_ins.without_chart);
     if !distribution::needs_shutdown(change) {
         steps.extend(withdraw_announcement(&change.release.target, change.state));
     }
@@ -60,8 +63,21 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     Ok(Plan { notes, ..plan(change, steps) })
 }
 
+/// Plans what must exist before another tool deploys the chart.
+fn before_chart(change: &ReleaseChange<'_>) -> Plan {
+    let next = format!("deploy the chart, then: mqctl install {} --without-chart", change.release.profile.name);
+    Plan {
+        no_change_message: format!("the Secrets exist; {next}"),
+        next_steps: vec![format!("the Secrets are stored; {next}")],
+        ..plan(change, store_credentials::store(change))
+    }
+}
+
 /// Returns the steps that change the release. There are none if Helm has deployed exactly this already.
 fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
+    if change.opt_ins.without_chart {
+        return store_credentials::store(change);
+    }
     let values = change.values();
     if is_unchanged(change, &values) {
         return Vec::new();
@@ -80,7 +96,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let Release { profile, target, .. } = change.release;
     let release = &target.release;
-    let revision = change.state.release.as_ref().map_or("0", |r| r.revision.as_str());
+    let revision = change.state.release.as_ref().map_or(String::new(), |r| format!("revision {}, ", r.revision));
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(distribution::warnings(change));
     warnings.extend(preconditions::password_warning(change));
@@ -98,10 +114,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         summary: about(change.final_profile()),
         changes: change.preview().map_or_else(Vec::new, |p| p.changes.objects.clone()),
         warnings,
-        no_change_message: format!(
-            "nothing to change (revision {revision}, {} ready)",
-            format_brokers(profile.replicas)
-        ),
+        no_change_message: format!("nothing to change ({revision}{} ready)", format_brokers(profile.replicas)),
         next_steps: ways_to_connect(change.release),
         timeout: change.timeout,
         ..Plan::new(change.verb.word(), change.release, change.state, steps)
@@ -141,6 +154,7 @@ pub(super) fn about(profile: &Profile) -> String {
 pub(crate) fn might_change(change: &ReleaseChange<'_>) -> bool {
     let Some(release) = &change.state.release else { return false };
     (!release.pending() || release.is_interrupted_upgrade())
+        && !change.opt_ins.without_chart
         && change.release.profile.uses_chart(&release.chart)
         && (change.verb.enables_flags() || !is_unchanged(change, &change.values()))
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::ClusterState;
 use crate::cluster::preview::UpgradePreview;
+use crate::cluster::queue_type::INITIAL_QUEUE_TYPE;
 use crate::credentials::ResolvedCredentials;
 use crate::plan::drift::{Difference, exposure};
 use crate::plan::lint::LintWarning;
@@ -90,6 +91,11 @@ impl ReleaseChange<'_> {
         self.credentials.in_cluster && whole
     }
 
+    /// Returns whether another tool deploys the chart, and has not done so yet.
+    pub(crate) fn awaits_chart(&self) -> bool {
+        self.opt_ins.without_chart && self.state.stateful_set.is_none()
+    }
+
     /// Returns whether there is a new password that no broker has yet, because it was stored while none ran.
     pub(crate) fn has_pending_password(&self) -> bool {
         self.credentials.secrets.get(SecretKind::NextPassword).is_some()
@@ -131,17 +137,7 @@ impl ReleaseChange<'_> {
 
     /// Returns the values for the profile of one step of the change.
     pub(crate) fn values_of(&self, profile: &Profile) -> Value {
-        const KEY: &str = "initialQueueType";
-        let mut values = profile.chart_values_for(self.parallel());
-        // The chart cannot look up the volumes in a dry run, and it does not see the definitions.
-        let of_definitions = self.import.is_some_and(|import| import.has_untyped_queues).then_some("classic");
-        if let Some(kind) = self.state.initial_queue_type().or(of_definitions)
-            && values[KEY].as_str().is_none_or(str::is_empty)
-            && profile.builtin_default(KEY).is_some()
-        {
-            values[KEY] = kind.into();
-        }
-        values
+        chart_values(profile, self.state, self.import.is_some_and(|import| import.has_untyped_queues))
     }
 
     /// Returns whether the existing StatefulSet creates its pods in parallel. `None` if there is none.
@@ -156,6 +152,20 @@ impl ReleaseChange<'_> {
     }
 }
 
+/// Returns the values for the chart, with the immutable settings of the existing release. `has_untyped_queues` says
+/// whether the profile's definitions have queues without a type.
+pub(crate) fn chart_values(profile: &Profile, state: &ClusterState, has_untyped_queues: bool) -> Value {
+    let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
+    // The chart cannot look up the volumes in a dry run, and it does not see the definitions.
+    if let Some(kind) = state.initial_queue_type().or(has_untyped_queues.then_some("classic"))
+        && values[INITIAL_QUEUE_TYPE].as_str().is_none_or(str::is_empty)
+        && profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
+    {
+        values[INITIAL_QUEUE_TYPE] = kind.into();
+    }
+    values
+}
+
 /// Actions that mqctl refuses unless the user allows them by a flag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
@@ -166,6 +176,8 @@ pub struct OptIns<'a> {
     pub recreate: bool,
     /// Adopt existing objects that Helm does not manage yet.
     pub adopt: bool,
+    /// Leave the chart to another tool, and do only the other steps.
+    pub without_chart: bool,
     /// Enable the feature flags that a version step needs. This also allows intermediate versions.
     pub feature_flags: bool,
     /// Apply fewer replicas. `mqctl scale` removes the brokers before Helm runs.

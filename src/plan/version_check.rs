@@ -24,6 +24,10 @@ pub(super) fn version(change: &ReleaseChange<'_>) -> Option<Failure> {
     if newest.zip(Series::parse(desired)).is_some_and(|(newest, to)| newest.series > to) {
         return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
     }
+    // Another tool has made the version step already.
+    if change.opt_ins.without_chart && change.state.pods.iter().any(|pod| pod.tag() == Some(desired)) {
+        return None;
+    }
     let existing = change.state.volume_image().filter(|existing| existing != desired)?;
     if Series::parse(existing).is_some() && Series::parse(existing) == Series::parse(desired) {
         return None;

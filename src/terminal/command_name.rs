@@ -65,7 +65,7 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 31] = [
+pub(crate) const COMMANDS: [&str; 32] = [
     "chart",
     "check",
     "completions",
@@ -75,6 +75,7 @@ pub(crate) const COMMANDS: [&str; 31] = [
     "delete",
     "doctor",
     "explain",
+    "export",
     "expose",
     "force-boot",
     "help",

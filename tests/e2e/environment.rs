@@ -59,6 +59,17 @@ pub(crate) fn has_version(version: &str) -> bool {
     !is_missing
 }
 
+/// Returns whether Helmfile is installed.
+#[expect(clippy::print_stderr, reason = "standard output may be the list of tests")]
+pub(crate) fn has_helmfile() -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_installed = std::env::split_paths(&path).any(|folder| folder.join("helmfile").is_file());
+    if !is_installed {
+        eprintln!("left out: the test with Helmfile, because `helmfile` is not on PATH");
+    }
+    is_installed
+}
+
 /// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other clusters.
 pub(crate) fn ip_family() -> Option<String> {
     std::env::var("MQCTL_E2E_IP_FAMILY").ok()

@@ -34,6 +34,7 @@ mod drift;
 mod endpoints;
 mod environment;
 mod evidence;
+mod export;
 mod expose;
 mod family;
 mod first_use;
@@ -119,6 +120,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(outages::tests());
     tests.extend(unpermitted::tests());
     tests.extend(expose::tests());
+    tests.extend(export::tests());
     tests.extend(strict::tests());
     tests.extend(ip_families::tests());
     tests.extend(chart_features::tests());

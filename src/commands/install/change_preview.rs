@@ -56,7 +56,7 @@ fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -
     let (profile, state) = (&change.release.profile, change.state);
     let anything = state.stateful_set.is_some() || !state.services.is_empty();
     let plain = profile.uses_embedded_chart() && !anything && profile.values.is_empty() && !is_plan;
-    if plain || state.release.is_some() {
+    if plain || state.release.is_some() || change.opt_ins.without_chart {
         return Ok(Vec::new());
     }
     extract_chart(change)?;
@@ -123,7 +123,7 @@ fn next_revision(
     change: &ReleaseChange<'_>,
     definitions: Option<&Definitions>,
 ) -> Result<Option<NextRevision>> {
-    if change.state.release.is_none() {
+    if change.awaits_chart() || (change.state.release.is_none() && !change.opt_ins.without_chart) {
         return Ok(None);
     }
     let changes = install::might_change(change);

@@ -38,7 +38,8 @@ use crate::tools::timestamp::Timestamp;
 use change_preview::ChangePreview;
 
 pub(crate) fn run(args: &Install, context: &Context) -> Result<ExitCode> {
-    let opt_ins = OptIns { adopt: context.allows(args.adopt_objects), ..OptIns::default() };
+    let opt_ins =
+        OptIns { adopt: context.allows(args.adopt_objects), without_chart: args.without_chart, ..OptIns::default() };
     carry_out(context, || prepare(args.name.as_deref(), Some(Operation::Install), opt_ins, context))
 }
 
@@ -174,10 +175,13 @@ pub(super) fn plan_change(
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
     let forecast = lint::beside(forecast, state, release);
     let drift = find_drift(&change, definitions);
-    let mut plan = install::install(&ReleaseChange { forecast: &forecast, drift: &drift, ..change })?;
+    let change = ReleaseChange { forecast: &forecast, drift: &drift, ..change };
+    let mut plan = install::install(&change)?;
     pending.add_to(&mut plan);
     certificate::add_to(&mut plan, release, state, Timestamp(context.now().as_second()))?;
-    add_tls_login(context, &mut plan, release, &found.secrets)?;
+    if !change.awaits_chart() {
+        add_tls_login(context, &mut plan, release, &found.secrets)?;
+    }
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }

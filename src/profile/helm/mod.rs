@@ -59,6 +59,15 @@ impl Profile {
         }
     }
 
+    /// Returns the name and the version in the chart's Chart.yaml.
+    pub(crate) fn chart_name_and_version(&self) -> (&str, &str) {
+        match (&self.chart, &self.exported) {
+            (ChartRef::External(chart), _) => (&chart.name, &chart.version),
+            (_, Some(copy)) => (chart::BUILTIN_NAME, &copy.version),
+            (_, None) => (chart::BUILTIN_NAME, BUILTIN_VERSION),
+        }
+    }
+
     /// Returns the name of the chart's family, which determines the keys of its values.
     pub fn chart_family(&self) -> &'static str {
         self.chart.external().map_or("builtin", |chart| chart.dialect.as_str())

@@ -298,6 +298,30 @@ pub fn for_openshift(mut render: CommandSpec) -> CommandSpec {
     render
 }
 
+/// Changes the command of `template` so that the chart renders for this version of Kubernetes.
+pub fn for_kubernetes(mut render: CommandSpec, version: &str) -> CommandSpec {
+    render.args.extend(["--kube-version", version].map(str::to_owned));
+    render
+}
+
+/// Returns the objects in the output of `template`.
+///
+/// # Errors
+/// The chart rejects the values, or helm fails for another reason.
+pub fn read_template(reply: &CommandOutput) -> Result<&str, Failure> {
+    if reply.success() {
+        return Ok(&reply.stdout);
+    }
+    let failure = kubectl::from_output("helm template", reply);
+    let exit_code = if failure.exit_code == ExitCode::Failed { ExitCode::InvalidProfile } else { failure.exit_code };
+    Err(Failure { exit_code, ..failure })
+}
+
+/// Lists the repositories that were added to Helm.
+pub fn repositories() -> CommandSpec {
+    CommandSpec::new(Program::Helm, ["repo", "list", "--output", "json"])
+}
+
 /// Uninstalls the release. Volumes and mqctl's Secret stay, because they do not belong to the release.
 pub fn uninstall(target: &Target) -> CommandSpec {
     call(target, &["uninstall", &target.release, "--timeout", "3m"]).with_timeout(Duration::from_secs(200))

@@ -9,7 +9,7 @@ SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 if [ "${MQCTL_E2E_MINIMAL:-}" = 1 ]; then # only what the demo needs
   RABBITMQ_PARTS=(rabbitmq-sid) TEST_TOOLS=()
 elif can_download; then
-  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 helmfile shellcheck)
 else
   RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
 fi
@@ -21,6 +21,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     debian | shellcheck) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
+    helmfile) echo lib/conda-packages.sh ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
     images) echo image/import-images ;;

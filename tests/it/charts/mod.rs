@@ -6,6 +6,7 @@ mod custom_layout;
 mod export;
 pub mod external;
 mod families;
+mod gitops;
 mod pitfalls;
 mod references;
 mod rendered_names;

@@ -11,7 +11,7 @@ fn synonyms_lead_to_the_right_command() {
     for (word, command) in [
         ("uninstall", "delete"),
         ("restore", "definitions import"),
-        ("export", "definitions export"),
+        ("backup", "definitions export"),
         ("apply", "upgrade"),
         ("get", "list"),
         ("ui", "connect NAME --ui"),

@@ -46,6 +46,14 @@ const LIST: &[(&str, &[&str])] = &[
         &["rejects_an_unclear_chart_family_in_a_pipeline", "asks_for_an_unclear_chart_family_at_a_terminal"],
     ),
     ("chart: it is another version than the profile says", &["reads_a_packed_chart_through_helm"]),
+    (
+        "export: no source of the chart, generated secrets, secrets as values",
+        &[
+            "refuses_an_export_without_a_usable_source",
+            "refuses_to_export_a_chart_that_generates_secrets",
+            "refuses_to_export_secrets_as_values",
+        ],
+    ),
     ("chart: a rotation does not reach secrets in values", &["rejects_a_rotation_if_the_chart_stores_the_secrets"]),
     ("secrets file: readable by others", &["rejects_a_secrets_file_readable_by_other_users"]),
     ("secrets file: tracked by git", &["reports_all_problems"]),

@@ -1,0 +1,170 @@
+//! The YAML of each format. Pure.
+//!
+//! Sources: the APIs helm.toolkit.fluxcd.io/v2 and source.toolkit.fluxcd.io/v1 of Flux 2.6, argoproj.io/v1alpha1 of
+//! Argo CD, and the configuration of Helmfile 1.
+
+use serde_json::{Value, json};
+
+use super::Export;
+use super::source::{Destination, Source};
+use crate::plan::drift::exposure::{self, ExposeInput};
+use crate::tools::yaml;
+
+const FLUX_INTERVAL: &str = "10m";
+const CHART_LAYER: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
+
+impl Export<'_> {
+    pub(super) fn to_yaml(&self) -> String {
+        let mut documents = match &self.destination {
+            Destination::Flux(source) => self.flux(source).iter().map(to_yaml).collect(),
+            Destination::Argo(source) => vec![to_yaml(&self.argo(source))],
+            Destination::Helmfile(source) => vec![to_yaml(&self.helmfile(source))],
+            Destination::Values => vec![to_yaml(&self.values)],
+            Destination::Manifests => self.manifests(),
+        };
+        documents.extend(self.external_service().as_ref().map(to_yaml));
+        let (profile, secret) = (&self.release.profile, &self.release.names.secret);
+        let (name, (chart, version)) = (&profile.name, profile.chart_name_and_version());
+        let header = format!("# Exported by mqctl from profile {name}, for chart {chart} {version}.");
+        format!("{header}\n# The brokers need Secret {secret}.\n{}", documents.join("---\n"))
+    }
+
+    /// Returns mqctl's Service for external clients, if the format is a list of objects for the release's namespace.
+    pub(super) fn external_service(&self) -> Option<Value> {
+        let has_objects = matches!(self.destination, Destination::Flux(_) | Destination::Manifests);
+        let exposure = self.release.profile.expose.as_ref().filter(|_| has_objects)?;
+        let state = &crate::cluster::ClusterState::default();
+        Some(exposure::manifest(&ExposeInput { release: self.release, state, exposure, timeout: exposure::LIMIT }))
+    }
+
+    /// Returns the source and the Helm release. It has no remediation: a rollback of RabbitMQ can be a downgrade, which
+    /// the brokers refuse.
+    fn flux(&self, source: &Source) -> [Value; 2] {
+        let (profile, target) = (&self.release.profile, &self.release.target);
+        let (chart, version) = profile.chart_name_and_version();
+        let (kind, mut origin) = self.flux_source(source);
+        origin["interval"] = FLUX_INTERVAL.into();
+        let mut spec = json!({
+            "interval": FLUX_INTERVAL, "timeout": format!("{}s", profile.timeouts.boot.as_secs()),
+            "releaseName": target.release, "values": self.values,
+        });
+        let reference = json!({"kind": kind, "name": target.release});
+        match source {
+            Source::Oci(_) => spec["chartRef"] = reference,
+            Source::Http(_) => {
+                spec["chart"] = json!({"spec": {"chart": chart, "version": version, "sourceRef": reference}});
+            }
+            Source::Folder { path, .. } => spec["chart"] = json!({"spec": {"chart": path, "sourceRef": reference}}),
+        }
+        let metadata = json!({"name": target.release, "namespace": target.namespace});
+        [
+            json!({"apiVersion": "source.toolkit.fluxcd.io/v1", "kind": kind, "metadata": metadata, "spec": origin}),
+            json!({"apiVersion": "helm.toolkit.fluxcd.io/v2", "kind": "HelmRelease", "metadata": metadata, "spec": spec}),
+        ]
+    }
+
+    /// Returns the kind and the `spec` of the source.
+    fn flux_source(&self, source: &Source) -> (&'static str, Value) {
+        let (chart, version) = self.release.profile.chart_name_and_version();
+        match source {
+            Source::Oci(url) => {
+                // A tag cannot contain `+`, so Helm pushes such a version with `_`.
+                let (tag, layer) = (version.replace('+', "_"), json!({"mediaType": CHART_LAYER, "operation": "copy"}));
+                ("OCIRepository", json!({"url": format!("{url}/{chart}"), "ref": {"tag": tag}, "layerSelector": layer}))
+            }
+            Source::Http(url) => ("HelmRepository", json!({"url": url})),
+            Source::Folder { url, branch, .. } => ("GitRepository", json!({"url": url, "ref": {"branch": branch}})),
+        }
+    }
+
+    /// Returns an Application without automatic sync, which would undo `mqctl stop` and the steps of a recovery. It has
+    /// the name of the release, because Argo CD may write its name into the label `app.kubernetes.io/instance`.
+    fn argo(&self, source: &Source) -> Value {
+        let target = &self.release.target;
+        let (chart, version) = self.release.profile.chart_name_and_version();
+        let mut origin = match source {
+            Source::Oci(url) | Source::Http(url) => {
+                json!({"repoURL": url.trim_start_matches("oci://"), "chart": chart, "targetRevision": version})
+            }
+            Source::Folder { url, branch, path } => json!({"repoURL": url, "path": path, "targetRevision": branch}),
+        };
+        // The values are a text, because `kubectl apply` drops `null` from objects. In values it removes a default.
+        origin["helm"] = json!({"releaseName": target.release, "values": to_yaml(&self.values)});
+        json!({
+            "apiVersion": "argoproj.io/v1alpha1", "kind": "Application",
+            "metadata": {"name": target.release, "namespace": "argocd"},
+            "spec": {
+                "project": "default", "source": origin,
+                "destination": {"server": "https://kubernetes.default.svc", "namespace": target.namespace},
+            },
+        })
+    }
+
+    fn helmfile(&self, source: &Source) -> Value {
+        let (profile, target) = (&self.release.profile, &self.release.target);
+        let (chart, version) = profile.chart_name_and_version();
+        let mut file = json!({});
+        let mut release = match source {
+            Source::Oci(url) => json!({"chart": format!("{url}/{chart}"), "version": version}),
+            Source::Http(url) => {
+                // Helmfile adds the repository to Helm under this name, and replaces another one of the same name.
+                let name = format!("{}-charts", target.release);
+                file["repositories"] = json!([{"name": name, "url": url}]);
+                json!({"chart": format!("{name}/{chart}"), "version": version})
+            }
+            // Helmfile takes `charts/rabbitmq` for a chart in the repository `charts`.
+            Source::Folder { path, .. } if path.starts_with(['.', '/']) => json!({"chart": path}),
+            Source::Folder { path, .. } => json!({"chart": format!("./{path}")}),
+        };
+        release["name"] = json!(target.release);
+        release["namespace"] = json!(target.namespace);
+        release["values"] = json!([self.values]);
+        if let Some(context) = &profile.context {
+            release["kubeContext"] = json!(context);
+        }
+        file["releases"] = json!([release]);
+        file
+    }
+
+    /// Returns the objects with their namespace. Many charts leave it to Helm, and kubectl would use its default.
+    fn manifests(&self) -> Vec<String> {
+        let namespace = yaml::scalar(&self.release.target.namespace);
+        let with_namespace = |(object, text): (&Value, &String)| {
+            let missing = object["metadata"]["namespace"].is_null();
+            missing.then(|| add_metadata(text, &format!("namespace: {namespace}"))).flatten().unwrap_or(text.clone())
+        };
+        self.rendering.objects.iter().zip(&self.rendering.documents).map(with_namespace).collect()
+    }
+}
+
+/// Adds a field to the `metadata` of an object, which is written as a block or in braces.
+fn add_metadata(document: &str, field: &str) -> Option<String> {
+    let (before, after) = document.split_once("\nmetadata:")?;
+    if let Some(fields) = after.trim_start().strip_prefix('{') {
+        return Some(format!("{before}\nmetadata: {{{field}, {fields}"));
+    }
+    let first = after.lines().find(|line| line.trim_start().starts_with(|c: char| c != '#'))?;
+    let indent = first.len() - first.trim_start().len();
+    Some(format!("{before}\nmetadata:\n{:indent$}{field}{after}", ""))
+}
+
+fn to_yaml(value: &Value) -> String {
+    value.as_object().map(|map| yaml::block(map, 0)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_a_field_to_each_form_of_metadata() {
+        for metadata in ["\n  name: a", "\n\n# why\n    name: a", " # why\n  name: a", " {name: a}"] {
+            let text = add_metadata(&format!("kind: Pod\nmetadata:{metadata}\n"), "namespace: b").unwrap();
+            assert_eq!(
+                yaml::parse_lenient(&text).unwrap()["metadata"],
+                json!({"name": "a", "namespace": "b"}),
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! `mqctl export`, and `mqctl install --without-chart`
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use super::custom;
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::world::{PROFILE, World};
+
+const OCI: [&str; 2] = ["--helm-repository", "oci://registry.example/charts/"];
+const HTTP: [&str; 2] = ["--helm-repository", "https://charts.example"];
+const GIT: [&str; 4] = ["--git-repository", "ssh://git@git.example/ops", "--chart-path", "charts/rabbitmq"];
+
+const QUORUM_SET: &str = "kind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  volumeClaimTemplates:\n  - metadata:\n      annotations: {mqctl/initial-queue-type: quorum}\n";
+
+fn arguments<'a>(format: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
+    [&["export", format, "prodmq"], flags].concat()
+}
+
+fn without_digest(text: &str) -> String {
+    text.lines().filter(|line| !line.contains("mqctl/values")).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn prints_each_format_with_each_source() {
+    let world = World::installed();
+    let mut cases = vec![arguments("values", &[]), arguments("helmfile", &GIT[2..])];
+    cases.extend(
+        ["flux", "argo", "helmfile"].iter().flat_map(|format| [arguments(format, &OCI), arguments(format, &HTTP)]),
+    );
+    cases.extend(["flux", "argo"].map(|format| arguments(format, &GIT)));
+    let mut all = Vec::new();
+    for case in cases {
+        let run = world.run(&case).assert_exit(0);
+        assert!(
+            run.changes().is_empty() && !run.output().contains(PASSWORD) && !run.output().contains(COOKIE),
+            "{run}"
+        );
+        all.push(format!("$ {}\n{}", run.line, without_digest(&run.stdout)));
+    }
+    assert_snapshot!(all.join("\n\n").replace(mqctl::chart::BUILTIN_VERSION, "VERSION"));
+}
+
+#[test]
+fn says_what_the_export_lacks() {
+    let world = World::new();
+    let users = "users: [{name: app, password: {secret: {name: app, key: password}}, permissions: []}]";
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}tls: {{generate: true}}\nexpose: {{}}\ndefinitions: ./d.json\n{users}\n"),
+    );
+    world.write("work/profiles/d.json", r#"{"queues": [{"vhost": "/", "name": "untyped", "durable": true}]}"#);
+    let run = world.run(&arguments("values", &[])).assert_exit(0);
+    assert_snapshot!(run.stderr, @"
+    not included: Secret prodmq-mqctl-credentials with the keys erlang-cookie, password, username
+      mqctl install prodmq --without-chart   # before you deploy; also creates the namespace
+    not included: Secret prodmq-mqctl-tls with the generated certificate
+      mqctl install prodmq --without-chart   # before you deploy, and to renew it
+    not included: the built-in chart; use the copy of this version of mqctl
+      mqctl chart export charts/rabbitmq
+    not included: Service prodmq-external for clients outside the cluster
+      mqctl install prodmq --without-chart   # after you deploy
+    not included: the definitions in profiles/./d.json
+      mqctl install prodmq --without-chart   # after you deploy
+    not included: the `users` of the profile
+      mqctl install prodmq --without-chart   # after you deploy
+    included: `initialQueueType: classic`, because the volumes keep this default queue type
+    ");
+    let json = world.run(&arguments("flux", &[&OCI[..], &["-o", "json"]].concat())).assert_exit(0).json();
+    assert!(json["content"].as_str().unwrap().contains("name: prodmq-external\n"), "{json:#}");
+    assert_eq!((&json["notes"][3]["topic"], &json["notes"][3]["kind"]), (&json!("expose"), &json!("included")));
+}
+
+#[test]
+fn manifests_have_a_namespace_and_no_tests() {
+    let world = World::new();
+    let test = "kind: Pod\nmetadata:\n  annotations: {helm.sh/hook: test}\n";
+    world.write("cluster/template", &format!("---\nkind: ConfigMap\nmetadata:\n  name: a\nmode: 0440\n---\n{test}"));
+    let run = world.run(&arguments("manifests", &[])).assert_exit(0);
+    assert!(
+        run.stdout.ends_with("kind: ConfigMap\nmetadata:\n  namespace: rabbitmq\n  name: a\nmode: 0440\n"),
+        "{run}"
+    );
+}
+
+#[test]
+fn pins_the_queue_type_unless_the_chart_can_look_it_up() {
+    let world = World::new();
+    world.write("cluster/template", QUORUM_SET);
+    for (format, is_pinned) in [("argo", true), ("flux", false)] {
+        let run = world.run(&arguments(format, &[&OCI[..], &["--offline"]].concat())).assert_exit(0);
+        assert_eq!(run.stdout.contains("initialQueueType: quorum\n"), is_pinned, "{run}");
+        assert!(run.calls.iter().all(|call| call.args[0] == "template"), "{run}");
+    }
+}
+
+#[test]
+fn never_suggests_new_credentials_for_existing_volumes() {
+    let world = World::installed();
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    let run = world.run(&arguments("values", &[])).assert_exit(0);
+    assert!(run.stderr.contains("mqctl credentials adopt prodmq") && !run.stderr.contains("--without-chart"), "{run}");
+}
+
+#[test]
+fn warns_about_a_version_step() {
+    let world = World::installed();
+    assert!(!world.run(&arguments("values", &[])).assert_exit(0).stderr.contains("warning"));
+    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.0.5}}\n"));
+    let run = world.run(&arguments("values", &[])).assert_exit(0);
+    assert!(run.stderr.contains("warning: the volumes belong to RabbitMQ 4.3.6"), "{run}");
+}
+
+#[test]
+fn takes_the_source_from_the_profile() {
+    let world = World::new();
+    world.write("shown.chart", "name: rabbitmq\nversion: 16.0.16\n");
+    world.write("shown.values", "auth: {username: user}\nclustering: {forceBoot: false}\n");
+    world.respond("helm repo list*", 0, r#"[{"name":"bitnami","url":"https://charts.example/b"}]"#, "");
+    for (reference, url) in [
+        ("bitnami/rabbitmq", "https://charts.example/b"),
+        ("oci://r.example/bitnamicharts/rabbitmq", "r.example/bitnamicharts"),
+    ] {
+        world.profile(
+            "prodmq",
+            &format!(
+                "{PROFILE}chart: {{ref: '{reference}', version: 16.0.16}}\nimage: {{repository: mq, tag: 4.0.5}}\n"
+            ),
+        );
+        let run = world.run(&arguments("argo", &[])).assert_exit(0);
+        assert!(run.stdout.contains(&format!("repoURL: {url}\n    targetRevision: 16.0.16\n")), "{run}");
+    }
+}
+
+#[test]
+fn refuses_an_export_without_a_usable_source() {
+    let world = World::new();
+    let refusals = [
+        arguments("flux", &[]),
+        arguments("argo", &GIT[2..]),
+        arguments("helmfile", &GIT),
+        arguments("values", &OCI),
+        arguments("flux", &["--helm-repository", "charts.example"]),
+        arguments("flux", &["--helm-repository", "https://token@charts.example"]),
+    ];
+    assert_snapshot!(refusals.map(|arguments| world.run(&arguments).assert_exit(64).output()).join("\n"));
+}
+
+#[test]
+fn refuses_to_export_a_chart_that_generates_secrets() {
+    let world = World::new();
+    world.respond_once("helm template *", "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: first}");
+    world.write("cluster/template", "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: second}\n");
+    assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
+    $ mqctl export values prodmq   [exit 65]
+    error: the chart generates new content for `Secret/tls` at each rendering, so each deployment would replace it
+    hint: put the generated content into a Secret of your own, and name it under `values`
+    see: mqctl explain GENERATED
+    ");
+}
+
+#[test]
+fn refuses_to_export_secrets_as_values() {
+    let world = World::with_secrets();
+    custom::speak(&world, custom::BY_VALUE);
+    assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
+    $ mqctl export values prodmq   [exit 65]
+    error: profiles/prodmq.yaml: the chart takes the password and the Erlang cookie from its values, and an export must not contain secrets
+    hint: under `chart.custom.keys`, name its values for an existing Secret: `passwordSecret` and `cookieSecret`
+    hint: mqctl migrate prodmq --to-chart builtin   # if the chart has no such values
+    ");
+}
+
+#[test]
+fn an_unreachable_cluster_is_no_new_installation() {
+    let world = World::new();
+    world.respond("kubectl *", 1, "", "Unable to connect to the server: EOF");
+    let run = world.run(&arguments("values", &[])).assert_exit(69);
+    assert!(run.stdout.is_empty() && run.stderr.contains("--offline"), "{run}");
+}
+
+#[test]
+fn installs_only_the_secrets_before_the_chart() {
+    let world = World::new();
+    let install = ["install", "prodmq", "--without-chart", "--yes"];
+    world.run_killed("kill/after", "kubectl * create *-f*", &install);
+    let run = world.run(&install).assert_exit(0);
+    assert!(world.path("cluster/secret.prodmq-mqctl-credentials").exists() && !world.path("cluster/release").exists());
+    assert!(world.path("work/profiles/prodmq.secrets.yaml").exists(), "{run}");
+    world.run(&install).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn leaves_a_changed_chart_to_the_other_tool() {
+    let world = World::installed();
+    world.object("statefulset.prodmq", &objects::stateful_set(3, "of other values"));
+    world.run(&["install", "prodmq", "--without-chart", "--yes"]).assert_exit(0).assert_unchanged();
+}
