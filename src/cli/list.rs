@@ -5,7 +5,8 @@ use clap::Args;
 /// List all RabbitMQ releases in the Kubernetes cluster
 ///
 /// Shows each StatefulSet that runs RabbitMQ, and whether mqctl can manage it. The version is the image tag. The list
-/// shows only whether pods are ready; `mqctl status` asks the brokers.
+/// shows only whether pods are ready; `mqctl status` asks the brokers. It also shows releases of which only Services or
+/// volumes are left.
 ///
 /// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it reads the namespaces of
 /// your profiles. Exit code 69 means that not everything could be read. Pods do not change the exit code.

@@ -227,6 +227,8 @@ pub struct ClusterState {
     pub client_ports: Vec<objects::ServicePort>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
     pub external: Option<Service>,
+    /// The chart's Services that clients outside the cluster can reach.
+    pub open_services: Vec<Service>,
     /// The addresses of the Kubernetes nodes that the brokers run on.
     pub nodes: Vec<String>,
     /// The metadata of mqctl's own Secret.
@@ -307,11 +309,13 @@ impl ClusterState {
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "Service" if is(&names.external_service) => self.external = Some(objects::read(object)?),
             "Service" => {
-                self.hides_not_ready_pods |=
-                    is(names.headless_service()) && objects::read::<Service>(object)?.hides_not_ready_pods();
+                let service: Service = objects::read(object)?;
+                self.hides_not_ready_pods |= is(names.headless_service()) && service.hides_not_ready_pods();
                 if is(names.client_service()) {
-                    self.client_ports = objects::read::<Service>(object)?.spec.ports;
+                    self.client_ports.clone_from(&service.spec.ports);
                 }
+                self.open_services
+                    .extend(matches!(service.service_type(), "NodePort" | "LoadBalancer").then_some(service));
                 self.services.push(name.to_owned());
             }
             "Secret" if is(&names.secret) => {

@@ -75,6 +75,7 @@ mod scale;
 mod scripts;
 #[path = "../examples/shown.rs"]
 mod shown;
+mod status;
 mod stop_start;
 mod strict;
 mod strict_rules;
@@ -104,6 +105,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(killed::tests());
     tests.extend(interrupted::tests());
     tests.extend(lock::tests());
+    tests.extend(status::tests());
     tests.extend(stop_start::tests());
     tests.extend(scale::tests());
     tests.extend(promises::tests());

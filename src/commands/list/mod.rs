@@ -1,4 +1,4 @@
-//! `mqctl list`: all RabbitMQ releases from one read of the `StatefulSets`
+//! `mqctl list`: all RabbitMQ releases from two parallel reads
 
 mod entry;
 
@@ -10,15 +10,19 @@ use serde_json::{Value, json};
 use super::watch::watch;
 use crate::cli::ListArgs;
 use crate::context::Context;
+use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{self, draft};
 use crate::terminal::{command_name, output};
 use crate::tools::kubectl;
-use crate::tools::process::{CommandOutput, Program};
+use crate::tools::process::{CommandOutput, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::verdict::{self, FailedRead};
 use entry::{Entry, LocalProfile};
+
+/// The kinds of each read. The second one finds releases without a StatefulSet.
+const KINDS: [&str; 2] = ["statefulsets", "services,persistentvolumeclaims"];
 
 pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     context.tools.require_installed(&Program::Kubectl)?;
@@ -64,10 +68,10 @@ fn fetch<'a>(context: &Context, target: &'a Target, profiles: &[LocalProfile]) -
     let mut page = Page { target, namespaces: None, is_restricted: false, entries: Vec::new(), failed: Vec::new() };
     let mut namespaces = vec![target.namespace.clone()];
     if context.globals.namespace.is_none() {
-        let reply = context.tools.run(&kubectl::list_everywhere(target, "statefulsets"), &SecretStore::default())?;
-        page.is_restricted = !reply.success() && reply.stderr.contains("is forbidden");
+        let replies = run_all(context, &KINDS.map(|kinds| kubectl::list_everywhere(target, kinds)))?;
+        page.is_restricted = !replies[0].success() && replies[0].stderr.contains("is forbidden");
         if !page.is_restricted {
-            page.add(&reply, profiles);
+            page.add(&replies, profiles);
             return Ok(page);
         }
         let usable: Vec<_> = profiles.iter().filter(|profile| profile.allows_context).collect();
@@ -77,12 +81,17 @@ fn fetch<'a>(context: &Context, target: &'a Target, profiles: &[LocalProfile]) -
             namespaces.dedup();
         }
     }
-    let list = |name: &String| kubectl::list_all(&Target { namespace: name.clone(), ..target.clone() }, "statefulsets");
-    for reply in context.tools.run_all(&namespaces.iter().map(list).collect::<Vec<_>>(), &SecretStore::default()) {
-        page.add(&reply?, profiles);
+    let targets = namespaces.iter().map(|name| Target { namespace: name.clone(), ..target.clone() });
+    let calls: Vec<_> = targets.flat_map(|target| KINDS.map(|kinds| kubectl::list_all(&target, kinds))).collect();
+    for replies in run_all(context, &calls)?.chunks(KINDS.len()) {
+        page.add(replies, profiles);
     }
     page.namespaces = Some(namespaces);
     Ok(page)
+}
+
+fn run_all(context: &Context, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
+    context.tools.run_all(calls, &SecretStore::default()).into_iter().collect()
 }
 
 struct Page<'a> {
@@ -96,17 +105,40 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn add(&mut self, reply: &CommandOutput, profiles: &[LocalProfile]) {
-        const READ: &str = "kubectl get statefulsets";
-        if !kubectl::is_whole_list(reply) {
-            self.failed.push(FailedRead::from_reply(READ, reply));
+    /// Adds the releases in the replies to `KINDS`.
+    fn add(&mut self, replies: &[CommandOutput], profiles: &[LocalProfile]) {
+        let failures = self.failed.len();
+        let installed = self.read(KINDS[0], &replies[0], |object| Entry::read(object, profiles));
+        self.entries.extend(installed);
+        // If a StatefulSet could not be read, its release would seem to have none.
+        if self.failed.len() > failures {
+            return;
         }
-        for object in kubectl::items(reply) {
-            match Entry::read(&object, profiles) {
-                Ok(entry) => self.entries.extend(entry),
-                Err(failure) => self.failed.push(FailedRead::from_failure(READ, failure)),
+        for entry in self.read(KINDS[1], &replies[1], |object| Entry::read_remainder(object, profiles)) {
+            if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
+                self.entries.push(entry);
             }
         }
+    }
+
+    fn read(
+        &mut self,
+        kinds: &str,
+        reply: &CommandOutput,
+        read_entry: impl Fn(&Value) -> Result<Option<Entry>, Failure>,
+    ) -> Vec<Entry> {
+        let read = format!("kubectl get {kinds}");
+        if !reply.success() || !kubectl::is_whole_list(reply) {
+            self.failed.push(FailedRead::from_reply(&read, reply));
+        }
+        let mut entries = Vec::new();
+        for object in kubectl::items(reply) {
+            match read_entry(&object) {
+                Ok(entry) => entries.extend(entry),
+                Err(failure) => self.failed.push(FailedRead::from_failure(&read, failure)),
+            }
+        }
+        entries
     }
 
     fn exit_code(&self) -> ExitCode {

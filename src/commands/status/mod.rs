@@ -2,6 +2,7 @@
 
 mod last_backup;
 pub(crate) mod page;
+mod queues;
 
 use anyhow::{Result, bail};
 
@@ -27,6 +28,7 @@ use crate::tools::verdict::FailedRead;
 use crate::tools::{helm, kubectl, rabbitmq};
 use last_backup::LastBackup;
 use page::Page;
+use queues::Queues;
 
 pub(crate) fn run(args: &Status, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
@@ -81,7 +83,8 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     let Release { profile, target, names } = release;
     let query = StateQuery::new(release, &[]);
     let definitions = DefinitionsFile::readable(profile);
-    let replies = fetch(context, &query, secrets, drift::questions(definitions.as_ref()))?;
+    let questions = rabbitmq::queue_report::fields() + drift::questions(definitions.as_ref());
+    let replies = fetch(context, &query, secrets, &questions)?;
     let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());
 
@@ -111,11 +114,39 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     }
     let scaled_to_zero = scaled_to_zero(context, target, &state)?;
     let answers: Vec<_> = brokers.iter().map(rabbitmq::read).collect();
+    let mut queues = Queues::from_answers(&answers);
+    failed.extend(queues.failed.take());
+    read_boot_phases(context, target, &mut state.pods)?;
     let answered =
         names.pods.iter().zip(&answers).filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)));
     let drift = DriftInput { release, state: &state, answers: answered.collect(), definitions }.differences();
     let last_backup = LastBackup::of(context, target);
-    Ok(Page { release, state, records: unusable_records, answers, secrets, drift, scaled_to_zero, failed, last_backup })
+    Ok(Page {
+        release,
+        state,
+        records: unusable_records,
+        answers,
+        queues,
+        secrets,
+        drift,
+        scaled_to_zero,
+        failed,
+        last_backup,
+    })
+}
+
+/// Reads from the logs how far the booting brokers have come. Without the logs, their phase is `starting`.
+fn read_boot_phases(context: &Context, target: &Target, pods: &mut [Pod]) -> Result<()> {
+    if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {
+        return Ok(());
+    }
+    let logs = context.tools.run(&kubectl::logs(target, Some(400)), &SecretStore::default())?;
+    for Pod { name, state, .. } in pods {
+        if let PodState::Booting(phase) = state {
+            *phase = rabbitmq::phase(&kubectl::container_lines(&logs.stdout, name, &target.container), name);
+        }
+    }
+    Ok(())
 }
 
 /// Returns who scaled the release to zero. A recovery does that too, but it has its own line on the page.

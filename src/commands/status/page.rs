@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::last_backup::LastBackup;
+use super::queues::Queues;
 use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
@@ -49,6 +50,7 @@ pub(crate) struct Page<'a> {
     pub(crate) state: ClusterState,
     pub(crate) records: HelmRecords,
     pub(crate) answers: Vec<Result<BrokerStatus, String>>,
+    pub(crate) queues: Queues,
     pub(crate) secrets: &'a SecretStore,
     pub(crate) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
@@ -85,6 +87,7 @@ impl Page<'_> {
         self.ready() < size
             || self.answers.iter().flatten().any(|a| a.running == Some(false))
             || self.running().any(|a| is_alone(a) || has_alarm(a))
+            || self.queues.has_fault()
             || self.credentials_agree() == Some(false)
     }
 
@@ -255,19 +258,23 @@ impl Page<'_> {
 
     fn facts(&self) -> Vec<Vec<String>> {
         let name = &self.release.profile.name;
-        let queues = self.running().filter_map(|a| a.queues).max().map(|count| count.to_string());
         let mut facts = vec![
-            ("queues", or_dash(queues)),
+            ("queues", or_dash(self.queues.describe())),
             ("messages", or_dash(self.messages())),
             ("credentials", self.credentials()),
             ("last backup", self.last_backup.to_text(name)),
         ];
+        facts.splice(2..2, self.queues.describe_largest().map(|text| ("largest", text)));
         if let Some(scaled) = &self.scaled_to_zero {
             facts.extend([("brokers", scaled.to_string()), ("start them", format!("mqctl start {name}"))]);
         } else if let Some(stopped) = self.state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) {
             facts.push(("brokers", format!("{stopped}, but only in part: mqctl stop {name}, or mqctl start {name}")));
         }
         facts.extend(self.exposed().map(|text| ("exposed", text)));
+        for service in &self.state.open_services {
+            let address = external_service::describe(service, &self.state.nodes);
+            facts.push(("exposed", format!("{address}, by the chart's Service {}", service.metadata.name)));
+        }
         facts.extend(self.locked().map(|text| ("locked", text)));
         facts.extend(self.recovery().map(|text| ("recovery", text)));
         // A missing Service for external clients has its own row.
@@ -330,12 +337,13 @@ impl Page<'_> {
             "nodes": nodes.collect::<Vec<_>>(),
             "scaledToZero": self.scaled_to_zero.as_ref().map(ScaledToZero::to_json),
             "exposed": self.external().map(|service| self.exposed_json(service)),
+            "exposedByChart": self.state.open_services.iter().map(|service| self.exposed_json(service)).collect::<Value>(),
             "lockedBy": lease.map(|l| json!({"holder": l.holder, "since": l.acquired, "dead": l.is_expired})),
             "recovery": self.state.recovery(),
             "rebuildInterrupted": self.state.rebuild().is_some(), "lastBackup": self.last_backup.to_json(),
             "outdatedRecord": self.outdated(),
             "drift": drift::to_json(&self.drift),
-            "queues": self.running().filter_map(|a| a.queues).max(),
+            "queues": self.queues.total, "queueStates": self.queues.states, "largestQueues": self.queues.largest,
             "messages": {"ready": count(|a| a.ready), "unacked": count(|a| a.unacked)},
             "credentialsAgree": self.credentials_agree(),
             "volumes": self.state.claims.iter().map(volume).collect::<Vec<_>>(),

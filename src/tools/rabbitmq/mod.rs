@@ -24,6 +24,7 @@ pub(crate) mod login;
 pub(crate) mod membership;
 pub(crate) mod open_users;
 pub mod queue_repair;
+pub mod queue_report;
 pub mod queue_states;
 pub mod queues;
 pub mod shovels;
@@ -195,6 +196,11 @@ pub struct BrokerStatus {
     pub defined: Option<Value>,
     #[serde(skip_serializing)]
     pub transient: Option<Vec<String>>,
+    /// The largest queues whose leader is on this broker; only if the question contained `queue_report::fields`.
+    #[serde(skip_serializing)]
+    pub largest: Option<Vec<queue_report::QueueSize>>,
+    #[serde(skip_serializing)]
+    pub queue_report: Option<queue_report::QueueReport>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

@@ -130,7 +130,7 @@ pub(super) fn with_records(script: &str) -> String {
 }
 
 /// Returns an expression whose value is `ClusterQueues`. `which` is `all` or `impaired`.
-fn expression(which: &str) -> String {
+pub(super) fn expression(which: &str) -> String {
     format!("(fun(Which) -> {} end)({which})", with_records(include_str!("queue_states.erl")))
 }
 

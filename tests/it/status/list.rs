@@ -27,7 +27,7 @@ fn with_release() -> World {
 }
 
 #[test]
-fn lists_all_releases_with_one_read() {
+fn lists_all_releases_with_two_reads() {
     let world = with_release();
     world.object("statefulset.b", &stateful_set("shop", "prodmq", "registry:5000/rabbitmq:4.0.5@sha256:ab"));
     world.object("statefulset.c", &stateful_set("shop", "db", "postgres:17"));
@@ -40,7 +40,7 @@ fn lists_all_releases_with_one_read() {
     world.object("statefulset.e", &other);
     let run = world.run(&["list"]).assert_exit(0);
     run.assert_unchanged();
-    assert_eq!(run.calls.len(), 1, "{run}");
+    assert_eq!(run.calls.len(), 2, "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
@@ -57,9 +57,43 @@ fn lists_all_releases_with_one_read() {
 }
 
 #[test]
+fn lists_releases_without_a_stateful_set() {
+    let world = World::new();
+    let add = |kind: &str, namespace: &str, release: &str, program: &str| {
+        let labels = json!({"app.kubernetes.io/name": program, "app.kubernetes.io/instance": release});
+        let metadata = json!({"name": release, "namespace": namespace, "labels": labels});
+        let object = json!({"kind": kind, "metadata": metadata, "spec": {"ports": [{"port": 5672}]}});
+        world.object(&format!("{}.{release}", kind.to_lowercase()), &object);
+    };
+    for (namespace, release, program) in
+        [("rabbitmq", "prodmq", "rabbitmq"), ("shop", "bus", "rabbitmq"), ("shop", "other", "artemis")]
+    {
+        add("Service", namespace, release, program);
+        add("PersistentVolumeClaim", namespace, release, program);
+    }
+    add("PersistentVolumeClaim", "shop", "deleted", "rabbitmq");
+    world.object("statefulset.a", &stateful_set("shop", "bus", "rabbitmq:4.0.5"));
+    assert_snapshot!(world.run(&["list"]).output(), @"
+    $ mqctl list   [exit 0]
+    test / all namespaces
+    namespace   release   chart             version   ready            managed
+    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              after import
+    rabbitmq    prodmq    -                 ?         no StatefulSet   yes
+    shop        deleted   -                 ?         volumes only     no: no profile
+
+    `ready` counts ready pods. It does not show alarms or a split cluster.
+    next: mqctl init bus --from-release bus -n shop
+    next: mqctl status prodmq
+    ");
+    world.respond("kubectl * services,*", 1, "", "Error from server (Forbidden): services is forbidden");
+    let run = world.run(&["list"]).assert_exit(69);
+    assert!(run.stdout.contains("bus") && run.stdout.contains("not read: "), "{run}");
+}
+
+#[test]
 fn lists_one_namespace_as_json() {
     let run = with_release().run(&["list", "-n", "rabbitmq", "-o", "json"]).assert_exit(0);
-    assert!(run.calls.len() == 1 && !run.calls[0].args.contains(&"--all-namespaces".to_owned()), "{run}");
+    assert!(run.calls.len() == 2 && !run.calls[0].args.contains(&"--all-namespaces".to_owned()), "{run}");
     assert_snapshot!(run.stdout, @r#"
     {
       "apiVersion": "mqctl/v1",
@@ -79,7 +113,8 @@ fn lists_one_namespace_as_json() {
           "profile": "prodmq",
           "readyPods": 2,
           "release": "prodmq",
-          "replicas": 3
+          "replicas": 3,
+          "state": "installed"
         }
       ],
       "restricted": false
@@ -130,7 +165,7 @@ fn a_failed_read_is_not_an_empty_list() {
 #[test]
 fn watch_shows_a_new_release() {
     let world = with_release();
-    world.respond_once("kubectl *", r#"{"items":[]}"#);
+    world.respond_once("kubectl * statefulsets *", r#"{"items":[]}"#);
     let mut child = world.command(&["list", "--watch"]).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let pages: Vec<String> = lines.take(7).map(Result::unwrap).collect();

@@ -3,6 +3,7 @@
 pub mod failed_reads;
 mod list;
 mod logs;
+mod page;
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -57,8 +58,10 @@ fn prints_the_status_as_json() {
       "credentialsAgree": true,
       "drift": [],
       "exposed": null,
+      "exposedByChart": [],
       "failedReads": [],
       "kind": "Status",
+      "largestQueues": [],
       "lockedBy": null,
       "messages": {
         "ready": 1200,
@@ -101,6 +104,7 @@ fn prints_the_status_as_json() {
         }
       ],
       "outdatedRecord": [],
+      "queueStates": null,
       "queues": 35,
       "recovery": null,
       "release": {
