@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use serde_json::Value;
 
 use super::ClusterState;
 use crate::chart;
 use crate::profile::Release;
 use crate::tools::helm;
-use crate::tools::process::{CommandOutput, CommandRunner, StdinPart};
+use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
 use crate::tools::secret::SecretStore;
 
 /// Runs `helm template` with the values of the profile. That command does not ask the cluster, so `state` tells it the
@@ -22,14 +23,21 @@ pub(crate) fn render_chart(
     release: &Release,
     state: &ClusterState,
 ) -> Result<CommandOutput> {
+    tools.run(&template_call(cache, release, state, &release.profile.chart_values())?, &SecretStore::default())
+}
+
+/// Returns the command of `render_chart` for other values, and writes the built-in chart to the cache.
+pub(crate) fn template_call(
+    cache: &Path,
+    release: &Release,
+    state: &ClusterState,
+    values: &Value,
+) -> Result<CommandSpec> {
     let Release { profile, target, .. } = release;
     let source = profile.chart_source(cache);
     if profile.uses_embedded_chart() {
         chart::extract(Path::new(&source.reference)).context("cannot write the built-in chart")?;
     }
-    let mut call = helm::template(target, &source, vec![StdinPart::Text(profile.chart_values().to_string())]);
-    if state.assigns_users {
-        call = helm::for_openshift(call);
-    }
-    tools.run(&call, &SecretStore::default())
+    let call = helm::template(target, &source, vec![StdinPart::Text(values.to_string())]);
+    Ok(if state.assigns_users { helm::for_openshift(call) } else { call })
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::Export;
 use super::source::{Destination, Source};
+use crate::cluster::ClusterState;
 use crate::plan::drift::exposure::{self, ExposeInput};
 use crate::tools::yaml;
 
@@ -33,7 +34,7 @@ impl Export<'_> {
     pub(super) fn external_service(&self) -> Option<Value> {
         let has_objects = matches!(self.destination, Destination::Flux(_) | Destination::Manifests);
         let exposure = self.release.profile.expose.as_ref().filter(|_| has_objects)?;
-        let state = &crate::cluster::ClusterState::default();
+        let state = &ClusterState::default();
         Some(exposure::manifest(&ExposeInput { release: self.release, state, exposure, timeout: exposure::LIMIT }))
     }
 

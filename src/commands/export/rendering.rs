@@ -1,12 +1,10 @@
 //! Renders the chart without a cluster, as Argo CD does, and refuses charts that cannot be exported safely.
 
-use std::path::Path;
-
 use anyhow::Result;
 use serde_json::Value;
 
-use crate::chart;
 use crate::cluster::ClusterState;
+use crate::cluster::render::template_call;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -15,7 +13,7 @@ use crate::plan::lint;
 use crate::profile::{Profile, Release};
 use crate::tools::helm::manifest_diff::object_name;
 use crate::tools::kubectl::{self, Versions};
-use crate::tools::process::{CommandSpec, StdinPart};
+use crate::tools::process::CommandSpec;
 use crate::tools::secret::SecretStore;
 use crate::tools::{helm, yaml};
 
@@ -97,16 +95,12 @@ impl Rendering {
 
 /// Returns `helm template` with the platform and the version of the cluster, as far as they are known.
 fn template(context: &Context, release: &Release, state: Option<&ClusterState>, values: &Value) -> Result<CommandSpec> {
-    let Release { profile, target, .. } = release;
-    let source = profile.chart_source(&context.cache()?);
-    if profile.uses_embedded_chart() {
-        chart::extract(Path::new(&source.reference))?;
+    let call = template_call(&context.cache()?, release, state.unwrap_or(&ClusterState::default()), values)?;
+    if state.is_none() {
+        return Ok(call);
     }
-    let call = helm::template(target, &source, vec![StdinPart::Text(values.to_string())]);
-    let Some(state) = state else { return Ok(call) };
-    let reply = context.tools.run(&kubectl::versions(target), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::versions(&release.target), &SecretStore::default())?;
     let versions: Versions = helm::parse_json("kubectl version", &reply)?;
     let server = versions.server_version.ok_or_else(|| kubectl::from_output("kubectl version", &reply))?;
-    let call = helm::for_kubernetes(call, &server.git_version);
-    Ok(if state.assigns_users { helm::for_openshift(call) } else { call })
+    Ok(helm::for_kubernetes(call, &server.git_version))
 }
