@@ -222,7 +222,7 @@ impl Context {
 
     /// Returns the kubeconfig. It is read only once, so that a change of the current context or of the file cannot move
     /// this run to another cluster.
-    fn kubeconfig(&self) -> &Kubeconfig {
+    pub(crate) fn kubeconfig(&self) -> &Kubeconfig {
         self.kubeconfig.get_or_init(|| Kubeconfig::read(&self.kubeconfigs()))
     }
 

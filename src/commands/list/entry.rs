@@ -1,13 +1,10 @@
 //! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it. Pure.
 
 use serde::Serialize;
-use serde_json::Value;
 
+use super::listed::Listed;
 use crate::chart::BUILTIN_NAME;
 use crate::cluster::pod::image_parts;
-use crate::error::Failure;
-use crate::tools::kubectl::objects::{self, Metadata, Service, stateful_set::StatefulSet};
-use crate::tools::target::INSTANCE;
 
 /// A profile on this computer, and the release that it describes.
 pub(super) struct LocalProfile {
@@ -36,7 +33,7 @@ pub(super) enum ManagedBy {
 /// What exists of a release.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-enum State {
+pub(super) enum State {
     Installed,
     /// Its Services exist. A recovery or an upgrade may have been interrupted while it recreated the StatefulSet.
     NoStatefulSet,
@@ -66,25 +63,15 @@ impl Entry {
     pub(super) const HEADINGS: [&str; 6] = ["namespace", "release", "chart", "version", "ready", "managed"];
 
     /// Reads a StatefulSet. Returns `None` if it does not run RabbitMQ.
-    pub(super) fn read(object: &Value, profiles: &[LocalProfile]) -> Result<Option<Self>, Failure> {
-        let set: StatefulSet = objects::read(object)?;
-        let Some(broker) = set.broker_container() else { return Ok(None) };
-        let metadata = &set.metadata;
-        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
-        let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
-        let has_operator = owners.any(|owner| owner["kind"] == "RabbitmqCluster");
+    pub(super) fn from_stateful_set(set: &Listed, profiles: &[LocalProfile]) -> Option<Self> {
+        let (metadata, image) = (&set.metadata, set.spec.broker_image()?);
         // The operator copies Helm's annotations from its resource to the StatefulSet.
-        let release = helm_release(metadata).filter(|_| !has_operator);
-        let profile = release
-            .or(instance(metadata).filter(|_| !has_operator))
-            .and_then(|name| find_profile(profiles, namespace, name));
+        let has_operator = metadata.has_operator();
+        let release = metadata.helm_release().filter(|_| !has_operator);
+        let name = release.or(metadata.release_label().filter(|_| !has_operator));
+        let profile = name.and_then(|name| find_profile(profiles, &metadata.namespace, name));
         let mut entry = Self {
-            namespace: namespace.to_owned(),
-            release: release.unwrap_or(&metadata.name).to_owned(),
-            instance: instance(metadata).map(str::to_owned),
-            state: State::Installed,
-            chart: chart(metadata),
-            image_tag: broker.image.as_deref().and_then(image_parts).map(|(_, tag)| tag.to_owned()),
+            image_tag: image_parts(image).map(|(_, tag)| tag.to_owned()),
             replicas: set.spec.replicas.unwrap_or(1),
             ready_pods: set.status.ready_replicas,
             managed_by: match (profile, release) {
@@ -93,44 +80,43 @@ impl Entry {
                 (None, None) if has_operator => ManagedBy::Operator,
                 (None, None) => ManagedBy::Other,
             },
-            profile: profile.map(|profile| profile.name.clone()),
-            next: None,
+            ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)
         };
         entry.next = entry.next_command(profile, profiles);
-        Ok(Some(entry))
+        Some(entry)
     }
 
     /// Reads a Service or a volume claim as a release without a StatefulSet. Returns `None` for other programs.
-    pub(super) fn read_remainder(object: &Value, profiles: &[LocalProfile]) -> Result<Option<Self>, Failure> {
-        let Service { metadata, spec, .. } = objects::read(object)?;
+    pub(super) fn from_remainder(object: &Listed, state: State, profiles: &[LocalProfile]) -> Option<Self> {
+        let Listed { metadata, spec, .. } = object;
         let mut names = ["app.kubernetes.io/name", "app"].into_iter().filter_map(|key| metadata.label(key));
         let is_named = names.any(|name| name.contains("rabbitmq"));
-        let has_port = |numbers: &[u16]| spec.ports.iter().any(|port| numbers.contains(&port.port));
-        let (state, is_rabbitmq) = match objects::kind(object) {
-            "Service" => (State::NoStatefulSet, has_port(&[25672]) || (is_named && has_port(&[4369, 5671, 5672]))),
-            _ => (State::VolumesOnly, is_named),
-        };
-        // mqctl's external Service outlives the release, and the operator's objects belong to no release.
+        let is_rabbitmq = spec.has_port(&[25672])
+            || (is_named && (state == State::VolumesOnly || spec.has_port(&[4369, 5671, 5672])));
+        // mqctl's external Service outlives the release.
         let is_own = metadata.label("app.kubernetes.io/managed-by") == Some("mqctl");
-        let has_operator =
-            metadata.label("app.kubernetes.io/part-of") == Some("rabbitmq") && instance(&metadata).is_none();
-        let release = helm_release(&metadata).or(instance(&metadata));
-        let Some(release) = release.filter(|_| is_rabbitmq && !is_own && !has_operator) else { return Ok(None) };
-        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
-        let profile = find_profile(profiles, namespace, release);
-        Ok(Some(Self {
-            namespace: namespace.to_owned(),
+        if !is_rabbitmq || is_own || metadata.has_operator() {
+            return None;
+        }
+        let release = metadata.helm_release().or(metadata.release_label())?;
+        Some(Self::new(object, release, state, find_profile(profiles, &metadata.namespace, release)))
+    }
+
+    /// Returns a release without pods.
+    fn new(object: &Listed, release: &str, state: State, profile: Option<&LocalProfile>) -> Self {
+        Self {
+            namespace: object.metadata.namespace.clone(),
             release: release.to_owned(),
-            instance: instance(&metadata).map(str::to_owned),
+            instance: object.metadata.release_label().map(str::to_owned),
             state,
-            chart: chart(&metadata),
+            chart: object.metadata.chart().map(str::to_owned),
             image_tag: None,
             replicas: 0,
             ready_pods: 0,
             managed_by: if profile.is_some() { ManagedBy::Profile } else { ManagedBy::NoProfile },
             profile: profile.map(|profile| profile.name.clone()),
             next: profile.map(|profile| format!("mqctl status {}", profile.argument)),
-        }))
+        }
     }
 
     pub(super) fn is_same_release(&self, other: &Self) -> bool {
@@ -175,18 +161,4 @@ impl Entry {
 
 fn find_profile<'a>(profiles: &'a [LocalProfile], namespace: &str, release: &str) -> Option<&'a LocalProfile> {
     profiles.iter().find(|one| one.allows_context && one.namespace == namespace && one.release == release)
-}
-
-fn chart(metadata: &Metadata) -> Option<String> {
-    metadata.label("helm.sh/chart").or(metadata.label("chart")).map(str::to_owned)
-}
-
-fn instance(metadata: &Metadata) -> Option<&str> {
-    metadata.label(INSTANCE).or(metadata.label("release"))
-}
-
-/// Returns the name of the Helm release. Before version 3.2, Helm set no annotation, and charts had a label `heritage`.
-fn helm_release(metadata: &Metadata) -> Option<&str> {
-    let by_label = metadata.label("heritage").and(metadata.label("release").or(metadata.label(INSTANCE)));
-    metadata.annotation("meta.helm.sh/release-name").or(by_label)
 }

@@ -1,6 +1,7 @@
-//! `mqctl list`: all RabbitMQ releases from two parallel reads
+//! `mqctl list`: all RabbitMQ releases from three parallel reads
 
 mod entry;
+mod listed;
 
 use std::path::Path;
 
@@ -10,19 +11,15 @@ use serde_json::{Value, json};
 use super::watch::watch;
 use crate::cli::ListArgs;
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{self, draft};
 use crate::terminal::{command_name, output};
-use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::verdict::{self, FailedRead};
-use entry::{Entry, LocalProfile};
-
-/// The kinds of each read. The second one finds releases without a StatefulSet.
-const KINDS: [&str; 2] = ["statefulsets", "services,persistentvolumeclaims"];
+use entry::{Entry, LocalProfile, State};
+use listed::{KINDS, Listed};
 
 pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     context.tools.require_installed(&Program::Kubectl)?;
@@ -67,8 +64,9 @@ fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<Loca
 fn fetch<'a>(context: &Context, target: &'a Target, profiles: &[LocalProfile]) -> Result<Page<'a>> {
     let mut page = Page { target, namespaces: None, is_restricted: false, entries: Vec::new(), failed: Vec::new() };
     let mut namespaces = vec![target.namespace.clone()];
+    let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
     if context.globals.namespace.is_none() {
-        let replies = run_all(context, &KINDS.map(|kinds| kubectl::list_everywhere(target, kinds)))?;
+        let replies = run_all(context, &listed::calls(target, None, is_raw))?;
         page.is_restricted = !replies[0].success() && replies[0].stderr.contains("is forbidden");
         if !page.is_restricted {
             page.add(&replies, profiles);
@@ -81,8 +79,7 @@ fn fetch<'a>(context: &Context, target: &'a Target, profiles: &[LocalProfile]) -
             namespaces.dedup();
         }
     }
-    let targets = namespaces.iter().map(|name| Target { namespace: name.clone(), ..target.clone() });
-    let calls: Vec<_> = targets.flat_map(|target| KINDS.map(|kinds| kubectl::list_all(&target, kinds))).collect();
+    let calls: Vec<_> = namespaces.iter().flat_map(|name| listed::calls(target, Some(name), is_raw)).collect();
     for replies in run_all(context, &calls)?.chunks(KINDS.len()) {
         page.add(replies, profiles);
     }
@@ -105,40 +102,22 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// Adds the releases in the replies to `KINDS`.
+    /// Adds the releases in the replies to `KINDS`. Without the `StatefulSets`, each release would seem to have none.
     fn add(&mut self, replies: &[CommandOutput], profiles: &[LocalProfile]) {
-        let failures = self.failed.len();
-        let installed = self.read(KINDS[0], &replies[0], |object| Entry::read(object, profiles));
-        self.entries.extend(installed);
-        // If a StatefulSet could not be read, its release would seem to have none.
-        if self.failed.len() > failures {
-            return;
-        }
-        for entry in self.read(KINDS[1], &replies[1], |object| Entry::read_remainder(object, profiles)) {
-            if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
-                self.entries.push(entry);
+        let Some(sets) = self.read(0, replies) else { return };
+        self.entries.extend(sets.iter().filter_map(|set| Entry::from_stateful_set(set, profiles)));
+        for (index, state) in [(1, State::NoStatefulSet), (2, State::VolumesOnly)] {
+            let Some(objects) = self.read(index, replies) else { return };
+            for entry in objects.iter().filter_map(|object| Entry::from_remainder(object, state, profiles)) {
+                if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
+                    self.entries.push(entry);
+                }
             }
         }
     }
 
-    fn read(
-        &mut self,
-        kinds: &str,
-        reply: &CommandOutput,
-        read_entry: impl Fn(&Value) -> Result<Option<Entry>, Failure>,
-    ) -> Vec<Entry> {
-        let read = format!("kubectl get {kinds}");
-        if !reply.success() || !kubectl::is_whole_list(reply) {
-            self.failed.push(FailedRead::from_reply(&read, reply));
-        }
-        let mut entries = Vec::new();
-        for object in kubectl::items(reply) {
-            match read_entry(&object) {
-                Ok(entry) => entries.extend(entry),
-                Err(failure) => self.failed.push(FailedRead::from_failure(&read, failure)),
-            }
-        }
-        entries
+    fn read(&mut self, index: usize, replies: &[CommandOutput]) -> Option<Vec<Listed>> {
+        listed::parse(KINDS[index].1, &replies[index]).map_err(|failed| self.failed.push(failed)).ok()
     }
 
     fn exit_code(&self) -> ExitCode {

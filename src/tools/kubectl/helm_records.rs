@@ -26,7 +26,7 @@ pub fn replace(target: &Target, record: SecretManifest) -> CommandSpec {
 /// Lists the kinds that the API server serves in one group version, such as `policy/v1beta1`.
 pub fn resources(target: &Target, api: &str) -> CommandSpec {
     let path = if api.contains('/') { format!("/apis/{api}") } else { format!("/api/{api}") };
-    call(target, &["get", "--raw", &path])
+    super::get_raw(target, &path)
 }
 
 #[derive(Deserialize)]

@@ -98,11 +98,22 @@ impl Kubeconfig {
     /// Returns the address of the context's API server and a digest of its certificate authority. Together they
     /// distinguish clusters whose contexts have the same name.
     pub(crate) fn cluster(&self, context: &str) -> Option<String> {
-        let name = &find(&self.0, "contexts", &context.into())["context"]["cluster"];
-        let cluster = &find(&self.0, "clusters", name)["cluster"];
+        let cluster = self.cluster_of(context);
         let authority = ["certificate-authority-data", "certificate-authority"].map(|key| cluster[key].to_string());
         let digest = digest::sha256_prefix(authority.iter().map(String::as_bytes), 12);
         Some(format!("{} (authority {digest})", cluster["server"].as_str()?))
+    }
+
+    /// Returns whether the address of the API server has no path. Behind a proxy such as Rancher, the path selects the
+    /// cluster, and `kubectl get --raw` may replace it.
+    pub(crate) fn allows_raw_paths(&self, context: &str) -> bool {
+        let server = self.cluster_of(context)["server"].as_str().and_then(|url| url.split_once("://"));
+        server.is_some_and(|(_, rest)| !rest.trim_end_matches('/').contains('/'))
+    }
+
+    fn cluster_of(&self, context: &str) -> &Value {
+        let name = &find(&self.0, "contexts", &context.into())["context"]["cluster"];
+        &find(&self.0, "clusters", name)["cluster"]
     }
 
     /// Returns the text for the private copy that helm and kubectl read. Returns `None` if a user logs in with an

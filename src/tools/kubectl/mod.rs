@@ -74,6 +74,11 @@ pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--all-namespaces", "--output", "json"])
 }
 
+/// Prints the answer of the API server for this path as it is.
+pub fn get_raw(target: &Target, path: &str) -> CommandSpec {
+    call(target, &["get", "--raw", path])
+}
+
 /// Returns the objects in the output of kubectl. `get` prints a List, a single object or nothing; `create` prints one
 /// object after the other.
 pub fn items(reply: &CommandOutput) -> Vec<Value> {

@@ -27,7 +27,7 @@ fn with_release() -> World {
 }
 
 #[test]
-fn lists_all_releases_with_two_reads() {
+fn lists_all_releases_with_three_reads() {
     let world = with_release();
     world.object("statefulset.b", &stateful_set("shop", "prodmq", "registry:5000/rabbitmq:4.0.5@sha256:ab"));
     world.object("statefulset.c", &stateful_set("shop", "db", "postgres:17"));
@@ -40,7 +40,7 @@ fn lists_all_releases_with_two_reads() {
     world.object("statefulset.e", &other);
     let run = world.run(&["list"]).assert_exit(0);
     run.assert_unchanged();
-    assert_eq!(run.calls.len(), 2, "{run}");
+    assert_eq!(run.calls.len(), 3, "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
@@ -85,15 +85,30 @@ fn lists_releases_without_a_stateful_set() {
     next: mqctl init bus --from-release bus -n shop
     next: mqctl status prodmq
     ");
-    world.respond("kubectl * services,*", 1, "", "Error from server (Forbidden): services is forbidden");
+    world.respond("kubectl * services *", 1, "", "Error from server (Forbidden): services is forbidden");
     let run = world.run(&["list"]).assert_exit(69);
     assert!(run.stdout.contains("bus") && run.stdout.contains("not read: "), "{run}");
 }
 
 #[test]
+fn reads_raw_unless_a_path_selects_the_cluster() {
+    let world = World::new();
+    for (server, is_raw) in [("https://api.example:6443", true), ("https://proxy.example/k8s/clusters/a", false)] {
+        let contexts = "current-context: test\ncontexts: [{name: test, context: {cluster: a}}]";
+        world.write(
+            "home/kubeconfig",
+            &format!("{contexts}\nclusters: [{{name: a, cluster: {{server: '{server}'}}}}]\n"),
+        );
+        let run = world.run(&["list", "-n", "shop"]).assert_exit(0);
+        let path = "/apis/apps/v1/namespaces/shop/statefulsets".to_owned();
+        assert_eq!(run.calls.iter().any(|call| call.args.contains(&path)), is_raw, "{run}");
+    }
+}
+
+#[test]
 fn lists_one_namespace_as_json() {
     let run = with_release().run(&["list", "-n", "rabbitmq", "-o", "json"]).assert_exit(0);
-    assert!(run.calls.len() == 2 && !run.calls[0].args.contains(&"--all-namespaces".to_owned()), "{run}");
+    assert!(run.calls.len() == 3 && !run.calls[0].args.contains(&"--all-namespaces".to_owned()), "{run}");
     assert_snapshot!(run.stdout, @r#"
     {
       "apiVersion": "mqctl/v1",
