@@ -25,6 +25,7 @@ run_inside() {
             echo ok ;;
         *leaderless*) queues ;;
         *failedRepairs*) echo 'mqctl {"failedRepairs":[]}' ;;
+        *queueReport*) answer "$@" ;;
         *stoppedVhosts*) queue_states ;;
         *force_standalone_khepri_boot* | *'kill -TERM 1'*) all_come_up ;;
         *forget_cluster_node* | *'try rabbit_nodes:list_members'* | *'touch /tmp/go'*) ;;
