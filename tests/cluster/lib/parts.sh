@@ -9,16 +9,16 @@ SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 if [ "${MQCTL_E2E_MINIMAL:-}" = 1 ]; then # only what the demo needs
   RABBITMQ_PARTS=(rabbitmq-sid) TEST_TOOLS=()
 elif can_download; then
-  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 helmfile shellcheck)
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 helmfile shellcheck ripgrep)
 else
-  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck ripgrep)
 fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
   case $1 in
-    debian | shellcheck) echo lib/debian-packages.sh ;;
+    debian | shellcheck | ripgrep) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
     helmfile) echo lib/conda-packages.sh ;;
