@@ -207,17 +207,7 @@ impl Context {
             (None, None) => self.kubeconfig().current_context(),
         };
         let namespace = self.globals.namespace.as_deref().map(namespace).transpose()?;
-        let names = profile.names();
-        Ok(Target {
-            kubeconfig: self.globals.kubeconfig.clone(),
-            context,
-            namespace: namespace.unwrap_or_else(|| profile.namespace.clone()).to_string(),
-            release: profile.release.to_string(),
-            stateful_set: names.stateful_set,
-            container: names.container,
-            label: profile.release_label(),
-            broker_selector: profile.pod_selector(),
-        })
+        Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
     }
 
     /// Returns the kubeconfig. It is read only once, so that a change of the current context or of the file cannot move

@@ -1,5 +1,6 @@
 //! Reads from the objects that a chart renders which names, labels and paths it uses. Pure.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::CONTAINER;
@@ -12,7 +13,8 @@ use crate::tools::secret::{self, SecretKind};
 use crate::tools::target::INSTANCE;
 
 /// The names, labels and paths in the objects of a chart.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RenderedNames {
     pub stateful_set: String,
     /// The Service for clients. It is the headless Service if the chart has no other one for AMQP.
@@ -31,6 +33,7 @@ pub struct RenderedNames {
     /// Whether the StatefulSet creates all pods at once.
     pub parallel: bool,
     /// Keys that the pods read in mqctl's Secret, in addition to those that this Secret always has.
+    #[serde(skip)]
     pub secret_keys: Vec<(String, SecretField)>,
 }
 

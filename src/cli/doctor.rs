@@ -1,5 +1,7 @@
 //! `mqctl doctor`
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 
 use crate::error::code::ErrorCode;
@@ -22,6 +24,11 @@ pub struct Doctor {
     /// Repeat until the release is healthy or --timeout expires
     #[arg(long)]
     pub wait: bool,
+    /// Diagnose the evidence in this archive of `mqctl bundle`
+    ///
+    /// Needs no cluster and no profile. mqctl runs no command and writes no file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "wait"])]
+    pub from_bundle: Option<PathBuf>,
     /// Check only this code (repeatable; default: all codes)
     #[arg(long, value_name = "CODE", ignore_case = true, hide_possible_values = true)]
     pub only: Vec<ErrorCode>,

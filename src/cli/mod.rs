@@ -12,6 +12,7 @@ use credentials::Credentials;
 use force_boot::ForceBoot;
 use upgrade::Upgrade;
 
+pub use bundle::Bundle;
 pub use chart::{ChartArgs, ChartCommand, Export};
 pub use check::CheckArgs;
 pub use completions::Completions;
@@ -37,6 +38,7 @@ pub use scale::{Restart, Scale};
 pub use stop::{Start, Stop};
 pub use unlock::Unlock;
 
+mod bundle;
 mod chart;
 mod check;
 mod completions;
@@ -241,6 +243,7 @@ pub enum Command {
     Status(Status),
     Connect(Connect),
     Doctor(Doctor),
+    Bundle(Bundle),
     Stop(Stop),
     Start(Start),
     Restart(Restart),

@@ -1,9 +1,11 @@
 //! `mqctl doctor NAME`: examines the release and reports the findings; with `--wait` repeatedly until it is healthy
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
 
+use crate::bundle;
 use crate::cli::{Doctor, FailOn};
 use crate::cluster::chart_match;
 use crate::context::Context;
@@ -23,27 +25,41 @@ use crate::tools::verdict::Verdict;
 const PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
-    let Release { profile, target, .. } = &release;
-    context.require_tools()?;
-    let found = credentials::to_compare(context, &release)?;
-    let input = DoctorInput { release: &release, secrets: &found.secrets };
     let strict = args.fail_on == FailOn::Warning;
     let filter = CodeFilter { only: args.only.clone(), suppress: args.suppress.clone(), strict };
-    let is_healthy = |snapshot: &Snapshot| Page::new(target, snapshot, &filter).verdict() == Verdict::Healthy;
-    let timeout = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
-    let snapshot = examine_until(context, &input, timeout, &is_healthy)
-        .map_err(|error| unknown(context, "Findings", target, error))?;
+    let (release, snapshot) = match &args.from_bundle {
+        Some(file) => examine_bundle(context, file)?,
+        None => examine_cluster(args, context, &filter)?,
+    };
     if snapshot.foreign_chart().is_none() {
         chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
     }
-    let page = Page::new(target, &snapshot, &filter);
+    let page = Page::new(&release.target, &snapshot, &filter);
     show(context, &page);
     let warned = args.detailed_exitcode && page.worst() == Some(Severity::Warning);
     Ok(match page.verdict() {
         Verdict::Healthy if warned => ExitCode::ChangesFound,
         verdict => verdict.outcome(ExitCode::ErrorsFound),
     })
+}
+
+fn examine_bundle(context: &Context, file: &Path) -> Result<(Release, Snapshot)> {
+    let (release, snapshot) = bundle::examine_file(context, file)?;
+    output::print_status(&format!("{} shows the state at {}", file.display(), snapshot.now));
+    Ok((release, snapshot))
+}
+
+fn examine_cluster(args: &Doctor, context: &Context, filter: &CodeFilter) -> Result<(Release, Snapshot)> {
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    context.require_tools()?;
+    let found = credentials::to_compare(context, &release)?;
+    let input = DoctorInput { release: &release, secrets: &found.secrets };
+    let is_healthy = |snapshot: &Snapshot| Page::new(target, snapshot, filter).verdict() == Verdict::Healthy;
+    let timeout = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
+    let snapshot = examine_until(context, &input, timeout, &is_healthy)
+        .map_err(|error| unknown(context, "Findings", target, error))?;
+    Ok((release, snapshot))
 }
 
 /// Returns the first examination without errors, or the last one within the limit.

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use credentials::{adopt, rotate, show, verify};
 
+mod bundle;
 mod chart_export;
 mod check;
 mod completions;
@@ -57,6 +58,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Status(args) => status::run(args, context),
         Command::Connect(args) => connect::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
+        Command::Bundle(args) => bundle::run(args, context),
         Command::Stop(args) => stop::run(args, context),
         Command::Start(args) => start::run(args, context),
         Command::Restart(args) => restart::run(args, context),

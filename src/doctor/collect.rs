@@ -1,4 +1,7 @@
 //! Reads Helm, the Kubernetes objects, the logs and every broker in parallel, for `mqctl doctor`.
+//!
+//! A bundle contains all that passes through `context.tools` here. Whatever else depends on this computer or on the time
+//! must pass through `remember`.
 
 use anyhow::Result;
 
@@ -41,6 +44,9 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     context.stop_if_interrupted()?;
     let [helm, get, logs, probes @ ..] = &replies[..] else { anyhow::bail!("an answer is missing") };
     let (mut state, mut failed) = query.read_objects(get, probes)?;
+    if let Some(lease) = &mut state.lease {
+        lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
+    }
     failed.extend(read_release(context, input, helm, &mut state));
     let pods = all_pods(names, &state);
     failed.extend(unread::logs_failure(logs, &state.pods, &names.container));
@@ -61,8 +67,9 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         secrets.fold(text.to_owned(), |text, secrets| secrets.redact(&text))
     };
     long_log::fetch_complete(context, target, &unready(&state), &masked, &mut outputs.logs)?;
-    outputs.logs = outputs.logs.each_ref().map(|log| masked(&character_codes::as_text(log)));
-    let answers = SnapshotInput { state, objects, outputs, now: Timestamp(context.now().as_second()) };
+    outputs.logs = outputs.logs.each_ref().map(|log| masked(&character_codes::long_log_as_text(log)));
+    let now = context.tools.remember("time", Timestamp(context.now().as_second()));
+    let answers = SnapshotInput { state, objects, outputs, now };
     Ok(Snapshot { target: target.clone(), ..Snapshot::new(answers, &input.release.profile, names, input.secrets) })
 }
 
@@ -72,7 +79,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 fn records_call(context: &Context, input: &DoctorInput<'_>) -> Option<CommandSpec> {
     let elsewhere =
         context.variable("HELM_DRIVER").is_some_and(|driver| !matches!(driver.as_str(), "secret" | "secrets"));
-    helm_records::call(input.release).filter(|_| !elsewhere)
+    helm_records::call(input.release).filter(|_| !context.tools.remember("hasOtherHelmDriver", elsewhere))
 }
 
 /// Adds the Helm release to `state`, or returns why it could not be read.

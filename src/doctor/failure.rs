@@ -2,11 +2,10 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use super::snapshot::BrokerSnapshot;
 use crate::recovery::last_run::{START, strip_colours};
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
+use crate::tools::rabbitmq::log_stamp::Stamp;
 
 /// The maximum number of lines of one Erlang term. A longer term is the dump of a state.
 const LONGEST_TERM: usize = 200;
@@ -17,26 +16,20 @@ const MAX_REASONS: usize = 8;
 /// The maximum number of errors of other Erlang processes among the reasons.
 const MAX_OTHER_ERRORS: usize = 3;
 
-/// The beginning of a line in RabbitMQ's log: time, level and Erlang process.
-static STAMP: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"^(?<event>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9:.+]+ \[(?<level>[a-z]+)\] (?<process><[0-9.]+>)) ?(?<text>.*)$")
-});
-
 /// Lines that report the end of a start, the most informative first.
-static ENDS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+static ENDS: LazyLock<[LogPattern; 3]> = LazyLock::new(|| {
     [
-        pattern(r"(Error|Exception) during startup|^Error description:"),
-        pattern(r"required feature flag not enabled|unsupported; aborting"),
-        pattern(
+        log_pattern(r"(Error|Exception) during startup|^Error description:"),
+        log_pattern(r"required feature flag not enabled|unsupported; aborting"),
+        log_pattern(
             r"Application rabbit\w* exited with reason|application_start_failure|Runtime terminating during boot|init terminating in do_boot",
         ),
     ]
 });
-static FAILED: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(BOOT FAILED|=+|\s*)$"));
 /// A function in a stack trace, such as `rabbit:start_it/1, line 458` or `init:do_boot/3`.
-static STACK: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*\w+:\S+/[0-9]+-?(,? line [0-9]+)?$"));
+static STACK: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"^\s*\w+:\S+/[0-9]+-?(,? line [0-9]+)?$"));
 /// Erlang's reports about a process that ended. They only repeat the reason and print the state of the process.
-static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
+static REPORT: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"^(crasher:|supervisor:|\*\* )"));
 
 /// A line of a log, without its stamp.
 struct Line<'a> {
@@ -48,12 +41,17 @@ struct Line<'a> {
 }
 
 fn line(line: &str) -> Line<'_> {
-    let Some(found) = STAMP.captures(line) else {
+    let Some(Stamp { level, process }) = Stamp::find(line.as_bytes()) else {
         return Line { event: "", process: "", is_error: false, text: line };
     };
-    let part = |name| found.name(name).map_or("", |part| part.as_str());
-    let is_error = matches!(part("level"), "error" | "critical" | "alert" | "emergency");
-    Line { event: part("event"), process: part("process"), is_error, text: part("text") }
+    let (event, text) = line.split_at(process.end);
+    let is_error = matches!(&line[level], "error" | "critical" | "alert" | "emergency");
+    Line { event, process: &line[process], is_error, text: text.strip_prefix(' ').unwrap_or(text) }
+}
+
+/// Returns whether a text is the heading `BOOT FAILED`, its underline, or blank.
+fn is_decoration(text: &str) -> bool {
+    text == "BOOT FAILED" || text.bytes().all(|c| c == b'=') || text.trim_ascii().is_empty()
 }
 
 /// Returns why the last start of this broker failed, or else why the one before it failed.
@@ -74,11 +72,11 @@ pub(super) fn hints(broker: &BrokerSnapshot) -> Vec<String> {
 
 /// Returns the first event that matches the pattern, from the log of the current container or of the one before it.
 /// Returns `None` if the broker serves clients.
-pub(super) fn event_of_stopped_broker(broker: &BrokerSnapshot, pattern: &Regex) -> Option<String> {
+pub(super) fn event_of_stopped_broker(broker: &BrokerSnapshot, pattern: &LogPattern) -> Option<String> {
     if broker.runs() {
         return None;
     }
-    let logs = [&broker.log, &broker.previous_log].into_iter();
+    let logs = [&broker.log, &broker.previous_log].into_iter().filter(|log| pattern.may_match(log));
     logs.flat_map(|log| events(log, |_| true)).find(|event| pattern.is_match(event))
 }
 
@@ -129,7 +127,7 @@ pub(super) fn reasons(log: &str) -> Vec<String> {
 /// Returns the index of the first text below `BOOT FAILED`, whatever it says.
 fn below_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
     let at = position(lines, |text| text == "BOOT FAILED")?;
-    let is_reason = |line: &Line<'_>| line.event == lines[at].event && !FAILED.is_match(line.text);
+    let is_reason = |line: &Line<'_>| line.event == lines[at].event && !is_decoration(line.text);
     lines[at..].iter().position(is_reason).map(|after| at + after)
 }
 
@@ -162,7 +160,7 @@ fn errors_before(lines: &[Line<'_>], at: usize) -> Vec<String> {
 /// Returns all lines of an event as one line.
 fn event(lines: &[Line<'_>], at: usize) -> String {
     let same = lines[at..].iter().take_while(|line| line.event == lines[at].event);
-    let texts = same.map(|line| line.text).filter(|text| !FAILED.is_match(text));
+    let texts = same.map(|line| line.text).filter(|text| !is_decoration(text));
     shortened(texts.take(LONGEST_TERM).fold(String::new(), append))
 }
 

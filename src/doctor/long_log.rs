@@ -1,18 +1,17 @@
 //! Reads long logs from the start of their containers, because the error that ended a start may be thousands of lines
-//! before the end of the log.
+//! before the end of the log. A log may have hundreds of megabytes, so no regular expression sees all its lines.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::ControlFlow;
-use std::sync::LazyLock;
+use std::collections::VecDeque;
+use std::io::{ErrorKind, Read};
 
 use anyhow::Result;
-use regex_lite::Regex;
+use memchr::memmem::Finder;
 
 use super::read_nodes::LOG_LINES;
 use crate::cluster::Pod;
 use crate::context::Context;
 use crate::tools::kubectl;
-use crate::tools::pattern::pattern;
+use crate::tools::rabbitmq::log_stamp::{self, Stamp};
 use crate::tools::target::Target;
 
 /// The maximum number of lines that are kept of one event, such as a crash report with the state of an Erlang process.
@@ -22,17 +21,12 @@ const BYTES_OF_LINE: usize = 8192;
 /// The maximum number of relevant lines that are kept from the beginning of a log. As many are kept from the part
 /// before its last lines.
 const MAX_EARLIER_LINES: usize = 2000;
+/// The number of bytes that are read and searched at once. A pipe holds as many.
+const BLOCK: usize = 64 << 10;
 
-/// Lines that are not errors, but show how a run went. The rules and `LastRun` read them.
-static STEP: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]|Server startup complete|rabbit on node '|SIGTERM received|Waiting for Mnesia tables|Connection attempt from|access denied: user|login refused: user",
-    )
-});
-/// The stamp of a line, such as `2026-03-02 08:00:01.2+00:00 [info] <0.1.0> `. All lines of an event have the same
-/// stamp.
-static STAMP: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"^(\x1b\[[0-9;]*m)?[0-9]{4}-[0-9-]+ [0-9:.+]+ \[(?<level>[a-z]+)\] <[0-9.]+>"));
+/// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them. `benches/run` passes
+/// the same file to ripgrep.
+const STEPS: &str = include_str!("log_steps.txt");
 
 /// Replaces the logs of these pods with the relevant lines of the complete logs, if there are more lines than were
 /// read.
@@ -46,137 +40,191 @@ pub(super) fn fetch_complete(
     masked: &dyn Fn(&str) -> String,
     logs: &mut [String; 2],
 ) -> Result<()> {
-    for (which, log) in logs.iter_mut().enumerate() {
-        let long: Vec<&Pod> = pods.iter().copied().filter(|pod| is_cut(log, &target.container, pod)).collect();
-        if long.is_empty() {
+    let prefix = |pod: &Pod| format!("[pod/{}/{}] ", pod.name, target.container);
+    for (log, name) in logs.iter_mut().zip(["longLogs", "longPreviousLogs"]) {
+        // Masking joins some lines, so the log in a bundle does not show whether it was cut.
+        let cut: Vec<String> = pods.iter().map(|pod| prefix(pod)).filter(|prefix| is_cut(log, prefix)).collect();
+        let prefixes = context.tools.remember(name, cut);
+        if prefixes.is_empty() {
             continue;
         }
-        let prefixes = long.iter().map(|pod| prefix(pod, &target.container));
-        let mut excerpts: BTreeMap<String, LogExcerpt> =
-            prefixes.map(|prefix| (prefix, LogExcerpt::default())).collect();
-        let call = if which == 1 {
-            kubectl::previous_logs(target, None)
-        } else {
-            kubectl::logs_since(target, long.iter().map(|pod| pod.started.as_deref()).min().flatten())
+        let long = pods.iter().filter(|pod| prefixes.contains(&prefix(pod)));
+        let call = match name {
+            "longLogs" => kubectl::logs_since(target, long.map(|pod| pod.started.as_deref()).min().flatten()),
+            _ => kubectl::previous_logs(target, None),
         };
-        let reply = context.tools.stream_within(&call, &|| context.interrupted(), &mut |line| {
-            let end = line.find("] ").map_or(0, |end| end + 2);
-            if let Some(excerpt) = excerpts.get_mut(&line[..end]) {
-                excerpt.take(&line[end..], masked);
-            }
-            ControlFlow::Continue(())
-        })?;
+        let reply = context.tools.run_filtered(&call, &|output| excerpts(output, &prefixes, masked))?;
         if reply.success() {
-            *log = replaced(log, &excerpts);
+            let others = log.lines().filter(|line| !prefixes.iter().any(|prefix| line.starts_with(prefix)));
+            *log = others.flat_map(|line| [line, "\n"]).chain([reply.stdout.as_str()]).collect();
         }
     }
     Ok(())
 }
 
-fn prefix(pod: &Pod, container: &str) -> String {
-    format!("[pod/{}/{container}] ", pod.name)
-}
-
 /// Returns whether the pod has as many lines as were requested, so that there may be more.
-fn is_cut(log: &str, container: &str, pod: &Pod) -> bool {
-    let prefix = prefix(pod, container);
-    log.lines().filter(|line| line.starts_with(&prefix)).count() >= LOG_LINES as usize
+fn is_cut(log: &str, prefix: &str) -> bool {
+    log.lines().filter(|line| line.starts_with(prefix)).count() >= LOG_LINES as usize
 }
 
-fn replaced(log: &str, excerpts: &BTreeMap<String, LogExcerpt>) -> String {
-    let others = log.lines().filter(|line| !excerpts.keys().any(|prefix| line.starts_with(prefix)));
-    let mut text: String = others.flat_map(|line| [line, "\n"]).collect();
-    for (prefix, excerpt) in excerpts {
-        text.extend(excerpt.lines().flat_map(|line| [prefix, line, "\n"]));
+/// Returns the relevant and the last lines of each pod with one of these prefixes.
+fn excerpts(output: &mut dyn Read, prefixes: &[String], masked: &dyn Fn(&str) -> String) -> String {
+    let steps: Vec<Finder<'_>> = STEPS.lines().map(Finder::new).collect();
+    let mut excerpts: Vec<LogExcerpt<'_>> = prefixes.iter().map(|prefix| LogExcerpt::new(prefix)).collect();
+    each_block(output, &mut |block| {
+        let mut found: Vec<usize> = steps.iter().flat_map(|step| step.find_iter(block)).collect();
+        found.sort_unstable();
+        let (mut start, mut passed) = (0, 0);
+        for end in memchr::memchr_iter(b'\n', block) {
+            let (line, before) = (&block[start..end], passed);
+            while passed < found.len() && found[passed] < end {
+                passed += 1;
+            }
+            if let Some(excerpt) = excerpts.iter_mut().find(|excerpt| line.starts_with(excerpt.prefix.as_bytes())) {
+                excerpt.take(&line[excerpt.prefix.len()..], passed > before, masked);
+            }
+            start = end + 1;
+        }
+    });
+    excerpts.iter().map(LogExcerpt::to_text).collect()
+}
+
+/// Passes the output to `each` in blocks of complete lines. Each line ends with a line break.
+fn each_block(output: &mut dyn Read, each: &mut dyn FnMut(&[u8])) {
+    let (mut buffer, mut filled) = (Vec::new(), 0);
+    loop {
+        buffer.resize(buffer.len().max(filled + BLOCK), 0);
+        let length = match output.read(&mut buffer[filled..filled + BLOCK]) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Ok(0) | Err(_) => break,
+            Ok(length) => length,
+        };
+        let complete = memchr::memrchr(b'\n', &buffer[filled..filled + length]).map(|at| filled + at + 1);
+        filled += length;
+        if let Some(complete) = complete {
+            each(&buffer[..complete]);
+            buffer.copy_within(complete..filled, 0);
+            filled -= complete;
+        }
     }
-    text
+    if filled > 0 {
+        buffer[filled] = b'\n';
+        each(&buffer[..=filled]);
+    }
 }
 
 /// The errors and steps of a complete log, and its last lines. Its size in memory is limited.
 #[derive(Default)]
-struct LogExcerpt {
-    first: Vec<String>,
-    later: VecDeque<String>,
-    /// The last lines, and whether each is relevant.
-    last: VecDeque<(String, bool)>,
-    event: String,
+struct LogExcerpt<'a> {
+    prefix: &'a str,
+    first: Vec<Vec<u8>>,
+    later: VecDeque<Vec<u8>>,
+    /// The last lines, and whether each is relevant. It is a ring whose oldest line is at `oldest`.
+    last: Vec<(Vec<u8>, bool)>,
+    oldest: usize,
+    event: Vec<u8>,
     lines_of_event: usize,
 }
 
-impl LogExcerpt {
-    fn take(&mut self, line: &str, masked: &dyn Fn(&str) -> String) {
-        let is_relevant = self.is_relevant(line);
-        self.last.push_back((shortened(line, masked), is_relevant));
-        if self.last.len() <= LOG_LINES as usize {
-            return;
-        }
-        let Some((line, true)) = self.last.pop_front() else { return };
-        if self.first.len() < MAX_EARLIER_LINES {
-            self.first.push(line);
-            return;
-        }
-        self.later.push_back(line);
-        if self.later.len() > MAX_EARLIER_LINES {
-            self.later.pop_front();
+impl<'a> LogExcerpt<'a> {
+    fn new(prefix: &'a str) -> Self {
+        Self { prefix, ..Self::default() }
+    }
+
+    fn take(&mut self, line: &[u8], is_step: bool, masked: &dyn Fn(&str) -> String) {
+        let is_relevant = self.is_failure(line) || is_step;
+        let slot = self.free_slot();
+        slot.1 = is_relevant;
+        slot.0.clear();
+        if line.len() <= BYTES_OF_LINE {
+            slot.0.extend_from_slice(line);
+        } else {
+            // Secrets are masked first, because half a secret would not be recognized.
+            let line = masked(&String::from_utf8_lossy(line));
+            let end = (0..=BYTES_OF_LINE).rev().find(|end| line.is_char_boundary(*end));
+            slot.0.extend_from_slice(&line.as_bytes()[..end.unwrap_or_default()]);
         }
     }
 
-    /// Returns whether a line is relevant. Output of the Erlang VM and of shells has no stamp. It is relevant, because
-    /// it may contain the only reason for a failure.
-    fn is_relevant(&mut self, line: &str) -> bool {
-        let stamp = STAMP.captures(line);
-        let event = stamp.as_ref().map_or("", |stamp| &stamp[0]);
-        if event != self.event || line.trim().is_empty() {
+    /// Returns the place for the next line. It reuses the memory of the oldest line, unless that line is relevant.
+    fn free_slot(&mut self) -> &mut (Vec<u8>, bool) {
+        if self.last.len() < LOG_LINES as usize {
+            self.last.push((Vec::new(), false));
+            let newest = self.last.len() - 1;
+            return &mut self.last[newest];
+        }
+        let slot = &mut self.last[self.oldest];
+        self.oldest = (self.oldest + 1) % LOG_LINES as usize;
+        if slot.1 && self.first.len() < MAX_EARLIER_LINES {
+            self.first.push(std::mem::take(&mut slot.0));
+        } else if slot.1 {
+            let unused = if self.later.len() < MAX_EARLIER_LINES { None } else { self.later.pop_front() };
+            self.later.push_back(std::mem::replace(&mut slot.0, unused.unwrap_or_default()));
+        }
+        slot
+    }
+
+    /// Returns whether a line is at the beginning of an error. Output of the Erlang VM and of shells has no stamp. It
+    /// counts as an error, because it may contain the only reason for a failure.
+    fn is_failure(&mut self, line: &[u8]) -> bool {
+        if log_stamp::is_below_error(line) {
+            self.lines_of_event = 0;
+            return false;
+        }
+        let event = &line[..Stamp::find(line).map_or(0, |stamp| stamp.process.end)];
+        if event != self.event || line.trim_ascii().is_empty() {
             event.clone_into(&mut self.event);
             self.lines_of_event = 0;
         }
         self.lines_of_event += 1;
-        let quiet = stamp.is_some_and(|stamp| matches!(&stamp["level"], "debug" | "info" | "notice" | "warning"));
-        (!quiet && self.lines_of_event <= LINES_OF_EVENT) || STEP.is_match(line)
+        self.lines_of_event <= LINES_OF_EVENT
     }
 
-    fn lines(&self) -> impl Iterator<Item = &str> {
-        let last = self.last.iter().map(|(line, _)| line);
-        self.first.iter().chain(&self.later).chain(last).map(String::as_str)
+    fn to_text(&self) -> String {
+        let (newer, older) = self.last.split_at(self.oldest);
+        let lines = self.first.iter().chain(&self.later).chain(older.iter().chain(newer).map(|(line, _)| line));
+        let parts: Vec<&[u8]> = lines.flat_map(|line| [self.prefix.as_bytes(), line, b"\n"]).collect();
+        String::from_utf8(parts.concat()).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
-}
-
-/// Cuts off a long line. Secrets are masked first, because half a secret would not be recognized.
-fn shortened(line: &str, masked: &dyn Fn(&str) -> String) -> String {
-    if line.len() <= BYTES_OF_LINE {
-        return line.to_owned();
-    }
-    let mut line = masked(line);
-    let end = (0..=BYTES_OF_LINE).rev().find(|end| line.is_char_boundary(*end));
-    line.truncate(end.unwrap_or_default());
-    line
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn excerpt(lines: impl Iterator<Item = String>) -> LogExcerpt {
-        let mut excerpt = LogExcerpt::default();
-        lines.for_each(|line| excerpt.take(&line, &|line| line.to_owned()));
-        excerpt
+    /// Returns the excerpt of a log whose last line has no line break.
+    fn excerpt(lines: impl Iterator<Item = String>) -> Vec<String> {
+        let log: Vec<String> = lines.flat_map(|line| [format!("[b] other {line}"), format!("[a] {line}")]).collect();
+        let text = excerpts(&mut log.join("\n").as_bytes(), &["[a] ".to_owned()], &str::to_owned);
+        text.lines().map(|line| line.strip_prefix("[a] ").unwrap().to_owned()).collect()
+    }
+
+    fn info(n: usize) -> String {
+        format!("2026-03-02 08:00:{:02}.4+00:00 [info] <0.3.0> {n}", n % 60)
     }
 
     #[test]
     fn keeps_an_error_far_before_the_end() {
         let error = "2026-03-02 08:00:01.2+00:00 [error] <0.1.0> Error during startup: {error,not_json}".to_owned();
         let state = (0..50_000).map(|n| format!("2026-03-02 08:00:02.3+00:00 [error] <0.2.0>     state: {n}"));
-        let info = (0..50_000).map(|n| format!("2026-03-02 08:00:{:02}.4+00:00 [info] <0.3.0> {n}", n % 60));
-        let excerpt = excerpt(std::iter::once(error.clone()).chain(state).chain(info));
-        assert_eq!(excerpt.lines().next(), Some(error.as_str()));
-        assert_eq!(excerpt.lines().count(), 1 + LINES_OF_EVENT + LOG_LINES as usize);
+        let excerpt = excerpt(std::iter::once(error.clone()).chain(state).chain((0..50_001).map(info)));
+        assert_eq!(excerpt[0], error);
+        assert_eq!(excerpt[1 + LINES_OF_EVENT..], (49_601..50_001).map(info).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn keeps_each_step_and_lines_without_a_stamp() {
+        let steps = STEPS.lines().map(|step| format!("\x1b[0;32m{} {step}", info(0)));
+        let kept: Vec<String> = steps.chain(["Killed".to_owned()]).collect();
+        let log = kept.iter().flat_map(|line| std::iter::once(line.clone()).chain((0..1000).map(info)));
+        let excerpt = excerpt(log);
+        assert_eq!(excerpt[..excerpt.len() - LOG_LINES as usize], kept);
     }
 
     #[test]
     fn limits_the_memory() {
         let errors = (0..100_000).map(|n| format!("2026-03-02 08:00:02.{n}+00:00 [error] <0.2.0> {n}"));
-        assert_eq!(excerpt(errors).lines().count(), 2 * MAX_EARLIER_LINES + LOG_LINES as usize);
-        let long = excerpt(std::iter::once("é".repeat(BYTES_OF_LINE)));
-        assert!(long.lines().all(|line| line.len() <= BYTES_OF_LINE));
+        assert_eq!(excerpt(errors).len(), 2 * MAX_EARLIER_LINES + LOG_LINES as usize);
+        assert_eq!(excerpt(std::iter::once("é".repeat(2 * BLOCK))), ["é".repeat(BYTES_OF_LINE / 2)]);
     }
 }

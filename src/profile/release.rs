@@ -1,8 +1,11 @@
 //! The release that a command works on.
 
+use std::path::PathBuf;
+
 use crate::chart::ResourceNames;
 use crate::profile::Profile;
 use crate::tools::target::Target;
+use crate::tools::units::DnsLabel;
 
 /// A release as its profile describes it, with its place in a cluster and the names of its objects. It may not be
 /// installed yet.
@@ -21,5 +24,27 @@ impl Release {
     /// Returns the name of the Helm release, which may differ from the name of the profile.
     pub fn name(&self) -> &str {
         &self.target.release
+    }
+}
+
+impl Profile {
+    /// Returns the target of this profile in a cluster. Without a namespace, it has that of the profile.
+    pub(crate) fn target(
+        &self,
+        kubeconfig: Option<PathBuf>,
+        context: Option<String>,
+        namespace: Option<DnsLabel>,
+    ) -> Target {
+        let names = self.names();
+        Target {
+            kubeconfig,
+            context,
+            namespace: namespace.unwrap_or_else(|| self.namespace.clone()).to_string(),
+            release: self.release.to_string(),
+            stateful_set: names.stateful_set,
+            container: names.container,
+            label: self.release_label(),
+            broker_selector: self.pod_selector(),
+        }
     }
 }

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::node_reading::PeerEvent;
-use crate::tools::pattern::pattern;
+use crate::terminal::printable::after_colour;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::timestamp::Timestamp;
 
@@ -22,13 +22,12 @@ pub struct LastRun {
     pub peer_events: Vec<PeerEvent>,
 }
 
-static COLOUR: LazyLock<Regex> = LazyLock::new(|| pattern(r"\x1b\[[0-9;]*m"));
-static TIME: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}(:[0-9]{2}){2}\.[0-9]+\+[0-9]{2}:[0-9]{2}"));
-static PEER: LazyLock<Regex> = LazyLock::new(|| pattern(r"rabbit on node '(?<node>[^']+)' (?<what>down|up)"));
+static TIME: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}(:[0-9]{2}){2}\.[0-9]+\+[0-9]{2}:[0-9]{2}"));
+static PEER: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"rabbit on node '(?<node>[^']+)' (?<what>down|up)"));
 /// The first words that a starting broker logs. They can be anywhere in a line: the console mixes banner and log.
-pub(crate) static START: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
+pub(crate) static START: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
 
 impl LastRun {
     /// Reads the last run from the log of a container. Returns `None` if it never served clients.
@@ -51,7 +50,15 @@ impl LastRun {
 
 /// Returns the log without the colour codes of the console.
 pub(crate) fn strip_colours(log: &str) -> Cow<'_, str> {
-    COLOUR.replace_all(log, "")
+    if memchr::memchr(0x1b, log.as_bytes()).is_none() {
+        return Cow::Borrowed(log);
+    }
+    let mut parts = log.split('\x1b');
+    let first = parts.next().unwrap_or_default().to_owned();
+    Cow::Owned(parts.fold(first, |text, part| match after_colour(part) {
+        Some(rest) => text + rest,
+        None => text + "\x1b" + part,
+    }))
 }
 
 pub(crate) fn time(line: &str) -> Option<Timestamp> {

@@ -65,7 +65,8 @@ pub(crate) fn to_plugin_syntax(text: &str) -> String {
 }
 
 /// All commands. A test compares this list with the command line.
-pub(crate) const COMMANDS: [&str; 32] = [
+pub(crate) const COMMANDS: [&str; 33] = [
+    "bundle",
     "chart",
     "check",
     "completions",

@@ -42,7 +42,7 @@ fn is_harmless(c: char) -> bool {
 }
 
 /// Returns the text after a colour sequence such as `[0;32m`. RabbitMQ colours the lines of its log by level.
-fn after_colour(text: &str) -> Option<&str> {
+pub(crate) fn after_colour(text: &str) -> Option<&str> {
     let end = text.strip_prefix('[')?.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
     end.strip_prefix('m')
 }

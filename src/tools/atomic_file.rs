@@ -20,17 +20,22 @@ pub(crate) enum Readers {
 /// Writes the text to a new file in the same folder, and then renames that file to `path`. The name of the new file
 /// ends with the name of `path`, so that a `.gitignore` rule such as `*.secrets.yaml` covers both.
 pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
+    write_bytes(path, text.as_bytes(), readers)
+}
+
+/// Writes a file like `write`, but with any content.
+pub(crate) fn write_bytes(path: &Path, bytes: &[u8], readers: Readers) -> Result<()> {
     let mode = if readers == Readers::OwnerOnly { 0o600 } else { 0o666 };
-    write_beside(&resolve_links(path), text, mode).with_context(|| format!("cannot write `{}`", path.display()))
+    write_beside(&resolve_links(path), bytes, mode).with_context(|| format!("cannot write `{}`", path.display()))
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: writes profiles, secrets files and backups")]
-fn write_beside(path: &Path, text: &str, mode: u32) -> Result<()> {
+fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
     let (beside, mut file) = new_beside(path, mode)?;
-    let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
     let placed = written.and_then(|()| std::fs::rename(&beside, path));
     if placed.is_err() {
         fs_err::remove_file(&beside).ok();

@@ -18,6 +18,8 @@ pub(crate) enum Kind {
     Settings,
     /// The definitions of a whole broker, as RabbitMQ exports them.
     Definitions,
+    /// The compressed archive of `mqctl bundle`.
+    Bundle,
 }
 
 impl Kind {
@@ -26,6 +28,7 @@ impl Kind {
         match self {
             Self::Secrets => 1,
             Self::Settings => 16,
+            Self::Bundle => 64,
             Self::Definitions => 256,
         }
     }
@@ -40,6 +43,12 @@ static READING: AtomicUsize = AtomicUsize::new(0);
 /// read.
 pub(crate) fn is_reading() -> bool {
     READING.load(Ordering::SeqCst) > 0
+}
+
+/// Lets Ctrl-C end mqctl at once from now on, as during a read. A command that changes nothing needs this if a hostile
+/// file can keep it busy.
+pub(crate) fn keep_reading() {
+    READING.fetch_add(1, Ordering::SeqCst);
 }
 
 /// Reads a whole file.

@@ -21,6 +21,9 @@
 mod adopt;
 mod amqp;
 mod api_proxy;
+mod bundle;
+#[path = "../canaries.rs"]
+mod canaries;
 mod canary;
 mod causes;
 mod chart_features;
@@ -130,6 +133,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(evidence::tests());
     tests.extend(doctor::tests());
     tests.extend(causes::tests());
+    tests.extend(bundle::tests());
     tests.extend(healthy::tests());
     tests.extend(recover::tests());
     tests.extend(recover_killed::tests());

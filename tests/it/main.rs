@@ -6,6 +6,7 @@
 #![allow(clippy::print_stdout, reason = "figures are for those who run the tests with --nocapture")]
 #![allow(unreachable_pub, reason = "a test binary has no outside")]
 
+mod bundle;
 mod charts;
 mod cli;
 mod connect;
@@ -28,6 +29,8 @@ mod repository;
 mod status;
 mod upgrade;
 
+#[path = "../canaries.rs"]
+mod canaries;
 #[path = "../program.rs"]
 mod program;
 #[path = "../examples/scripts.rs"]

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::chart::refusal;
 use crate::chart::settings::{self, Place, Setting, lines};
+use crate::tools::pattern::LogPattern;
 
 pub(super) use rows::{ADMISSION, CLAIM, IMAGE, SCHEDULER, START};
 
@@ -13,11 +14,13 @@ mod rows;
 
 /// A pattern, its cause, and the fix. Words in braces are replaced by groups of the pattern and by `TOKENS`.
 type Row = (&'static str, &'static str, &'static str);
-type Rule = (Regex, &'static str, &'static str);
+type Rule = (LogPattern, &'static str, &'static str);
 
 #[expect(clippy::expect_used, clippy::disallowed_methods, reason = "`mqctl self-test` compiles each table")]
 fn compiled(rows: &[Row]) -> Vec<Rule> {
-    rows.iter().map(|&(pattern, what, fix)| (Regex::new(pattern).expect("a pattern of ours"), what, fix)).collect()
+    rows.iter()
+        .map(|&(pattern, what, fix)| (Regex::new(pattern).expect("a pattern of ours").into(), what, fix))
+        .collect()
 }
 
 /// Compiles all tables, and returns the number of their patterns.

@@ -2,16 +2,14 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use super::cluster::is_empty_broker;
 use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 
-static DENIED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
+static DENIED: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern(
         r"(HTTP access denied|PLAIN login refused|AMQPLAIN login refused): user '(?<user>[^']+)' - invalid credentials",
     )
 });

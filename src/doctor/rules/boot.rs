@@ -2,8 +2,6 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use super::cluster::is_empty_broker;
 use crate::doctor::failure;
 use crate::doctor::finding::{Finding, pods_do};
@@ -13,7 +11,7 @@ use crate::recovery::evidence::Verdict;
 use crate::recovery::last_run;
 use crate::recovery::node_reading::MetadataStore;
 use crate::recovery::strategy::{evaluate_all, recommended};
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::rabbitmq::{self, BootPhase, pod_of};
 
 /// Seconds after which the first message of a wait is a finding. A healthy start also logs this message, several times
@@ -24,14 +22,15 @@ const FIRST_MESSAGE: i64 = 45;
 /// minute on a busy node.
 const ELECTION: i64 = 60;
 
-static INCONSISTENT: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
+static INCONSISTENT: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern(
         r"[Nn]ode '?(?<thinks>[^' ]+)'? thinks it's clustered with node '?(?<with>[^' ,]+)'?, but '?[^' ]+'? disagrees",
     )
 });
-static GAVE_UP_TABLES: LazyLock<Regex> = LazyLock::new(|| pattern("(timeout|failed)_waiting_for_(for_)?tables"));
-static GAVE_UP_LEADER: LazyLock<Regex> = LazyLock::new(|| {
-    pattern("timeout_waiting_for_leader|timeout_waiting_for_khepri_projections|Khepri cluster could be in minority")
+static GAVE_UP_TABLES: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern("(timeout|failed)_waiting_for_(for_)?tables"));
+static GAVE_UP_LEADER: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern("timeout_waiting_for_leader|timeout_waiting_for_khepri_projections|Khepri cluster could be in minority")
 });
 
 /// Symptom: a broker stops with `inconsistent_cluster`.
@@ -103,7 +102,7 @@ fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 }
 
 /// Returns whether the log of this start or of the one before it says that the wait ended without success.
-fn gave_up(broker: &BrokerSnapshot, timeout: &Regex) -> bool {
+fn gave_up(broker: &BrokerSnapshot, timeout: &LogPattern) -> bool {
     timeout.is_match(&broker.log) || timeout.is_match(&broker.previous_log)
 }
 

@@ -2,25 +2,23 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use crate::doctor::failure;
 use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::recovery::last_run;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::secret::Fingerprint;
 use crate::tools::timestamp::Timestamp;
 
-static REJECTED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
+static REJECTED: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern(
         r"Connection attempt from (disallowed )?node '?(?<node>[^' ]+)'?( rejected\. Invalid challenge reply| \*\*)",
     )
 });
-static UNREADABLE: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
+static UNREADABLE: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern(
         r"Cookie file (?<path>\S+) must be accessible by owner only|Error when reading (?<read>\S+\.erlang\.cookie): \w+|Failed to create cookie file '[^']+': \w+|Too short cookie string|contents do not match RABBITMQ_ERLANG_COOKIE",
     )
 });
@@ -142,13 +140,13 @@ pub(super) fn file_changed(snapshot: &Snapshot) -> Option<Finding> {
     snapshot.running().next()?;
     let file = |broker: &BrokerSnapshot| {
         let cookie = broker.probe.answer.as_ref()?.cookie_file.as_deref().and_then(Fingerprint::from_hex)?;
-        Some((format!("the cookie file of {}", broker.name()), cookie.long()))
+        Some((format!("the cookie file of {}", broker.name()), cookie))
     };
-    let stored = snapshot.cookies.iter().map(|(place, cookie)| ((*place).to_owned(), cookie.long()));
+    let stored = snapshot.cookies.iter().map(|(place, cookie)| ((*place).to_owned(), cookie.clone()));
     let all = stored.chain(snapshot.running().filter_map(file));
     let (places, evidence): (Vec<String>, Vec<String>) = all
-        .filter(|(_, cookie)| cookie != running)
-        .map(|(place, cookie)| (place.clone(), format!("{cookie}: {place}")))
+        .filter(|(_, cookie)| !cookie.is(running))
+        .map(|(place, cookie)| (place.clone(), format!("{}: {place}", cookie.long())))
         .unzip();
     if places.is_empty() {
         return None;

@@ -2,17 +2,15 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use crate::doctor::failure;
 use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::terminal::output;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::units::Quantity;
 
-static FULL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\benospc\b|[Nn]o space left on device"));
+static FULL: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"\benospc\b|[Nn]o space left on device"));
 
 /// Symptom: the broker stops during its boot with `{error,enospc}`, and restarts again and again.
 /// Cause: its volume is full, and a start has to write to it.

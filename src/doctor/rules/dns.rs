@@ -2,8 +2,6 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use crate::cluster::Pod;
 use crate::cluster::PodState;
 use crate::doctor::failure;
@@ -11,11 +9,11 @@ use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::plan::lint::publishing;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::target::Target;
 
-static NO_NAME: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"epmd error for host (?<host>[^:]+): (?<why>nxdomain|timeout|address)|no_epmd_port"));
+static NO_NAME: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"epmd error for host (?<host>[^:]+): (?<why>nxdomain|timeout|address)|no_epmd_port"));
 
 /// Symptom: a broker that starts finds no peer, and waits as if all were down. Brokers that run are not affected.
 /// Cause: the headless Service was deleted, or does not select the pods of the release.

@@ -2,8 +2,6 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use crate::chart;
 use crate::doctor::finding::Finding;
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
@@ -11,10 +9,10 @@ use crate::error::code::ErrorCode;
 use crate::plan::recover::start_first::FORCE_BOOT_MARKER;
 use crate::recovery::node_reading::{MetadataStore, NodeReading};
 use crate::tools::kubectl::objects::container::Container;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 
-static FORCED: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"Forcing node to start\.\.\.|Forcing boot of cluster instance"));
+static FORCED: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"Forcing node to start\.\.\.|Forcing boot of cluster instance"));
 
 /// Symptom: after a full shutdown, each broker loads its own copy of the metadata.
 /// Cause: a force boot is still enabled. This can be a file on the volume, a value of the chart, or the command of an

@@ -3,31 +3,30 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
-
 use crate::chart::settings::{Place, Setting, lines};
 use crate::doctor::failure;
 use crate::doctor::finding::{Finding, plural};
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::tools::pattern::pattern;
+use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::rabbitmq::versions::Series;
 
-static LOCK: LazyLock<Regex> = LazyLock::new(|| pattern("schema_upgrade_lock|previous_upgrade_failed"));
-static DENIED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
+static LOCK: LazyLock<LogPattern> = LazyLock::new(|| log_pattern("schema_upgrade_lock|previous_upgrade_failed"));
+static DENIED: LazyLock<LogPattern> = LazyLock::new(|| {
+    log_pattern(
         r"`(?<feature>\w+)`: can't deny deprecated feature|failed_to_deny_deprecated_features,\[(?<features>[^\]]*)\]",
     )
 });
-static NOT_PERMITTED: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"Deprecated features: `(?<feature>\w+)`: .*\bnot permitted\b"));
-static UNSUPPORTED: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting"));
-static REQUIRED: LazyLock<Regex> = LazyLock::new(|| pattern(r"`(?<flag>[\w.]+)`: required feature flag not enabled"));
+static NOT_PERMITTED: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"Deprecated features: `(?<feature>\w+)`: .*\bnot permitted\b"));
+static UNSUPPORTED: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting"));
+static REQUIRED: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"`(?<flag>[\w.]+)`: required feature flag not enabled"));
 
 /// Returns why the last start of a stopped broker failed, if one of the reasons matches `cause`. Those that match come
 /// first.
-fn reasons(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec<String>> {
+fn reasons(broker: &BrokerSnapshot, cause: &LogPattern) -> Option<Vec<String>> {
     if broker.runs() {
         return None;
     }
@@ -37,7 +36,7 @@ fn reasons(broker: &BrokerSnapshot, cause: &Regex) -> Option<Vec<String>> {
 }
 
 /// Returns the names that the groups of a pattern match in these lines.
-fn matches<'a>(pattern: &Regex, lines: &'a [String]) -> BTreeSet<&'a str> {
+fn matches<'a>(pattern: &LogPattern, lines: &'a [String]) -> BTreeSet<&'a str> {
     let found = lines.iter().flat_map(|line| pattern.captures_iter(line));
     let names = found.filter_map(|found| found.iter().skip(1).flatten().next().map(|name| name.as_str()));
     names.flat_map(|list| list.split(',')).map(str::trim).collect()
@@ -82,7 +81,8 @@ pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
 pub(super) fn denied_to_clients(snapshot: &Snapshot) -> Option<Finding> {
     let (mut pods, mut errors) = (Vec::new(), Vec::new());
     for broker in snapshot.running() {
-        let denied = failure::errors(&broker.log).into_iter().filter(|error| NOT_PERMITTED.is_match(error));
+        let logged = NOT_PERMITTED.may_match(&broker.log).then(|| failure::errors(&broker.log));
+        let denied = logged.into_iter().flatten().filter(|error| NOT_PERMITTED.is_match(error));
         let before = errors.len();
         errors.extend(denied);
         if errors.len() > before {

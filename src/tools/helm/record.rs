@@ -96,6 +96,11 @@ impl ReleaseRecord {
         }
     }
 
+    /// Returns the revision as Helm writes it, with all its secrets.
+    pub(crate) fn reveal(&self) -> &Value {
+        &self.release
+    }
+
     /// Returns the Secret with another manifest and another status, for kubectl. Helm finds the record by a label with
     /// the status.
     pub fn repaired(&self, manifest: &str, status: &str) -> SecretManifest {
@@ -168,7 +173,8 @@ fn unpack(data: &str) -> Option<Value> {
     serde_json::from_slice(&text).ok()
 }
 
-fn pack(release: &Value) -> String {
+/// Encodes a revision for the `data` of its Secret.
+pub(crate) fn pack(release: &Value) -> String {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
     // Writing to memory cannot fail.
     let text = Zeroizing::new(release.to_string());

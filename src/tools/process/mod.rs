@@ -2,8 +2,6 @@
 //! runs it.
 
 use std::fmt;
-use std::io::{BufRead as _, BufReader};
-use std::ops::ControlFlow;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,17 +10,18 @@ use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use duct::{Expression, ReaderHandle};
+use duct::Expression;
 use zeroize::Zeroizing;
 
 use super::atomic_file::TemporaryFile;
-use super::pause::interruptible_sleep;
 use super::rabbitmq::character_codes;
 use super::secret::{SecretKind, SecretStore};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::{output, spinner};
 
+pub(crate) mod recording;
+mod stream;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tied;
@@ -161,6 +160,7 @@ impl Stdin {
 }
 
 /// The output of a child process. It does not implement `Debug`, because it may contain a Kubernetes Secret.
+#[derive(Clone)]
 pub struct CommandOutput {
     /// The exit code; `None` if a signal or the time limit ended the child process.
     pub code: Option<i32>,
@@ -190,6 +190,7 @@ pub struct CommandRunner {
     kubeconfig: OnceLock<Arc<TemporaryFile>>,
     /// Whether the user has pressed Ctrl-C. A child process may end by it before mqctl's own signal handler has run.
     pub(crate) interrupted: Arc<AtomicBool>,
+    mode: Arc<Mutex<recording::Mode>>,
 }
 
 impl CommandRunner {
@@ -249,8 +250,12 @@ impl CommandRunner {
     ///
     /// # Errors
     /// The program cannot be started, or the secret for a placeholder is missing.
-    #[expect(clippy::disallowed_methods, reason = "the door: the one place that starts processes, and times them")]
     pub fn run(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
+        self.answer(call, &mut || self.run_child(call, secrets))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the door: the one place that starts processes, and times them")]
+    fn run_child(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
         let begun = Instant::now();
         let expression = self.expression(call, secrets)?;
         let child = expression.stdout_capture().start().map_err(|e| not_started(&call.program, &e.to_string()))?;
@@ -292,6 +297,7 @@ impl CommandRunner {
     /// Builds the command with the settings that all child processes share: standard input from mqctl only, messages in
     /// English, and no environment variable with a secret of the profile.
     fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
+        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
         let input = call.stdin.fill(secrets)?;
         let (args, kubeconfig) = self.pinned(call);
         let mut expression = tied::command(call.program.name(), &args);
@@ -304,58 +310,6 @@ impl CommandRunner {
         Ok(self.without_secret_variables(expression).env("LC_ALL", "C").stderr_capture().unchecked())
     }
 
-    /// Runs a program without a time limit, and passes each line of its output to `each` as soon as it is printed.
-    /// mqctl ends the child process when `each` returns `Break` or `stops` returns true. The child process never runs
-    /// longer than this function.
-    pub fn stream(
-        &self,
-        call: &CommandSpec,
-        stops: &(dyn Fn() -> bool + Sync),
-        each: &mut dyn FnMut(&str) -> ControlFlow<()>,
-    ) -> Result<CommandOutput> {
-        if self.verbosity > 0 {
-            output::print_trace(&format!("+ {call}"));
-        }
-        let expression = self.expression(call, &SecretStore::default())?;
-        let child = expression.reader().map_err(|e| not_started(&call.program, &e.to_string()))?;
-        let ended = AtomicBool::new(false);
-        std::thread::scope(|scope| {
-            // `each_line` blocks while the child process prints nothing, so another thread must call `stops`.
-            scope.spawn(|| {
-                while !ended.load(Ordering::SeqCst) {
-                    interruptible_sleep(Duration::from_millis(100), &|| ended.load(Ordering::SeqCst));
-                    if stops() {
-                        child.kill().ok();
-                    }
-                }
-            });
-            if each_line(&child, each).is_break() {
-                child.kill().ok();
-            }
-            ended.store(true, Ordering::SeqCst);
-        });
-        let output = child.try_wait()?;
-        let reply = CommandOutput {
-            code: output.and_then(|output| output.status.code()),
-            stdout: Zeroizing::default(),
-            stderr: output.map(|output| String::from_utf8_lossy(&output.stderr).into_owned()).unwrap_or_default(),
-            timed_out: false,
-        };
-        require_started(&call.program, reply)
-    }
-
-    /// Runs a program like `stream`, but with the time limit of the call.
-    #[expect(clippy::disallowed_methods, reason = "the door: it times what it starts")]
-    pub fn stream_within(
-        &self,
-        call: &CommandSpec,
-        stops: &(dyn Fn() -> bool + Sync),
-        each: &mut dyn FnMut(&str) -> ControlFlow<()>,
-    ) -> Result<CommandOutput> {
-        let begun = Instant::now();
-        self.stream(call, &|| stops() || begun.elapsed() > call.limit, each)
-    }
-
     /// Runs several calls in parallel. The results are in the order of the calls.
     pub fn run_all(&self, calls: &[CommandSpec], secrets: &SecretStore) -> Vec<Result<CommandOutput>> {
         std::thread::scope(|scope| {
@@ -365,17 +319,6 @@ impl CommandRunner {
             started.into_iter().map(join).collect()
         })
     }
-}
-
-/// Passes each line to `each`, until the child process closes its output or `each` returns `Break`.
-fn each_line(child: &ReaderHandle, each: &mut dyn FnMut(&str) -> ControlFlow<()>) -> ControlFlow<()> {
-    let mut output = BufReader::new(child);
-    let mut line = Vec::new();
-    while output.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
-        each(String::from_utf8_lossy(&line).trim_end_matches('\n'))?;
-        line.clear();
-    }
-    ControlFlow::Continue(())
 }
 
 /// Converts an output without copying it, because an export of definitions can have many megabytes.

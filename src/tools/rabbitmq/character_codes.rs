@@ -79,6 +79,21 @@ pub(crate) fn decode(input: &str) -> Option<String> {
     (list.contains(',') && text.chars().all(|c| !c.is_control() || c.is_whitespace())).then_some(text)
 }
 
+/// Returns the same as `as_text`, but passes only the lines with a list to the slow regular expression.
+pub(crate) fn long_log_as_text(log: &str) -> String {
+    let (mut text, mut done) = (String::with_capacity(log.len()), 0);
+    for at in memchr::memchr2_iter(b'[', b'<', log.as_bytes()) {
+        if at >= done && matches!(log.as_bytes()[at..], [b'[', b'0'..=b'9', ..] | [b'<', b'<', b'0'..=b'9', ..]) {
+            // A list continues on the next line after a comma.
+            let mut ends = memchr::memchr_iter(b'\n', &log.as_bytes()[at..]).map(|end| at + end);
+            let end = ends.find(|end| !log[..*end].trim_end_matches([' ', '\r']).ends_with(',')).unwrap_or(log.len());
+            text.extend([&log[done..at], &as_text(&log[at..end])]);
+            done = end;
+        }
+    }
+    text + &log[done..]
+}
+
 fn numbers(list: &str) -> impl Iterator<Item = Option<u32>> + '_ {
     list.split(',').map(|number| number.split_whitespace().next_back()?.parse().ok())
 }
@@ -112,6 +127,8 @@ mod tests {
         let broken = "[pod/a/b] 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,[67,97,110,\n\
                       [pod/a/b] 2026-03-02 08:00:01.2+00:00 [error] <0.1.0>         110,111,116]}";
         assert!(as_text(broken).ends_with("<0.1.0> {error,\"Cannot\"}"), "{}", as_text(broken));
+        let log = format!("[pod/a/b] <0.1.0> [1]\n{broken}\n<<47>>\nthe end");
+        assert_eq!(long_log_as_text(&log), as_text(&log));
     }
 
     #[test]

@@ -20,6 +20,7 @@ mod boot_phase;
 pub(crate) mod character_codes;
 pub mod definitions;
 pub mod inventory;
+pub(crate) mod log_stamp;
 pub(crate) mod login;
 pub(crate) mod membership;
 pub(crate) mod open_users;

@@ -62,7 +62,7 @@ pub fn probed(world: World) -> World {
 }
 
 /// The last pod has no image, so quorum queues with two members have no leader.
-fn without_image() -> World {
+pub fn without_image() -> World {
     let world = healthy();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
     world.write("cluster/probe.prodmq-2", "");

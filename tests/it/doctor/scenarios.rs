@@ -17,7 +17,9 @@ use mqctl::tools::verdict::FailedRead;
 use mqctl::{chart, doctor};
 use serde_json::{Value, json};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/doctor");
+use crate::harness::world::World;
+
+pub const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/doctor");
 
 /// A recorded state that a test can change.
 pub struct Scenario {
@@ -118,6 +120,24 @@ impl Scenario {
             &names,
             &SecretStore::default(),
         )
+    }
+
+    /// Returns a fake cluster in this state, with the profile `rmq`.
+    pub fn world(&self) -> World {
+        let world = World::new();
+        world.profile("rmq", &format!("format: 1\nnamespace: rabbitmq\nreplicas: {}\n", self.replicas));
+        world.object("release", &self.release);
+        for object in self.objects.iter().chain([&self.lease]).filter(|object| !object.is_null()) {
+            let (kind, name) = (object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap_or("a"));
+            world.object(&format!("{}.{name}", kind.to_lowercase()), object);
+        }
+        for n in 0..3 {
+            let of_pod = |logs: &[String]| lines(&[vec![String::new(); n], vec![logs[n].clone()]].concat());
+            world.write(&format!("cluster/probe.rmq-{n}"), &self.probes[n]);
+            world.write(&format!("cluster/log.rmq-{n}"), &of_pod(&self.logs));
+            world.write(&format!("cluster/previous.rmq-{n}"), &of_pod(&self.previous));
+        }
+        world
     }
 
     pub fn page(&self) -> String {

@@ -18,7 +18,7 @@ struct Patterns {
 impl<'ast> Visit<'ast> for Patterns {
     fn visit_expr_call(&mut self, call: &'ast syn::ExprCall) {
         if let syn::Expr::Path(called) = &*call.func
-            && called.path.segments.last().is_some_and(|last| last.ident == "pattern")
+            && called.path.segments.last().is_some_and(|last| last.ident == "pattern" || last.ident == "log_pattern")
         {
             match call.args.first() {
                 Some(syn::Expr::Lit(syn::ExprLit { lit: syn::Lit::Str(text), .. })) => self.texts.push(text.value()),

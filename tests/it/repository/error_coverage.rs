@@ -271,6 +271,11 @@ const LIST: &[(&str, &[&str])] = &[
     ("rebuild: interrupted, backup lost", &["interrupted_rebuild_blocks_an_installation_until_it_is_abandoned"]),
     ("users: invalid entries, conflicts", &["reports_all_mistakes_of_users", "rejects_users_of_the_definitions_file"]),
     ("users: no usable password, another owner", &["rejects_unusable_passwords", "rejects_a_user_of_another_owner"]),
+    (
+        "bundle: another file in its place, no cluster",
+        &["does_not_replace_other_files", "writes_nothing_without_a_cluster"],
+    ),
+    ("bundle: damaged, huge, of another format", &["rejects_damaged_archives", "rejects_huge_archives"]),
     ("a killed export: its half is cleared away", &["removes_leftovers_of_a_killed_chart_export"]),
 ];
 

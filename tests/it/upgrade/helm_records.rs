@@ -18,7 +18,7 @@ const RECORD: &str = "cluster/secret.sh.helm.release.v1.prodmq.v4";
 const CANARY: &str = "canary-of-the-values";
 
 const SET: &str = "---\n# Source: rabbitmq/templates/statefulset.yaml\napiVersion: apps/v1\nkind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  replicas: 3\n";
-const BUDGET: &str = "---\n# Source: rabbitmq/templates/pdb.yaml\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata:\n  name: prodmq\nspec:\n  maxUnavailable: 1\n";
+pub const BUDGET: &str = "---\n# Source: rabbitmq/templates/pdb.yaml\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata:\n  name: prodmq\nspec:\n  maxUnavailable: 1\n";
 const RULE: &str = "---\napiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: prodmq\n";
 
 /// Returns a revision in the format of Helm.
@@ -29,7 +29,7 @@ fn revision(manifest: &str, status: &str) -> String {
     )
 }
 
-fn packed(text: &str) -> String {
+pub fn packed(text: &str) -> String {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
     gzip.write_all(text.as_bytes()).unwrap();
     STANDARD.encode(STANDARD.encode(gzip.finish().unwrap()))
@@ -59,7 +59,7 @@ fn record(number: u32, manifest: &str, status: &str) -> Value {
 }
 
 /// A release of an external chart. Its fourth and last revision has this status and these objects.
-fn with_record(manifest: &str, status: &str) -> World {
+pub fn with_record(manifest: &str, status: &str) -> World {
     let world = World::installed();
     speak(&world, "bitnami", "");
     let mut listed = release("16.0.16");

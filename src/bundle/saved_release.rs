@@ -1,0 +1,117 @@
+//! The profile and the target in a bundle, with all that mqctl has found out about the chart. A reader therefore needs
+//! neither Helm nor the chart's files.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, anyhow};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::redact::Redactor;
+use crate::chart::{ChartFamily, ChartMetadata, ChartRef, Contents, ExternalChart, RenderedNames, ValuesLayout};
+use crate::context::Context;
+use crate::profile::{self, Profile, Release};
+use crate::terminal::command_name;
+use crate::tools::pattern::pattern;
+use crate::tools::yaml;
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SavedRelease {
+    /// The content of the profile. It has a file of its own.
+    #[serde(skip)]
+    pub(super) profile: String,
+    profile_path: String,
+    context: Option<String>,
+    /// The flags of the run, which the commands in the findings repeat.
+    kubeconfig_flag: Option<String>,
+    context_flag: Option<String>,
+    namespace_flag: Option<String>,
+    chart: SavedChart,
+}
+
+/// It is empty for the built-in chart.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SavedChart {
+    name: String,
+    version: String,
+    dialect: Option<String>,
+    exported_digest: Option<String>,
+    /// The names that a custom chart renders.
+    names: Option<RenderedNames>,
+    defaults: Value,
+}
+
+impl SavedRelease {
+    pub(super) fn new(context: &Context, Release { profile, target, .. }: &Release) -> Result<Self> {
+        Ok(Self {
+            profile: profile::read_document(&profile.path)?.value.to_string(),
+            profile_path: profile.path.display().to_string(),
+            context: target.context.clone(),
+            kubeconfig_flag: target.kubeconfig.as_ref().map(|file| file.display().to_string()),
+            context_flag: context.globals.context.clone(),
+            namespace_flag: context.globals.namespace.clone(),
+            chart: SavedChart::new(profile),
+        })
+    }
+
+    pub(super) fn masked(&self, redactor: &mut Redactor) -> Self {
+        let mut masked = self.clone();
+        let mut profile: Value = serde_json::from_str(&self.profile).unwrap_or_default();
+        redactor.profile(&mut profile);
+        let text = profile.as_object().map(|fields| yaml::block(fields, 0)).unwrap_or_default();
+        // The profile must stay valid, and a label may not contain `$`.
+        masked.profile = pattern(r"\$\{(MASKED[_0-9]*)\}").replace_all(&text, "$1").into_owned();
+        redactor.document(&mut masked.chart.defaults);
+        masked
+    }
+
+    pub(super) fn restore(self) -> Result<Release> {
+        let metadata = self.chart.metadata();
+        let mut profile = profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| Ok(metadata.clone()))?;
+        if let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) = &mut profile.chart {
+            custom.names = self.chart.names.unwrap_or_default();
+        }
+        let [kubeconfig, context, namespace] =
+            [&self.kubeconfig_flag, &self.context_flag, &self.namespace_flag].map(Option::as_deref);
+        command_name::set_target_flags([("kubeconfig", kubeconfig), ("context", context), ("namespace", namespace)]);
+        let namespace = namespace.map(str::parse).transpose().map_err(|expected| anyhow!("namespace: {expected}"))?;
+        let target = profile.target(kubeconfig.map(PathBuf::from), self.context, namespace);
+        Ok(Release::new(profile, target))
+    }
+}
+
+impl SavedChart {
+    fn new(profile: &Profile) -> Self {
+        match (&profile.exported, profile.chart.external()) {
+            (Some(copy), _) => Self {
+                version: copy.version.clone(),
+                exported_digest: Some(copy.digest.clone()),
+                defaults: copy.contents.defaults.clone(),
+                ..Self::default()
+            },
+            (None, Some(chart)) => Self {
+                name: chart.name.clone(),
+                version: chart.version.clone(),
+                dialect: chart.family().map(|family| family.as_str().to_owned()),
+                exported_digest: None,
+                names: profile.chart.custom().map(|custom| custom.names.clone()),
+                defaults: chart.contents.defaults.clone(),
+            },
+            (None, None) => Self::default(),
+        }
+    }
+
+    /// Returns the metadata without a schema for the values, which were checked when the bundle was made.
+    fn metadata(&self) -> ChartMetadata {
+        ChartMetadata {
+            name: self.name.clone(),
+            version: self.version.clone(),
+            dialect: self.dialect.as_deref().and_then(ChartFamily::from_name),
+            metadata_error: None,
+            exported_digest: self.exported_digest.clone(),
+            contents: Contents { defaults: self.defaults.clone(), schema: Value::Null },
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! `mqctl bundle` writes one archive, and `mqctl doctor --from-bundle` finds in it what the doctor finds in the cluster.
+
+mod hostile;
+mod secrets;
+
+use std::collections::BTreeMap;
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::canaries;
+use crate::charts::custom;
+use crate::doctor::scenarios::{FOLDER, recorded};
+use crate::doctor::{probed, without_image};
+use crate::harness::objects::{self, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+use crate::upgrade::helm_records::{BUDGET, with_record};
+
+const FILE: &str = "work/b.tar.gz";
+const BUNDLE: [&str; 4] = ["bundle", "prodmq", "--file", "b.tar.gz"];
+
+fn files(world: &World) -> BTreeMap<String, String> {
+    canaries::unpack(&world.path(FILE))
+}
+
+/// Diagnoses an archive on another computer, and checks that no program ran and no file was written.
+#[track_caller]
+fn diagnose(archive: &[u8], flags: &[&str]) -> Transcript {
+    let other = World::new();
+    other.remove("work/profiles/prodmq.yaml");
+    other.remove("home/kubeconfig");
+    std::fs::write(other.path(FILE), archive).unwrap();
+    let run = other.run(&[&["doctor", "--from-bundle", "b.tar.gz"], flags].concat());
+    assert!(run.calls.is_empty() && run.wrote.is_empty(), "{run}");
+    run
+}
+
+/// Checks that the cluster and its bundle give the same page and exit code, and returns the page.
+#[track_caller]
+fn assert_same_findings(world: &World, target: &[&str]) -> String {
+    let live = world.run(&[&["doctor"], target].concat());
+    let saved = world.run(&[&["bundle", "--file", "b.tar.gz"], target].concat()).assert_exit(0);
+    assert!(saved.changes().is_empty() && !saved.stderr.contains("findings in the bundle differ"), "{saved}");
+    let replayed = diagnose(&std::fs::read(world.path(FILE)).unwrap(), &[]);
+    assert_eq!((replayed.code, comparable(&replayed.stdout)), (live.code, comparable(&live.stdout)), "{replayed}");
+    replayed.stdout
+}
+
+/// Removes the fingerprints, which a bundle replaces, and the ages, which grow between two runs.
+fn comparable(page: &str) -> String {
+    let is_age = |word: &str| {
+        word.trim_end_matches([',', ')', ';', ':'])
+            .strip_suffix(['d', 'h', 'm', 's'])
+            .is_some_and(|n| n.parse::<u32>().is_ok())
+    };
+    page.split(' ').filter(|word| !word.starts_with("sha256:") && !is_age(word)).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn writes_one_private_archive_of_readable_files() {
+    let world = without_image();
+    let run = world.run(&BUNDLE).assert_exit(0);
+    assert_eq!(run.wrote, ["work/b.tar.gz (600)"]);
+    let files = files(&world);
+    assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @"
+    $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
+    saved b.tar.gz: 18 files; the verdict of the doctor is unhealthy
+    bundle.json
+    definitions.json
+    doctor/01-helm-list.json
+    doctor/02-kubectl-exec-prodmq-0.txt
+    doctor/03-kubectl-exec-prodmq-1.txt
+    doctor/04-kubectl-exec-prodmq-2.txt
+    doctor/05-kubectl-get.json
+    doctor/06-kubectl-get-events.json
+    doctor/07-kubectl-logs.txt
+    events.json
+    findings.txt
+    helm-records.json
+    helm-version.txt
+    kubernetes-version.json
+    logs.txt
+    objects.json
+    profile.yaml
+    used-secrets.json
+    ");
+    assert!(files["findings.txt"].contains("× IMG  prodmq-2 cannot pull its image"), "{files:#?}");
+    assert_eq!(files["profile.yaml"], "format: 1\nnamespace: rabbitmq\n");
+}
+
+#[test]
+fn names_the_file_after_the_release_and_prints_json() {
+    let world = without_image();
+    world.run(&["bundle", "prodmq", "--dry-run"]).assert_exit(0).assert_unchanged();
+    let run = world.run(&["bundle", "prodmq", "-o", "json"]).assert_exit(0);
+    let json = run.json();
+    assert_eq!(
+        [&json["kind"], &json["verdict"], &json["written"]],
+        [&json!("Bundle"), &json!("unhealthy"), &json!(true)]
+    );
+    assert_eq!(run.wrote, [format!("work/{} (600)", json["file"].as_str().unwrap())]);
+    assert!(run.wrote[0].starts_with("work/prodmq-bundle-20"), "{run}");
+}
+
+#[test]
+fn gives_the_same_findings_for_each_recorded_problem() {
+    for entry in std::fs::read_dir(FOLDER).unwrap() {
+        assert_same_findings(&recorded(entry.unwrap().file_name().to_str().unwrap()).world(), &["rmq"]);
+    }
+}
+
+#[test]
+fn gives_the_same_findings_for_other_charts() {
+    assert!(assert_same_findings(&probed(with_record(BUDGET, "deployed")), &["prodmq"]).contains("RECORD-API"));
+    let world = probed(World::installed());
+    custom::speak(&world, custom::BY_SECRET);
+    assert!(assert_same_findings(&world, &["prodmq"]).contains("3 of 3 brokers run"));
+}
+
+#[test]
+fn keeps_flags_failed_reads_and_differing_secrets() {
+    let world = probed(World::installed());
+    world.secrets_file("ANOTHERCOOKIE0123456789", PASSWORD);
+    let probe = crate::doctor::probe("prodmq-0", true).replace("\"login\":true", "\"login\":false");
+    let cookie = format!("\"cookie\":\"{}\"", secrets::hash(objects::COOKIE).to_uppercase());
+    world.write("cluster/probe.prodmq-0", &probe.replace("\"cookie\":null", &cookie));
+    world.respond("kubectl * exec --stdin prodmq-1 *", 1, "", "error: unable to upgrade connection");
+    let page = assert_same_findings(&world, &["prodmq", "--context", "other", "--namespace", "mq"]);
+    for text in ["than the one in the profile:", "mqctl --context other --namespace mq credentials rotate", "not read:"]
+    {
+        assert!(page.contains(text), "{page}");
+    }
+}
+
+#[test]
+fn keeps_an_error_far_before_the_end_of_a_log() {
+    let world = probed(World::installed());
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::running(false)));
+    world.write("cluster/probe.prodmq-1", &crate::doctor::probe("prodmq-1", false));
+    let line = |level: &str, text: &str| {
+        format!("[pod/prodmq-1/rabbitmq] 2026-03-02 08:00:01.2+00:00 [{level}] <0.1.0> {text}\n")
+    };
+    // The list becomes one line, so that the bundle has fewer last lines than the doctor asks for.
+    let end = line("info", "[67,97,110,") + &line("info", "110,111,116]");
+    world.write("cluster/log.prodmq-1", &(line("error", "{error,enospc}") + &line("info", "ok").repeat(2500) + &end));
+    assert!(assert_same_findings(&world, &["prodmq"]).contains("{error,enospc}"));
+}
+
+#[test]
+fn applies_the_flags_of_the_doctor_to_a_bundle() {
+    let world = without_image();
+    world.run(&BUNDLE).assert_exit(0);
+    let archive = std::fs::read(world.path(FILE)).unwrap();
+    let live = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(4);
+    assert_eq!(diagnose(&archive, &["-o", "json"]).assert_exit(4).json(), live.json());
+    diagnose(&archive, &["--only", "SPLIT"]).assert_exit(0);
+    diagnose(&archive, &["--wait"]).assert_exit(64);
+}
+
+#[test]
+fn does_not_replace_other_files() {
+    let world = without_image();
+    let run = world.run(&["bundle", "prodmq", "--file", &SECRETS_FILE["work/".len()..]]).assert_exit(64);
+    run.assert_unchanged();
+    assert_snapshot!(run.stderr, @"
+    error: `--file`: `profiles/prodmq.secrets.yaml` is neither a new file nor an earlier bundle; nothing was changed
+    hint: name a new file, such as --file bundle.tar.gz
+    ");
+    for _ in 0..2 {
+        world.run(&BUNDLE).assert_exit(0);
+    }
+}
+
+#[test]
+fn writes_nothing_without_a_cluster() {
+    let world = without_image();
+    world.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
+    world.run(&BUNDLE).assert_exit(69).assert_unchanged();
+}
+
+#[test]
+fn leaves_no_file_if_it_is_killed() {
+    let world = without_image();
+    world.run_killed("kill/after", "kubectl * export_definitions *", &BUNDLE).assert_unchanged();
+    world.run(&BUNDLE).assert_exit(0);
+}
+
+#[test]
+fn reports_what_it_could_not_read() {
+    let world = without_image();
+    let refusal = "Error from server (Forbidden): secrets \"prodmq-mqctl-credentials\" is forbidden: User \"ci\" cannot get resource \"secrets\"";
+    world.respond("kubectl * json secret/prodmq-mqctl-credentials", 1, "", refusal);
+    let run = world.run(&BUNDLE).assert_exit(0);
+    assert!(
+        run.stderr.contains("not read: used-secrets.json") && run.stderr.contains("may not have recognized"),
+        "{run}"
+    );
+    assert!(files(&world)["bundle.json"].contains("cannot get resource"));
+}
