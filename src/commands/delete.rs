@@ -26,7 +26,7 @@ pub(crate) fn run(args: &Delete, context: &Context) -> Result<ExitCode> {
         export_first::unless_down(context, &mut plan, &state, hint)?;
     } else if state.stateful_set.is_some() && state.claims.is_empty() {
         // Without volumes, the data is in the pods.
-        export_first::if_possible(context, &mut plan, &Vec::from_iter(state.ready()))?;
+        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
     }
     context.run_plan(&plan, &mut SecretStore::default())
 }

@@ -348,7 +348,7 @@ pub(super) fn carry_out(
     require_permissions_for(plan.calls(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
-        export_first::if_possible(context, &mut plan, &Vec::from_iter(serving.map(|node| node.pod.as_str())))?;
+        export_first::if_possible(context, &mut plan, &serving.map(|node| node.pod.as_str()).collect::<Vec<_>>())?;
     }
     let keep = outage.plan_to_save_readings();
     if keep.impact() > Impact::Additive {

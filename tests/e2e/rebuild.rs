@@ -45,7 +45,7 @@ fn assert_rebuilt(world: &World, password: &str, old_volumes: &[String]) {
     assert_eq!(world.credentials().agree().password(), password);
     // The profile's user is created anew, so its hash has another salt.
     let is_own = |object: &String| object.starts_with("users ") && object.contains(r#""name":"user""#);
-    assert_eq!(Vec::from_iter(objects::gone(world).into_iter().filter(|object| !is_own(object))), [""; 0]);
+    assert_eq!(objects::gone(world).into_iter().filter(|object| !is_own(object)).collect::<Vec<_>>(), [""; 0]);
     let status = world.assert_healthy();
     assert!(status["lastBackup"]["ageSeconds"].is_u64() && status["rebuildInterrupted"] == false, "{status:#}");
     let broker = Broker::of(&world.namespace, "mq-0", password);

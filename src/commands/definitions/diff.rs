@@ -41,13 +41,13 @@ fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
 fn compare_brokers(args: &DiffDefinitions, context: &Context) -> Result<Comparison> {
     let release = context.load(args.name.as_deref())?;
     let file = args.file.clone().map_or_else(|| super::profile_file(&release.profile), Ok)?;
-    let content = DefinitionsFile::new(file.clone(), &release.profile).read()?;
+    let desired = DefinitionsFile::new(file.clone(), &release.profile).read()?;
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let exported = backup::fetch(context, &release.target, &require_ready_pod(&release.profile, &state)?.name)?;
-    let mut changes = DefinitionsDiff::for_restore(&content, &exported).into_changes();
-    changes.extend(content.surplus(&exported, &release.profile).iter().map(Change::removal));
-    for line in content.left_out.lines() {
+    let mut changes = DefinitionsDiff::for_restore(&desired, &exported).into_changes();
+    changes.extend(desired.surplus(&exported, &release.profile).iter().map(Change::removal));
+    for line in desired.left_out.lines() {
         output::print_status(&line);
     }
     Ok(Comparison { old: release.target.path(), new: file.display().to_string(), changes })

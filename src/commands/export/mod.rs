@@ -75,15 +75,15 @@ fn chart_values(release: &Release, state: Option<&ClusterState>) -> Result<Value
 }
 
 fn print(context: &Context, format: ExportFormat, export: &Export<'_>) {
-    let (content, notes) = (export.to_yaml(), export.notes());
+    let (yaml, notes) = (export.to_yaml(), export.notes());
     if context.json() {
         output::print_result(&output::to_json_text(&json!({
             "apiVersion": "mqctl/v1", "kind": "Export", "target": export.release.target, "format": format,
-            "content": content, "notes": notes,
+            "content": yaml, "notes": notes,
         })));
         return;
     }
-    output::print_verbatim(content.trim_end_matches('\n'));
+    output::print_verbatim(yaml.trim_end_matches('\n'));
     for note in notes {
         output::print_status(&command_name::localize(&note.to_string()));
     }

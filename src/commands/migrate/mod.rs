@@ -149,7 +149,7 @@ fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCo
         _ => migrate::retire(deletion, profile, None),
     };
     if state.ready().next().is_some() {
-        export_first::if_possible(context, &mut plan, &Vec::from_iter(state.ready()))?;
+        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
     }
     context.run_plan(&plan, &mut SecretStore::default())
 }

@@ -33,7 +33,7 @@ impl Queues {
                 queues.states = Some(count(total, impaired.queues.iter().map(QueueMembers::state)));
             }
             _ => {
-                queues.failed = Some(FailedRead::new("the states of the queues", "not every broker has reported them"))
+                queues.failed = Some(FailedRead::new("the states of the queues", "not every broker has reported them"));
             }
         }
         queues

@@ -31,7 +31,7 @@ type Repairs<'a> = BTreeMap<(Repair, &'a str), (Vec<String>, Vec<Value>)>;
 
 impl QueueCheck {
     pub fn new(release: &Release, state: &ClusterState) -> Self {
-        Self { profile: release.profile.name.to_string(), pods: state.expected_pods(&release.names) }
+        Self { profile: release.profile.name.clone(), pods: state.expected_pods(&release.names) }
     }
 
     /// Returns whether a repair can still change something.

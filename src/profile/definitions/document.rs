@@ -124,8 +124,8 @@ impl Document {
 
     pub(super) fn index<'a>(&'a self, kind: &'a Kind) -> Index<'a> {
         let hasher = RandomState::new();
-        let hashes = self.entries(kind.key).map(|entry| hasher.hash_one(kind.describe(&entry)));
-        let mut positions: Vec<(u64, usize)> = hashes.zip(0..).collect();
+        let keys = self.entries(kind.key).map(|entry| hasher.hash_one(kind.describe(&entry)));
+        let mut positions: Vec<(u64, usize)> = keys.zip(0..).collect();
         positions.sort_unstable();
         Index { document: self, kind, hasher, positions }
     }
