@@ -104,7 +104,10 @@ fn complete(
     let (target, mut left_before) = (&run.plan.target, None);
     retry_in_plan(run, &mut || {
         loop {
-            let names = find(&file.read()?, &backup::fetch(run.context, target, pod)?);
+            // The buffer for the export grows in steps, so the file is read when those copies are freed.
+            let exported = backup::fetch(run.context, target, pod)?;
+            let names = find(&file.read()?, &exported);
+            drop(exported);
             if names.is_empty() {
                 return Ok(());
             }

@@ -84,27 +84,37 @@ pub(crate) fn named(path: &Path, error: &Error) -> Error {
 /// # Errors
 /// The operating system reports an error; the file is a pipe, a socket or a device; or the time limit has passed.
 pub(crate) fn read_start(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
-    let (sender, receiver) = mpsc::channel();
-    let file = path.to_owned();
-    READING.fetch_add(1, Ordering::SeqCst);
-    std::thread::spawn(move || sender.send(read_regular(&file, limit)).ok());
-    let read = receiver.recv_timeout(LIMIT);
-    READING.fetch_sub(1, Ordering::SeqCst);
-    read.unwrap_or_else(|_| Err(Error::new(ErrorKind::TimedOut, format!("no answer in {} s", LIMIT.as_secs()))))
+    let (file, same_file) = (path.to_owned(), path.to_owned());
+    let size = within_limit(move || regular_size(&file))?;
+    // The buffer has room for the whole file. If it had to grow, a copy of a secret would stay in freed memory. It is
+    // allocated here, because glibc keeps freed memory for each thread, and a large file may be read several times.
+    let buffer = Zeroizing::new(Vec::with_capacity(usize::try_from(size.min(limit)).unwrap_or(0) + 1));
+    within_limit(move || read_into(buffer, &same_file, limit))
 }
 
+fn within_limit<T: Send + 'static>(access: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    let (sender, receiver) = mpsc::channel();
+    READING.fetch_add(1, Ordering::SeqCst);
+    std::thread::spawn(move || sender.send(access()).ok());
+    let result = receiver.recv_timeout(LIMIT);
+    READING.fetch_sub(1, Ordering::SeqCst);
+    result.unwrap_or_else(|_| Err(Error::new(ErrorKind::TimedOut, format!("no answer in {} s", LIMIT.as_secs()))))
+}
+
+/// Also checks the type of the file, because `open` blocks on a pipe without a writer.
 #[expect(clippy::disallowed_methods, reason = "door: reads the files that a user names")]
-fn read_regular(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
-    // The type is checked first, because `open` blocks on a pipe without a writer.
+fn regular_size(path: &Path) -> Result<u64> {
     let metadata = std::fs::metadata(path)?;
     if !metadata.is_file() && !metadata.is_dir() {
         let text = "not a regular file; save its content to a regular file first";
         return Err(Error::new(ErrorKind::InvalidInput, text));
     }
-    // The buffer has room for the whole file. If it had to grow, a copy of a secret would stay in freed memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(metadata.len().min(limit)).unwrap_or(0) + 1));
-    std::fs::File::open(path)?.take(limit).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    Ok(metadata.len())
+}
+
+fn read_into(mut buffer: Zeroizing<Vec<u8>>, path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>> {
+    std::fs::File::open(path)?.take(limit).read_to_end(&mut buffer)?;
+    Ok(buffer)
 }
 
 /// Reads a small text file; `None` if it does not exist.

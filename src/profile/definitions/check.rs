@@ -137,9 +137,12 @@ impl CheckedDefinitions {
         if diff.is_empty() {
             return Ok(None);
         }
-        let names = diff.names();
-        self.content.keep(&names);
-        self.definitions.only = Some(Arc::new(names));
+        // A list of all names would select nothing, and need half as much memory as the file.
+        if diff.len() < KINDS.iter().map(|kind| self.content.document.count(kind.key)).sum() {
+            let names = diff.names();
+            self.content.keep(&names);
+            self.definitions.only = Some(Arc::new(names));
+        }
         let import = self.import()?;
         Ok(Some(Import { diff: Some(diff), left_out: LeftOut::default(), ..import }))
     }

@@ -77,8 +77,13 @@ impl DefinitionsDiff {
         added.chain(self.changed).chain(self.conflicts).chain(self.kept).collect()
     }
 
+    /// Returns the number of entries that an import would add or change.
+    pub(super) fn len(&self) -> usize {
+        self.added.len() + self.changed.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.added.is_empty() && self.changed.is_empty()
+        self.len() == 0
     }
 
     pub(crate) fn names(&self) -> BTreeSet<String> {
@@ -99,7 +104,7 @@ impl DefinitionsDiff {
     /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed one.
     pub(crate) fn lines(&self) -> Vec<String> {
         let added = self.added.iter().map(|name| format!("+ {name}"));
-        let all = self.added.len() + self.changed.len();
+        let all = self.len();
         let more = (all > LISTED).then(|| format!("and {} more", all - LISTED));
         added.chain(self.changed.iter().map(Change::to_string)).take(LISTED).chain(more).collect()
     }
