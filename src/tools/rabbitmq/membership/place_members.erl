@@ -27,14 +27,16 @@ Positions = fun(Q) ->
       maps:from_list([begin {ok, {{Index, _}, _}, _} = ra:local_query(M, fun erlang:is_tuple/1, 5000), {B, Index} end
         || {_, B} = M <- All, lists:member(B, [Leader | Staying])]) end end,
 
-% RabbitMQ deletes a member even if it has the only copy of a message.
-CatchUp = fun(Q) -> Goal = lists:max(maps:values(Positions(Fresh(Q)))),
+CatchUp = fun(Q, Members) -> Goal = lists:max(maps:values(Positions(Fresh(Q)))),
   Retry(fun() -> At = Positions(Fresh(Q)),
-    case [B || B <- Staying, maps:get(B, At, -2) < Goal] of [] -> ok; Late -> {not_in_sync, Late} end end, 20) end,
+    case [B || B <- Members, maps:get(B, At, -2) < Goal] of [] -> ok; Late -> {not_in_sync, Late} end end, 20) end,
 
+% Each change waits until the members before it have the messages. RabbitMQ deletes a member even if it has the only
+% copy. And a stream elects a leader after each change: two new members are a majority that empties it (seen on 4.3.6).
 Place = fun(Q) ->
-  [Retry(fun() -> Add(Fresh(Q), B) end, 20) || B <- Staying -- Nodes(Q)],
-  [Retry(fun() -> CatchUp(Q), Delete(Fresh(Q), B) end, 3) || B <- Nodes(Q) -- Staying] end,
+  Before = fun(New) -> [B || B <- Staying, B < New orelse lists:member(B, Nodes(Q))] end,
+  [Retry(fun() -> CatchUp(Q, Before(B)), Add(Fresh(Q), B) end, 8) || B <- Staying -- Nodes(Q)],
+  [Retry(fun() -> CatchUp(Q, Staying), Delete(Fresh(Q), B) end, 8) || B <- Nodes(Q) -- Staying] end,
 Open = fun() -> [Q || Q <- rabbit_amqqueue:list(), IsReplicated(Q), lists:usort(Nodes(Q)) =/= Staying] end,
 Errors = [{Name(Q), Why} || Q <- Open(), erlang:monotonic_time(second) < End,
   {failed, Why} <- [try Place(Q) catch _:Reason -> {failed, Reason} end]],
