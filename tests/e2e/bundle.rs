@@ -58,9 +58,11 @@ fn test(name: &'static str, tag: &'static str, family: Option<Family>) -> Test {
 }
 
 fn plant(world: &World) {
-    let mut lines: Vec<String> = [COOKIE, PASSWORD, OF_SECRET, OF_SHOVEL].into_iter().flat_map(in_many_forms).collect();
+    let mut lines: Vec<String> = [COOKIE, PASSWORD, OF_SECRET].into_iter().flat_map(in_many_forms).collect();
     lines.push("amqps://app:CanaryOfAUrl@host".to_owned());
     let text = lines.join("\n");
+    // Only the definitions show that this is a secret, and only a ready broker has them. The log ends with the broker.
+    lines.extend(in_many_forms(OF_SHOVEL));
     let labels = json!({"app.kubernetes.io/instance": NAME, "release": NAME});
     let metadata = json!({"name": "planted", "labels": labels, "annotations": {"note": "CanaryOfAnAnnotation"}});
     let pod = json!({"kind": "Pod", "name": "mq-0", "namespace": world.namespace.0});
