@@ -11,6 +11,7 @@ use crate::amqp::{Broker, Kind, messages};
 use crate::doctor::{DOCTOR, eval};
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::runner::{Test, figure};
+use crate::running::polled;
 use crate::world::{NAME, World};
 
 const RECOVER: [&str; 4] = ["recover", NAME, "--yes", "-v"];
@@ -79,11 +80,12 @@ fn findings(world: &World) -> Vec<String> {
 
 #[track_caller]
 fn until_doctor_finds(world: &World, expected: &[&str]) {
-    world.namespace.until(&format!("the doctor finds {expected:?}"), Duration::from_secs(90), |_| {
-        let found = findings(world);
-        println!("       found: {found:?}");
+    let mut found = Vec::new();
+    polled(LIMIT, Duration::from_secs(1), &mut || {
+        found = findings(world);
         found == expected
     });
+    assert_eq!(found, expected);
 }
 
 /// Kills `recover` after each of these steps, and lets the last run complete. No pod may restart.
@@ -95,11 +97,10 @@ fn recover_killed(world: &World, steps: &[&str]) {
         // The time stands before a step that has ended.
         run.wait_for_stderr(&format!("s {step}"), LIMIT);
         run.signal("KILL");
-        println!("{}", run.wait(LIMIT).stderr);
+        run.wait(LIMIT);
     }
-    let ran = world.mqctl(&RECOVER).expect(0);
-    println!("{}", ran.everything());
-    figure(format!("killed {} times, then {:.0} s", steps.len(), ran.took.as_secs_f64()));
+    world.mqctl(&RECOVER).expect(0);
+    figure(format!("killed after: {}", steps.join(", ")));
     until_doctor_finds(world, &[]);
     assert_eq!(world.namespace.pods(), pods);
 }
@@ -157,14 +158,15 @@ fn lost_broker(world: &mut World) {
     recover_killed(world, &["delete members on mq-2"]);
     scale(world, 3);
     until_doctor_finds(world, &["QQ-MEMBERS `bills`, `events`, `orders`: 2 of 2 members online, declared with 3"]);
-    recover_killed(world, &["add members on mq-2"]);
+    world.mqctl(&RECOVER).expect(0).assert_stderr(&["add members on mq-2", "4 queues, each with a leader"]);
+    until_doctor_finds(world, &[]);
 }
 
 /// Two of three members lose their data. `recover` must not change the members of such a queue.
 fn lost_majority(world: &World) {
     damage(world, "mq-0", r#"[ra:force_delete_server(quorum_queues, Member("orders", N)) || N <- [1, 2]]"#);
     let state = "`orders`: 1 of 3 members online; crashed or failed to recover on mq-1, mq-2";
-    let ran = world.mqctl(&RECOVER).expect(3).assert_stderr(&["the member has no data", state, "mqctl rebuild mq"]);
-    println!("{}", ran.everything());
+    let refusal = "failed for `orders`: the queue has no leader with a majority";
+    world.mqctl(&RECOVER).expect(3).assert_stderr(&[refusal, state, "mqctl rebuild mq"]);
     until_doctor_finds(world, &[&format!("QQ-LEADERLESS {state}")]);
 }

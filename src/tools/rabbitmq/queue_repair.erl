@@ -79,7 +79,9 @@ Failed = case Repair of
   elect -> Each(fun(Q) -> case Type(Q) of
     quorum -> ra:trigger_election(Member(Q));
     stream -> Start(Q), IsAlive(Q) orelse rabbit_stream_coordinator:restart_stream(Q) end end);
-  replace -> Each(fun(Q) -> Soon(fun() -> RunsHere(Q) end) orelse begin Delete(Q), Add(Q) end end);
+  % Only the members of streams start in the background.
+  replace -> Each(fun(Q) -> RunsHere(Q) orelse (Type(Q) =:= stream andalso Soon(fun() -> RunsHere(Q) end))
+    orelse begin Delete(Q), Add(Q) end end);
   delete -> lists:member(Broker, nodes()) andalso exit(<<"the broker runs again">>), Each(Delete);
   add -> Each(Add) end,
 io:format("mqctl ~s~n", [rabbit_json:encode(#{failedRepairs => Failed})])

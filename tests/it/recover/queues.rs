@@ -71,7 +71,7 @@ fn repairs_queues_and_reads_them_again() {
 fn offers_a_rebuild_after_the_repairs_have_failed() {
     let world = lasting("lost-majority");
     let failed = json!({"failedRepairs": [{"name": "orders", "reason": "the member has no data"}]});
-    world.respond("kubectl * exec * <Repair = start,*", 0, &format!("mqctl {failed}"), "");
+    world.respond("kubectl * exec * <*Repair = start,*", 0, &format!("mqctl {failed}"), "");
     assert_snapshot!(world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(3).output());
 }
 
