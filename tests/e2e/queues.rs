@@ -162,10 +162,11 @@ fn lost_broker(world: &mut World) {
     until_doctor_finds(world, &[]);
 }
 
-/// Two of three members lose their data. `recover` must not change the members of such a queue.
+/// Two of three members lose their data. `recover` must not change the members of such a queue. On `mq-2`,
+/// RabbitMQ 3.10 would not stop the member, because an earlier member has left its files there.
 fn lost_majority(world: &World) {
-    damage(world, "mq-0", r#"[ra:force_delete_server(quorum_queues, Member("orders", N)) || N <- [1, 2]]"#);
-    let state = "`orders`: 1 of 3 members online; crashed or failed to recover on mq-1, mq-2";
+    damage(world, "mq-0", r#"[ra:force_delete_server(quorum_queues, Member("orders", N)) || N <- [0, 1]]"#);
+    let state = "`orders`: 1 of 3 members online; crashed or failed to recover on mq-0, mq-1";
     let refusal = "failed for `orders`: the queue has no leader with a majority";
     world.mqctl(&RECOVER).expect(3).assert_stderr(&[refusal, state, "mqctl rebuild mq"]);
     until_doctor_finds(world, &[&format!("QQ-LEADERLESS {state}")]);

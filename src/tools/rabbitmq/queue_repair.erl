@@ -19,12 +19,7 @@ Soon = fun Soon(Holds) -> Holds() orelse (erlang:monotonic_time(second) < End an
 Retry = fun Retry(F, Tries) -> case catch F() of ok -> ok; _ when Tries > 0 -> timer:sleep(250), Retry(F, Tries - 1); Error -> exit(Error) end end,
 
 % RabbitMQ changes the members in the record of a queue even if the queue has no majority to agree.
-% In 3.10, a leader may answer a consistent query without its majority, so the running members are counted too.
-HasMajority = fun(Q) -> try
-  {ok, _, Leader} = ra:consistent_query(amqqueue:get_pid(Fresh(Q)), {erlang, is_tuple, []}, 1000),
-  {ok, All, _} = ra:members(Leader, 1000),
-  length([B || {Id, B} <- All, lists:member(B, [node() | nodes()]), is_pid(rpc:call(B, erlang, whereis, [Id], 5000))]) * 2 > length(All)
-  catch _:_ -> false end end,
+HasMajority = fun(Q) -> element(1, ra:consistent_query(amqqueue:get_pid(Fresh(Q)), {erlang, is_tuple, []}, 1000)) =:= ok end,
 RequireLeader = fun(Q) -> Soon(fun() -> case Type(Q) of quorum -> HasMajority(Q); stream -> IsAlive(Q) end end)
   orelse exit(<<"the queue has no leader with a majority">>) end,
 Add = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), RequireLeader(Q),
