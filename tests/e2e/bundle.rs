@@ -63,7 +63,7 @@ fn plant(world: &World) {
     let text = lines.join("\n");
     // Only the definitions show that this is a secret, and only a ready broker has them. The log ends with the broker.
     lines.extend(in_many_forms(OF_SHOVEL));
-    let labels = json!({"app.kubernetes.io/instance": NAME, "release": NAME});
+    let labels = json!({"app.kubernetes.io/instance": NAME, "release": NAME, "app": NAME});
     let metadata = json!({"name": "planted", "labels": labels, "annotations": {"note": "CanaryOfAnAnnotation"}});
     let pod = json!({"kind": "Pod", "name": "mq-0", "namespace": world.namespace.0});
     world.namespace.apply(&[
