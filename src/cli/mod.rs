@@ -20,6 +20,7 @@ pub use connect::Connect;
 pub use definitions::{
     DefinitionsArgs, DefinitionsCommand, DiffDefinitions, ExportDefinitions, ImportDefinitions, SyncDefinitions,
 };
+pub use delete::Delete;
 pub use doctor::{Doctor, FailOn};
 pub use explain::Explain;
 pub use export::{ExportFormat, ExportRelease};
@@ -45,6 +46,7 @@ mod completions;
 mod connect;
 pub mod credentials;
 mod definitions;
+mod delete;
 mod doctor;
 mod explain;
 mod export;
@@ -128,7 +130,7 @@ pub struct Globals {
         help_heading = "Target"
     )]
     pub namespace: Option<String>,
-    /// Keep backups of definitions in this folder (default: ~/.local/state/mqctl)
+    /// Folder for backups of definitions (default: ~/.local/state/mqctl)
     #[arg(long, global = true, value_name = "PATH", value_parser = path(), env = "MQCTL_BACKUP_DIR", hide_env_values = true, help_heading = "Target")]
     pub backup_dir: Option<PathBuf>,
     /// Print the result as text or as JSON
@@ -342,32 +344,6 @@ pub struct Status {
     /// Keep the page up to date until Ctrl-C
     #[arg(short, long)]
     pub watch: bool,
-}
-
-/// Uninstall a release and keep its data
-///
-/// Stops the brokers one by one and uninstalls the Helm release. The volumes, the Secret with the credentials, the
-/// Service for external clients and the profile are kept. `mqctl install` brings the cluster back with its data.
-///
-/// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs the release name,
-/// typed or as --confirm RELEASE. mqctl saves the definitions first. The profile and its secrets file are kept.
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  mqctl delete prodmq                              keep the data\n  mqctl delete prodmq --purge                      delete the data; asks for the release name\n  mqctl delete prodmq --purge --confirm prodmq     delete the data without a prompt"
-)]
-pub struct Delete {
-    /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
-    pub name: Option<String>,
-    /// Delete the volumes and the Secret too; all messages are lost
-    #[arg(long)]
-    pub purge: bool,
-    /// Repair the Helm release record if it uses a removed Kubernetes API
-    ///
-    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the flag, unless you pass
-    /// --yes.
-    #[arg(long)]
-    pub repair_record: bool,
 }
 
 /// Print the versions of mqctl, its built-in chart, helm and kubectl

@@ -24,6 +24,7 @@ use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile,
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::secret::SecretStore;
+use crate::tools::units::named;
 
 pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
@@ -70,14 +71,23 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 
 pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let (plan, outcome) = prepare_import(context, &release, args.file.clone(), false)?;
+    let (plan, outcome) = prepare_import(context, &release, args.file.clone(), Surplus::Ignore)?;
     carry_out(context, &plan, outcome)
 }
 
 pub(crate) fn sync(args: &SyncDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, args.prune)?;
+    let surplus = if args.prune { Surplus::Delete } else { Surplus::Report };
+    let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, surplus)?;
     carry_out(context, &Plan { verb: "definitions sync", ..plan }, outcome)
+}
+
+/// What to do about definitions that only the brokers have.
+#[derive(Clone, Copy, PartialEq)]
+enum Surplus {
+    Ignore,
+    Report,
+    Delete,
 }
 
 /// Runs the plan, and returns `outcome` if all steps succeed.
@@ -96,7 +106,7 @@ fn profile_file(profile: &Profile) -> Result<PathBuf, Failure> {
 }
 
 /// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no import can change.
-fn prepare_import(context: &Context, release: &Release, file: PathBuf, prunes: bool) -> Result<(Plan, ExitCode)> {
+fn prepare_import(context: &Context, release: &Release, file: PathBuf, handling: Surplus) -> Result<(Plan, ExitCode)> {
     let checked = DefinitionsFile::new(file, &release.profile).examine(&release.profile)?;
     if let Some(failure) = checked.failure() {
         return Err(failure.into());
@@ -105,10 +115,15 @@ fn prepare_import(context: &Context, release: &Release, file: PathBuf, prunes: b
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
     let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
-    let surplus = if prunes { checked.content.surplus(&exported, &release.profile) } else { Vec::new() };
+    let mut surplus =
+        if handling == Surplus::Ignore { Vec::new() } else { checked.content.surplus(&exported, &release.profile) };
     drop(exported);
+    if handling == Surplus::Report && !surplus.is_empty() {
+        let names: Vec<String> = surplus.drain(..).map(|entry| entry.description).collect();
+        output::print_status(&format!("only the brokers have {}; --prune deletes such definitions", named(&names)));
+    }
     let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus)?;
-    if state.initial_queue_type() == Some("quorum") && checked.content.has_untyped_queues() {
+    if state.initial_queue_type() == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues() {
         output::print_status(
             "warning: new queues without `x-queue-type` may become quorum queues, which is the default of this release\n\
              hint: \"metadata\": {\"default_queue_type\": \"classic\"}   # in each virtual host of the file, for classic queues",

@@ -17,7 +17,7 @@ use crate::cluster::observe::{
 };
 use crate::cluster::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
 use crate::cluster::preview::require_accepted;
-use crate::cluster::{ClusterState, chart_match, users};
+use crate::cluster::{ClusterState, Existence, chart_match, users};
 use crate::context::Context;
 use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
@@ -135,10 +135,8 @@ pub(super) fn plan_change(
         if opt_ins.feature_flags { upgrade_path::releases(release, state, opt_ins.via)? } else { Vec::new() };
     let (release, later) = versions.split_first().unwrap_or((release, &[]));
     let Release { profile, target, names } = release;
-    let default = match state.release {
-        Some(_) => Operation::Upgrade { enable_feature_flags: false },
-        None => Operation::Install,
-    };
+    let upgrade = Operation::Upgrade { enable_feature_flags: false };
+    let default = if state.release.is_some() { upgrade } else { Operation::Install };
     let change = ReleaseChange {
         release,
         later,
@@ -168,9 +166,7 @@ pub(super) fn plan_change(
     chart_match::require_match(release, state.stateful_set_spec(), rendered.as_ref())?;
     // Without values, the built-in chart has no risks to report.
     let by_default = profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_none();
-    if state.release.is_none() && state.stateful_set.is_none() && !opt_ins.replaces_release {
-        require_accepted(&context.tools, target, state.namespace, &preview.objects)?;
-    }
+    require_new_objects_accepted(context, &change, &preview.objects)?;
     let change = ReleaseChange { next: preview.next.as_ref(), ..change };
     let forecast = if by_default { Vec::new() } else { lint::of_profile(release, &preview.objects) };
     let forecast = lint::beside(forecast, state, release);
@@ -190,6 +186,18 @@ pub(super) fn plan_change(
     }
     require_permissions_for(plan.calls(), state, target)?;
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
+}
+
+/// Asks the API server whether it accepts the objects of a first installation or of a rebuild.
+fn require_new_objects_accepted(context: &Context, change: &ReleaseChange<'_>, objects: &[Value]) -> Result<()> {
+    let (state, target) = (change.state, &change.release.target);
+    let namespace = match change.opt_ins.replaces_release {
+        // The old objects still exist and use up the quota, so the check runs in the namespace `default`.
+        true if target.namespace != "default" => Existence::Missing,
+        false if state.release.is_none() && state.stateful_set.is_none() => state.namespace,
+        _ => return Ok(()),
+    };
+    require_accepted(&context.tools, target, namespace, objects)
 }
 
 /// Ends the plan with a login over TLS. An empty plan gets it only if a broker refuses that login now, so that a second

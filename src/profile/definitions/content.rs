@@ -164,7 +164,7 @@ pub(crate) fn read_document(file: &Path) -> Result<Document, Failure> {
 
 pub(super) fn invalid(file: &Path, why: &str) -> Failure {
     Failure::new(ExitCode::InvalidProfile, format!("`definitions`: `{}`: {why}", file.display()))
-        .hint("rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions")
+        .hint("mqctl definitions export NAME --file FILE   # creates the file from running brokers")
 }
 
 /// Returns the reason without the path, because the message already contains the path.

@@ -55,6 +55,10 @@ impl DefinitionsDiff {
         list.push(Change::between(kind, existing, &completed(desired, existing)));
     }
 
+    pub(crate) fn adds_queues(&self) -> bool {
+        self.added.iter().any(|name| name.starts_with("queue "))
+    }
+
     /// Returns the existing queues and exchanges that differ from the file.
     pub(crate) fn conflicts(&self) -> Vec<String> {
         self.conflicts.iter().map(|change| change.object.clone()).collect()

@@ -22,7 +22,12 @@ Retry = fun Retry(F, Tries) -> case catch F() of ok -> ok; _ when Tries > 0 -> t
 HasMajority = fun(Q) -> element(1, ra:consistent_query(amqqueue:get_pid(Fresh(Q)), {erlang, is_tuple, []}, 1000)) =:= ok end,
 RequireLeader = fun(Q) -> Soon(fun() -> case Type(Q) of quorum -> HasMajority(Q); stream -> IsAlive(Q) end end)
   orelse exit(<<"the queue has no leader with a majority">>) end,
-Add = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), RequireLeader(Q),
+% A stream elects a leader after each change, and a majority of empty members would empty it (seen on 4.3.6).
+Offsets = fun(Q) -> [Offset || {Offset, _} <- maps:values(osiris_writer:query_replication_state(amqqueue:get_pid(Fresh(Q))))] end,
+RequireCopies = fun(Q) -> Goal = lists:max(Offsets(Q)),
+  Retry(fun() -> case 2 * length([Offset || Offset <- Offsets(Q), Offset >= Goal]) > length(maps:get(nodes, amqqueue:get_type_state(Fresh(Q)))) of
+    true -> ok; false -> <<"most members of the stream still copy its messages">> end end, 120) end,
+Add = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), RequireLeader(Q), Type(Q) =:= stream andalso RequireCopies(Q),
   Retry(fun() -> case Type(Q) of
     quorum -> rabbit_quorum_queue:add_member(V, N, Broker, 20000);
     stream -> rabbit_stream_queue:add_replica(V, N, Broker) end end, 20) end,

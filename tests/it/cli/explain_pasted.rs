@@ -30,7 +30,7 @@ fn names_the_failure_within_a_list_of_several_lines() {
     let log = format!("{stamp} {{error,[{},\n{stamp}    {}]}}\n", codes("queue b1: cluster"), codes("_not_formed"));
     assert_snapshot!(explain_piped(&log, &["explain"]).assert_exit(0).stdout, @r#"
     as text: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
-    QQ-LEADERLESS  quorum queues have no leader
+    QQ-LEADERLESS  quorum queues or streams have no leader
     see: mqctl explain QQ-LEADERLESS
     "#);
 }

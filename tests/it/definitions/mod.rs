@@ -115,7 +115,7 @@ fn rejects_an_invalid_file_before_any_change() {
     assert_snapshot!(refused(&world.run(&["profile", "check", "prodmq"]), 65), @"
     $ mqctl profile check prodmq   [exit 65]
     error: `definitions`: `profiles/prodmq.definitions.json`: file not found
-    hint: rabbitmqctl export_definitions FILE   # creates the file, on a broker with these definitions
+    hint: mqctl definitions export NAME --file FILE   # creates the file from running brokers
     ");
 }
 

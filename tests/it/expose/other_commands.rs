@@ -127,6 +127,8 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       1  changes   Service prodmq-external          deleted with its address; external clients lose their access
       2  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       3  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
+
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     ");
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(!world.path("cluster/service.prodmq-external").exists());

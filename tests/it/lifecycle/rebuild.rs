@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 
 const REBUILD: [&str; 4] = ["rebuild", "prodmq", "--confirm", "prodmq"];
 const PLAN: [&str; 3] = ["rebuild", "prodmq", "--dry-run"];
@@ -210,4 +210,16 @@ fn purge_exports_the_definitions_first_or_names_the_last_backup() {
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "orders");
     let run = world.run(&PURGE).assert_exit(0);
     assert!(run.stderr.contains("no broker can export the definitions first; the last backup was saved "), "{run}");
+}
+
+#[test]
+fn deletes_nothing_if_the_new_objects_are_invalid() {
+    let world = running();
+    world.profile("prodmq", &format!("{PROFILE}resources: {{requests: {{memory: 2Gi}}}}\n"));
+    world.object("next", &crate::plan::lint::rendered("builtin"));
+    let invalid = "The StatefulSet \"prodmq\" is invalid: requests: must be less than or equal to memory limit\n";
+    world.respond("kubectl * apply --server-side --dry-run=server *", 1, "", invalid);
+    let run = world.run(&REBUILD).assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("the API server rejects an object"), "{run}");
 }

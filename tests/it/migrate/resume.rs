@@ -104,13 +104,14 @@ fn retires_the_old_cluster_when_it_is_empty() {
     $ mqctl migrate prodmq --retire --dry-run   [exit 0]
     test / rabbitmq / prodmq     retire; keeps volumes, Secret and profile
 
-      1  reads     count messages         prodmq must have no messages and no clients
-      2  changes   mark prodmq            as retired
-      3  changes   announce the shutdown  so that no broker waits for a quorum
-      4  changes   stop prodmq-2
-      5  changes   stop prodmq-1
-      6  changes   stop prodmq-0          last, so that it has the newest metadata
-      7  changes   helm uninstall         deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
+      1  reads     save the definitions   to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  reads     count messages         prodmq must have no messages and no clients
+      3  changes   mark prodmq            as retired
+      4  changes   announce the shutdown  so that no broker waits for a quorum
+      5  changes   stop prodmq-2
+      6  changes   stop prodmq-1
+      7  changes   stop prodmq-0          last, so that it has the newest metadata
+      8  changes   helm uninstall         deletes StatefulSet, Services, ConfigMap; keeps volumes and Secret
     ");
     let run = world.run(&RETIRE).assert_exit(0);
     assert_snapshot!(run.stdout, @"

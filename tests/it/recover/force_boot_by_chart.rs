@@ -65,6 +65,7 @@ fn resets_the_force_boot_value_of_the_chart() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 8 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back

@@ -256,6 +256,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
     hint: check the plan with --dry-run, then confirm with --confirm prodmq
     see: mqctl explain CONSENT
@@ -273,6 +274,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
       -   repair              refused: no broker runs without its metadata
 
     test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 waiting for tables of its peers (9 tries left)
@@ -324,6 +326,7 @@ fn starts_the_only_khepri_volume_alone() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 6 to change, 2 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 goes on alone

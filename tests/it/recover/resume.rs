@@ -132,6 +132,7 @@ fn force_boots_a_running_container() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
@@ -184,6 +185,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
@@ -225,6 +227,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 7 to change, 1 to destroy
+    warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back

@@ -94,10 +94,11 @@ fn functions_are_short() {
     assert!(median <= 8 && tenth <= 25 && longest <= 60, "{figures}");
 }
 
-/// Returns sources, tests and scripts, but no lock files and external modules.
+/// Returns sources, tests and scripts, but no generated files.
 fn written_by_hand() -> Vec<PathBuf> {
     let all = ["src", "tests", "benches", ".ci"].into_iter().flat_map(files_below);
-    let generated = |file: &PathBuf| file.extension().is_some_and(|e| ["sum", "mod", "snap"].iter().any(|g| e == *g));
+    let endings = [".sum", ".mod", ".snap", "/known_keys.txt"];
+    let generated = |file: &PathBuf| endings.iter().any(|ending| file.to_string_lossy().ends_with(ending));
     all.filter(|file| !generated(file)).collect()
 }
 

@@ -27,6 +27,7 @@ fn shows_a_healthy_release() {
     stdout |   queues        35
     stdout |   messages      1212   ready 1200   unacked 12
     stdout |   credentials   profile, Secret and broker agree
+    stdout |   last backup   none: mqctl definitions export prodmq
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
@@ -62,6 +63,7 @@ fn prints_the_status_as_json() {
       "failedReads": [],
       "kind": "Status",
       "largestQueues": [],
+      "lastBackup": null,
       "lockedBy": null,
       "messages": {
         "ready": 1200,
@@ -106,6 +108,7 @@ fn prints_the_status_as_json() {
       "outdatedRecord": [],
       "queueStates": null,
       "queues": 35,
+      "rebuildInterrupted": false,
       "recovery": null,
       "release": {
         "chart": "mqctl-rabbitmq-1.1.0",
@@ -180,6 +183,7 @@ fn reports_a_missing_pod_as_degraded() {
       queues        35
       messages      808   ready 800   unacked 8
       credentials   profile, Secret and broker agree
+      last backup   none: mqctl definitions export prodmq
       next: mqctl doctor prodmq
     ");
     assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"], "degraded");
@@ -202,6 +206,7 @@ fn reports_an_alarm_as_degraded() {
       queues        35
       messages      1212   ready 1200   unacked 12
       credentials   profile, Secret and broker agree
+      last backup   none: mqctl definitions export prodmq
       alarm         memory alarm on prodmq-1: publishers are blocked
       next: mqctl doctor prodmq
     ");
@@ -232,6 +237,7 @@ fn shows_a_dash_for_unknown_numbers() {
       queues        -
       messages      -
       credentials   profile and Secret agree; no broker answered
+      last backup   none: mqctl definitions export prodmq
       next: mqctl doctor prodmq
     ");
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
@@ -252,6 +258,7 @@ fn reports_pods_that_cannot_start_as_down() {
       queues        -
       messages      -
       credentials   profile and Secret agree; no broker answered
+      last backup   none: mqctl definitions export prodmq
       next: mqctl doctor prodmq
     "#);
 }
