@@ -1,6 +1,9 @@
 //! Saves the definitions before a plan destroys data.
 
+use std::collections::HashSet;
+
 use anyhow::Result;
+use serde_json::Value;
 
 use super::backup_folder::BackupFolder;
 use crate::cluster::ClusterState;
@@ -10,6 +13,7 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::{Action, Plan, upgrade};
 use crate::profile::definitions::content::{self, KINDS};
 use crate::tools::process::CommandOutput;
+use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::{kubectl, rabbitmq};
@@ -34,6 +38,15 @@ impl Exporter {
 
     pub(crate) fn json(&self) -> &str {
         rabbitmq::definitions_json(&self.reply.stdout)
+    }
+
+    /// Returns the queues that exist but are not in the export. RabbitMQ leaves out classic queues that do not run.
+    pub(crate) fn missing_queues(&self, inventory: &ClusterInventory) -> Vec<String> {
+        let export: Value = serde_json::from_str(self.json()).unwrap_or_default();
+        let name = |queue: &Value| Some(format!("{} {}", queue["vhost"].as_str()?, queue["name"].as_str()?));
+        let exported: HashSet<String> = export["queues"].as_array().into_iter().flatten().filter_map(name).collect();
+        let silent = inventory.queues.iter().filter(|queue| queue.ready.is_none()).map(Queue::shown);
+        silent.filter(|name| !exported.contains(name)).map(|name| format!("`{name}`")).collect()
     }
 
     fn count(&self) -> Option<usize> {

@@ -122,6 +122,13 @@ impl Redactor {
             Value::String(text) => *text = self.string(text),
             Value::Number(number) if self.known.contains(&number.to_string()) => *value = MASK.into(),
             Value::Array(items) => {
+                // Before 4.2.6, RabbitMQ exports an object as a list of pairs.
+                if let [Value::String(key), value @ Value::String(_)] = &mut items[..]
+                    && keys != Keys::Names
+                    && names_secret(key)
+                {
+                    return self.value(value, Keys::Secrets);
+                }
                 items.iter_mut().for_each(|item| self.value(item, keys));
                 text::mask_arguments(items);
             }

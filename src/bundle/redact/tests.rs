@@ -71,3 +71,10 @@ fn drops_damaged_json() {
     let whole = secret("a password");
     assert_eq!(masked([&whole[..whole.len() - 1]]), ["(incomplete or damaged JSON)\n"]);
 }
+
+#[test]
+fn masks_pairs_and_passwords_with_an_apostrophe() {
+    let export = json!({"value": [["password", "CANARY1"], ["uri", "amqp://a:CANARY'2@far"]]}).to_string();
+    let [export] = masked([&export]);
+    assert!(!export.contains("CANARY"), "{export}");
+}

@@ -26,7 +26,7 @@ static ERROR: LazyLock<Regex> = LazyLock::new(|| {
 /// The password in a URL, or a key with its value.
 static PART: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r#"://[^:/\s]*:(?<login>[^\s"']+)@|(?<key>[\w.-]+)["'>]*\s*[=:,]\s*(<<)?["']?(?<value>[^\s"',;&/][^\s"',;&]*)"#,
+        r#"://[^:/\s]*:(?<login>[^\s"]+)@|(?<key>[\w.-]+)["'>]*\s*[=:,]\s*(<<)?["']?(?<value>[^\s"',;&/][^\s"',;&]*)"#,
     )
 });
 

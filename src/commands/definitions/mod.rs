@@ -17,9 +17,9 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::{backup, definitions, lease};
-use crate::plan::Plan;
 use crate::plan::import_definitions::{self, RestoreInput};
 use crate::plan::preconditions::require_ready_pod;
+use crate::plan::{Plan, rebuild};
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
@@ -36,6 +36,9 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     require_replaceable(&file, &release.profile)?;
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    if args.file.is_none() {
+        rebuild::require_finished(&release.profile, &state)?;
+    }
     let pod = require_ready_pod(&release.profile, &state)?;
     let definitions = Definitions::sorted(backup::fetch(context, target, &pod.name)?);
     let is_written = !context.globals.dry_run;

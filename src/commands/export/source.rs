@@ -95,11 +95,11 @@ impl Source {
     }
 }
 
-/// Refuses a URL with a password or a token. The name of an SSH user is no secret.
+/// Refuses a URL with a password, or with a token as its user or its query. The name of an SSH user is no secret.
 fn require_no_login(url: &str) -> Result<(), Failure> {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let login = rest.split('/').next().and_then(|authority| authority.rsplit_once('@'));
-    if login.is_some_and(|(login, _)| scheme != "ssh" || login.contains(':')) {
+    if login.is_some_and(|(login, _)| scheme != "ssh" || login.contains(':')) || rest.contains('?') {
         return Err(usage("the URL of the repository contains a login, and an export must not contain secrets")
             .hint("pass the URL without it, and give the login to the tool that fetches the chart"));
     }

@@ -88,6 +88,7 @@ impl Page<'_> {
             || self.answers.iter().flatten().any(|a| a.running == Some(false))
             || self.running().any(|a| is_alone(a) || has_alarm(a))
             || self.queues.has_fault()
+            || self.state.rebuild().is_some()
             || self.credentials_agree() == Some(false)
     }
 

@@ -7,9 +7,15 @@ use crate::error::code::ErrorCode;
 use crate::plan::lint::survived;
 
 /// Symptom: pods are held back or missing, or a force boot is still enabled.
-/// Cause: a recovery was killed before it had restored everything.
+/// Cause: a recovery or a rebuild was killed before it had restored everything.
 /// Source: the note of `mqctl recover` in the cluster.
 pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
+    if snapshot.cluster.rebuild().is_some() {
+        let finding = Finding::error(ErrorCode::Recovery, "a rebuild has not finished, so definitions may be missing");
+        return Some(
+            finding.evidence("mqctl's note on its Secret").fix(format!("mqctl rebuild {}", snapshot.profile.name)),
+        );
+    }
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = format!("mqctl recover {}", snapshot.profile.name);
     if let Some(lease) = snapshot.active_lease() {

@@ -45,7 +45,10 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     let mut installation = std::mem::take(&mut install.steps);
     // The profile's `users` come after the login. They get their current passwords, even if the backup is old.
     let is_login = |step: &Step| matches!(step.actions.first(), Some(Action::VerifyHealth(_)));
-    let position = installation.iter().position(is_login).map_or(0, |login| login + 1);
+    let after_login = installation.iter().position(is_login).map_or(0, |login| login + 1);
+    // The backup comes before the profile's file, because the first import decides the type of a queue.
+    let imports = |step: &Step| matches!(step.actions.first(), Some(Action::ImportDefinitions { .. }));
+    let position = installation.iter().position(imports).map_or(after_login, |import| import.min(after_login));
     installation.splice(position..position, input.import.iter().flat_map(|import| restore(release, import)));
 
     // The Secret takes the note, and must contain the credentials before the brokers are gone.
@@ -171,7 +174,7 @@ pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Re
     }
 }
 
-/// Refuses an installation or an upgrade during a rebuild. It would report success for a cluster without definitions.
+/// Refuses an installation, an upgrade or a backup during a rebuild, because the cluster may lack its definitions.
 pub(crate) fn require_finished(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     let Profile { name, release, .. } = profile;
     if state.rebuild().is_none() {

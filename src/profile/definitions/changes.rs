@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use super::diff::{pairs, tags};
 use super::{Definitions, KINDS, Kind};
 use crate::tools::rabbitmq::definitions::Identity;
+use crate::tools::secret::detector::contains_secret;
 
 /// One entry that differs between the old and the new definitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -40,8 +41,9 @@ impl Change {
     }
 
     pub(crate) fn removal(entry: &Identity) -> Self {
+        let arguments = (!entry.arguments.is_empty()).then(|| Value::from(entry.arguments.clone()).to_string());
         let arguments =
-            (!entry.arguments.is_empty()).then(|| format!("arguments {}", Value::from(entry.arguments.clone())));
+            arguments.map(|text| format!("arguments {}", if contains_secret(&text) { "(hidden)" } else { &text }));
         Self { kind: ChangeKind::Removed, object: entry.description.clone(), fields: Vec::from_iter(arguments) }
     }
 
@@ -94,8 +96,9 @@ fn changed_fields(kind: &Kind, old: &Value, new: &Value) -> Vec<String> {
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let describe = |key: &String| {
         let shown = |entry: &Map<String, Value>| entry.get(key).map_or_else(|| "none".to_owned(), Value::to_string);
-        let is_secret = key == "value" || key.starts_with("password");
-        if is_secret { key.clone() } else { format!("{key} {} -> {}", shown(&old), shown(&new)) }
+        let (old, new) = (shown(&old), shown(&new));
+        let is_secret = key == "value" || key.starts_with("password") || contains_secret(&old) || contains_secret(&new);
+        if is_secret { key.clone() } else { format!("{key} {old} -> {new}") }
     };
     keys.into_iter().filter(|key| old.get(*key) != new.get(*key)).map(describe).collect()
 }

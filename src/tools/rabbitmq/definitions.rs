@@ -102,6 +102,7 @@ pub(crate) fn refused_entry(reply: &CommandOutput) -> Option<(String, usize)> {
 
 /// Defines `Count`, which asks the queue itself. The statistics of a quorum queue are some seconds old, but only they
 /// include unacknowledged messages. `rabbit_amqqueue:stat` would report a quorum queue without a leader as empty.
+/// `AllQueues` includes classic queues that do not run, which `rabbit_amqqueue:list` and an export leave out.
 const COUNT: &str = r"
     Count = fun(Queue) -> try
         {ok, Ready, Consumers} = case amqqueue:get_type(Queue) of
@@ -110,12 +111,14 @@ const COUNT: &str = r"
         Totals = [Total || {messages, Total} <- rabbit_amqqueue:info(Queue, [messages]), is_integer(Total)],
         [lists:max([Ready | Totals]), Consumers] catch _:_ -> null end end,
     Entries = rabbit_json:decode(Json),
+    AllQueues = fun() -> Durable = try rabbit_db_queue:get_all_durable() catch error:undef -> ets:tab2list(rabbit_durable_queue) end,
+        maps:values(maps:from_list([{amqqueue:get_name(Q), Q} || Q <- Durable ++ rabbit_amqqueue:list()])) end,
 ";
 
 /// The answer is base64, because versions of the CLI differ in how they print text beyond ASCII.
 const CONTENTS: &str = r#"
     Wanted = maps:from_list([{{Kind, Names}, true} || #{<<"kind">> := Kind, <<"names">> := Names} <- Entries]),
-    Contents = [#{names => [Vhost, Name], counts => Count(Q)} || Q <- rabbit_amqqueue:list(),
+    Contents = [#{names => [Vhost, Name], counts => Count(Q)} || Q <- AllQueues(),
         {resource, Vhost, queue, Name} <- [amqqueue:get_name(Q)],
         maps:is_key({<<"queues">>, [Vhost, Name]}, Wanted) orelse maps:is_key({<<"vhosts">>, [Vhost]}, Wanted)],
     io:format("mqctl ~s~n", [base64:encode(iolist_to_binary(rabbit_json:encode(Contents)))])
@@ -158,7 +161,7 @@ const DELETE: &str = r#"
         {<<"topic_permissions">>, [V, U, X]} -> Auth:clear_topic_permissions(U, V, X, By);
         {<<"permissions">>, [V, U]} -> Auth:clear_permissions(U, V, By);
         {<<"users">>, [U]} -> Auth:delete_user(U, By);
-        {<<"vhosts">>, [V]} -> rabbit_amqqueue:list(V) =:= [] orelse Refuse(Entry), rabbit_vhost:delete(V, By) end end,
+        {<<"vhosts">>, [V]} -> [Q || Q <- AllQueues(), amqqueue:get_vhost(Q) =:= V] =:= [] orelse Refuse(Entry), rabbit_vhost:delete(V, By) end end,
     lists:foreach(Lookup, [E || #{<<"kind">> := <<"queues">>} = E <- Entries]),
     {Parameters, Others} = lists:partition(fun(#{<<"kind">> := K}) -> K =:= <<"parameters">> end, Entries),
     lists:foreach(Delete, Parameters ++ lists:reverse(Others))

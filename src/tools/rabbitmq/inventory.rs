@@ -16,6 +16,7 @@ use crate::tools::target::Target;
 /// The leader of a quorum queue reports the message counts, because what other brokers know is seconds old. Classic
 /// queues report their own counts. The clients include connections of all protocols to all brokers, but not the shovels
 /// of a migration, and no connections inside a broker. If one broker does not answer, the list of clients is unknown.
+/// Only the durable records contain the classic queues that do not run.
 const SCRIPT: &str = r#"
     T = fun(F) -> try F() catch _:_ -> null end end,
     E = fun(F, G) -> case T(F) of null -> T(G); V -> V end end,
@@ -32,9 +33,10 @@ const SCRIPT: &str = r#"
     Stays = fun(Q) -> {resource, _, queue, Named} = amqqueue:get_name(Q), binary:match(Named, <<"amq.">>) =/= {0, 4}
     andalso amqqueue:is_durable(Q) andalso amqqueue:get_exclusive_owner(Q) =:= none end,
     Queue = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q),
-    {R, U} = case Held(Q) of {A, C} -> {A, C}; _ -> {null, null} end,
+    {R, U} = case Held(Q) of {A, C} when is_integer(A), is_integer(C) -> {A, C}; _ -> {null, null} end,
     #{vhost => B(V), name => B(N), type => Type(Q), ready => R, unacked => U} end,
-    All = rabbit_amqqueue:list(),
+    Durable = E(fun() -> rabbit_db_queue:get_all_durable() end, fun() -> ets:tab2list(rabbit_durable_queue) end),
+    All = lists:ukeysort(2, rabbit_amqqueue:list() ++ Durable),
     Passing = [R || Q <- All, not Stays(Q), {R, _} <- [Held(Q)], is_integer(R)],
     Nodes = E(fun() -> rabbit_nodes:list_running() end, fun() -> rabbit_nodes:all_running() end),
     Tables = [T(fun() -> rpc:call(N, ets, tab2list, [connection_created], 5000) end) || N <- Nodes],

@@ -86,3 +86,12 @@ fn compares_a_file_with_the_brokers() {
     world.truncate_output("*export_definitions*");
     world.run(&diff).assert_exit(69);
 }
+
+#[test]
+fn hides_secrets_in_arguments_and_policies() {
+    let mut new = old();
+    new["bindings"][1]["arguments"] = json!({"token": "CANARY-1234567"});
+    new["policies"][0]["definition"]["source"] = "amqp://a:CANARY'1@far".into();
+    let text = compare(&old(), &new, &[], 2);
+    assert!(!text.contains("CANARY") && text.contains("arguments (hidden)"), "{text}");
+}

@@ -83,6 +83,7 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
      11  reads     compare               the brokers with the backup; each queue must have a leader
      12  changes   finish the rebuild
 
+    warning: RabbitMQ does not export queues that do not run; declare them and their bindings again afterwards: `/ stuck`
     1219 messages will be lost, and an unknown number in 2 queues
           1212  / orders
              4  / bills
@@ -141,7 +142,10 @@ fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
 fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     let world = running();
     world.run_killed("kill/after", "helm upgrade*", &REBUILD);
-    assert!(world.run(&["status", "prodmq"]).stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
+    let status = world.run(&["status", "prodmq"]).assert_exit(1);
+    assert!(status.stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
+    assert!(world.run(&["doctor", "prodmq"]).assert_exit(4).stdout.contains("a rebuild has not finished"));
+    world.run(&["definitions", "export", "prodmq"]).assert_exit(78).assert_unchanged();
     world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
 
     fs::rename(world.path(BACKUPS), world.path("work/prodmq")).unwrap();
@@ -222,4 +226,13 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("the API server rejects an object"), "{run}");
+}
+
+#[test]
+fn imports_the_backup_before_the_definitions_of_the_profile() {
+    let world = running();
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    world.write("work/profiles/d.json", &with_queue("declared").to_string());
+    let plan = world.run(&PLAN).assert_exit(0).stdout;
+    assert!(plan.find("import the backup").unwrap() < plan.find("import definitions").unwrap(), "{plan}");
 }

@@ -154,7 +154,9 @@ fn is_encoded(word: &str) -> bool {
 /// Returns whether a URL contains `USER:PASSWORD@HOST` or, for HTTP, a long `TOKEN@HOST`. `rest` is the text after
 /// `://`. A password may contain a `/`, but a number before the first `/` is a port.
 fn has_login(scheme: &str, rest: &str) -> bool {
-    let address = rest.split(ends_url).next().unwrap_or_default();
+    // A password may contain an apostrophe. Before a comma, it ends a quoted URL.
+    let address = rest.split(|c| c != '\'' && ends_url(c)).next().unwrap_or_default();
+    let address = address.split("',").next().unwrap_or_default();
     let Some((login, _)) = address.rsplit_once('@') else { return false };
     let Some((_, password)) = login.split_once(':') else {
         return scheme.ends_with("http") | scheme.ends_with("https") && login.len() >= 16 && !login.contains('/');
