@@ -23,7 +23,8 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new(name.clone(), move || life(World::new(&name, Helm::Four, tag, replicas))).long()
     };
     let large = Test::new("definitions of 10,000 queues", large_import).long().alone();
-    vec![life(OLD, 3), life(MNESIA, 1), life(KHEPRI, 1), large]
+    let stopped = Test::new("definitions: a queue that failed to recover", queue_that_failed_to_recover).long();
+    vec![life(OLD, 3), life(MNESIA, 1), life(KHEPRI, 1), stopped, large]
 }
 
 fn queue(vhost: &str, name: &str, kind: &str) -> Value {
@@ -170,6 +171,23 @@ fn messages_need_the_name_of_the_release(world: &World) {
     ]);
     world.mqctl(&["upgrade", NAME, "--prune", "--confirm", NAME]).expect(0);
     world.mqctl(&["plan", NAME, "--prune", "--detailed-exitcode"]).expect(0);
+}
+
+/// On Mnesia, such a queue is neither in the list of queues nor in an export.
+fn queue_that_failed_to_recover() {
+    let mut world = World::new("definitions stopped", Helm::Four, MNESIA, 1);
+    world.set_field("/definitions", json!("d.json"));
+    let file = json!({"vhosts": [{"name": "shop"}], "queues": [queue("shop", "orders", "classic")]});
+    write(&world, "profiles/d.json", &file);
+    world.install();
+    let stores = r#"$(dirname "$(grep -lx shop $(find /var/lib/rabbitmq -name .vhost))")/msg_store_persistent"#;
+    world.namespace.shell(POD, &format!("rabbitmqctl stop_app && chmod 000 {stores} && rabbitmqctl start_app"));
+    write(&world, "profiles/d.json", &json!({"vhosts": [{"name": "/"}]}));
+
+    let prune = world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
+    assert!(prune.contains("virtual host `shop` stays"), "{prune}");
+    let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
+    assert!(rebuild.contains("unknown  shop orders") && rebuild.contains("afterwards: `shop orders`"), "{rebuild}");
 }
 
 /// Imports the same file into two new brokers, with each of the two programs.

@@ -222,7 +222,9 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
     world.profile("prodmq", &format!("{PROFILE}resources: {{requests: {{memory: 2Gi}}}}\n"));
     world.object("next", &crate::plan::lint::rendered("builtin"));
     let invalid = "The StatefulSet \"prodmq\" is invalid: requests: must be less than or equal to memory limit\n";
-    world.respond("kubectl * apply --server-side --dry-run=server *", 1, "", invalid);
+    // The fake objects lack Helm's labels, so the search for objects of other owners must find none.
+    world.respond("kubectl * get * networkpolicy/prodmq *", 0, "", "");
+    world.respond("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", invalid);
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("the API server rejects an object"), "{run}");
