@@ -23,7 +23,8 @@ Delete = fun(Q, B) -> {resource, V, queue, N} = amqqueue:get_name(Q),
 Positions = fun(Q) ->
   case IsStream(Q) of
     true -> maps:map(fun(_, {Offset, _}) -> Offset end, osiris_writer:query_replication_state(amqqueue:get_pid(Q)));
-    false -> {Id, _} = amqqueue:get_pid(Q), {ok, All, {_, Leader}} = ra:members({Id, node()}),
+    false -> {Id, _} = Recorded = amqqueue:get_pid(Q),
+      {ok, All, {_, Leader}} = ra:members(case lists:member(node(), Nodes(Q)) of true -> {Id, node()}; false -> Recorded end),
       maps:from_list([begin {ok, {{Index, _}, _}, _} = ra:local_query(M, fun erlang:is_tuple/1, 5000), {B, Index} end
         || {_, B} = M <- All, lists:member(B, [Leader | Staying])]) end end,
 
