@@ -8,7 +8,6 @@ use crate::error::exit_code::ExitCode;
 use crate::terminal::{command_name, output};
 use crate::tools::process;
 
-mod bundle;
 pub mod chart;
 pub mod cli;
 pub mod cluster;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use serde_json::json;
 
-use crate::bundle::{self, NewBundle};
 use crate::cli::Bundle;
 use crate::context::Context;
 use crate::credentials;
+use crate::doctor::bundle::{self, NewBundle};
 use crate::doctor::collect::DoctorInput;
 use crate::doctor::unknown::unknown;
 use crate::error::Failure;

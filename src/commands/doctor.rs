@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::bundle;
 use crate::cli::{Doctor, FailOn};
 use crate::cluster::chart_match;
 use crate::context::Context;
 use crate::credentials;
+use crate::doctor::bundle;
 use crate::doctor::collect::{DoctorInput, examine};
 use crate::doctor::finding::Severity;
 use crate::doctor::page::{CodeFilter, Page};

@@ -1,6 +1,6 @@
 //! Reads Helm, the Kubernetes objects, the logs and every broker in parallel, for `mqctl doctor`.
 //!
-//! A bundle contains all that passes through `context.tools` here. Whatever else depends on this computer or on the time
+//! A bundle contains all that passes through `context.tools` here. Other values that depend on this computer or on the time
 //! must pass through `remember`.
 
 use anyhow::Result;

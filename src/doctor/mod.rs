@@ -1,6 +1,7 @@
 //! Diagnoses a release: reads its Kubernetes objects, logs, brokers and volumes into a snapshot, and applies the rules
 //! to it. The order is collect → snapshot → rules → findings → page.
 
+pub(crate) mod bundle;
 pub(crate) mod collect;
 mod failure;
 pub mod finding;

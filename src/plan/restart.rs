@@ -21,7 +21,7 @@ pub(crate) struct RestartInput<'a> {
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
     pub(crate) set: &'a StatefulSet,
-    /// The answer of a ready broker, or why there is none.
+    /// The answer of a ready broker, or why no broker answered.
     pub(crate) queues: Result<ClusterQueues, String>,
     /// The time limit for each wait.
     pub(crate) timeout: Duration,

@@ -71,7 +71,7 @@ pub(crate) fn decoded_lines(log: &str) -> impl Iterator<Item = String> {
     joined.filter_map(|line| Some(as_text(&line)).filter(|text| *text != line).map(|text| text.trim().to_owned()))
 }
 
-/// Returns the text for an input that consists only of character codes, however short and whatever it says.
+/// Returns the text for an input that consists only of character codes, even if it is short or not a sentence.
 pub(crate) fn decode(input: &str) -> Option<String> {
     let list = input.trim_matches(|c: char| c.is_whitespace() || "[]<>,|.…".contains(c));
     let numbers = list.split([',', ' ', '\n']).filter(|number| !number.is_empty());

@@ -111,6 +111,12 @@ fn files_are_short() {
 }
 
 #[test]
+fn root_of_src_has_at_most_16_entries() {
+    let entries = std::fs::read_dir(format!("{}/src", crate::program::REPOSITORY)).unwrap().count();
+    assert!(entries <= 16, "{entries} entries");
+}
+
+#[test]
 fn file_names_are_specific() {
     let nothing = ["util", "utils", "helper", "helpers", "common", "manager", "misc"];
     let named = |file: &PathBuf| file.file_stem().is_some_and(|stem| nothing.iter().any(|name| stem == *name));
