@@ -46,7 +46,9 @@ fn require_replaceable(file: &Path) -> Result<(), Failure> {
 }
 
 fn report(context: &Context, target: &Target, bundle: &NewBundle, file: &str) {
-    verdict::lines(&bundle.failed_reads).iter().for_each(|line| output::print_status(line));
+    for line in verdict::lines(&bundle.failed_reads) {
+        output::print_status(&line);
+    }
     bundle.warnings.iter().for_each(|warning| output::print_status(&format!("warning: {warning}")));
     let (files, verdict, is_written) = (bundle.files.names(), bundle.verdict.word(), !context.globals.dry_run);
     if context.json() {

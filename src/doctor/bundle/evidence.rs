@@ -139,7 +139,7 @@ pub(super) fn from_files(files: &Files) -> Result<(SavedRelease, SecretStore, Re
     let Format { format } = serde_json::from_str(text).context(INDEX)?;
     ensure!(format == FORMAT, "this mqctl supports format {FORMAT}, not {format}");
     let Index { mut release, secrets: masks, remembered, doctor, .. } = serde_json::from_str(text).context(INDEX)?;
-    release.profile = read(PROFILE)?.to_owned();
+    read(PROFILE)?.clone_into(&mut release.profile);
     let mut secrets = SecretStore::default();
     for kind in SecretKind::BOTH {
         masks

@@ -129,7 +129,9 @@ impl Redactor {
                 {
                     return self.value(value, Keys::Secrets);
                 }
-                items.iter_mut().for_each(|item| self.value(item, keys));
+                for item in &mut *items {
+                    self.value(item, keys);
+                }
                 text::mask_arguments(items);
             }
             Value::Object(_) if value["kind"] == "Secret" => self.secret_object(value),

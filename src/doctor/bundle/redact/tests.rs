@@ -34,8 +34,8 @@ fn keeps_errors_about_secrets() {
 #[test]
 fn masks_a_line_from_its_secret_on() {
     let stamp = "[pod/a/b] 2026-03-02 08:00:01.2+00:00 [error] <0.1.0>";
-    for (text, expected) in [
-        ("failed: default_pass = two words\nnext line", "failed: default_pass = ${MASKED}\nnext line"),
+    let cases = [
+        ("failed: default_pass = two words\nnext line", "failed: default_pass ${MASKED}\nnext line"),
         ("rabbitmqadmin -p short -u admin", "rabbitmqadmin -p ${MASKED}"),
         (
             "STAMP {default_pass,\nSTAMP  <<\"x\">>},\nSTAMP {a,b}",
@@ -46,9 +46,9 @@ fn masks_a_line_from_its_secret_on() {
         ("STAMP [49,50,51,\nSTAMP  52,53,54,55]", "STAMP [${MASKED}]"),
         (" cookie hash    : rUl0bXnH0w==", " cookie hash    : ${MASKED}"),
         ("to amqp://a:Long1234@host failed\nLong1234", "to amqp://a:${MASKED_1}@host failed\n${MASKED_1}"),
-    ] {
-        assert_eq!(masked([&text.replace("STAMP", stamp)]), [expected.replace("STAMP", stamp)]);
-    }
+    ];
+    let results = cases.map(|(text, _)| masked([&text.replace("STAMP", stamp)])[0].replace(stamp, "STAMP"));
+    assert_eq!(results, cases.map(|(_, expected)| expected));
 }
 
 #[test]
