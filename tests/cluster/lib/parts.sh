@@ -14,6 +14,7 @@ else
   RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck ripgrep)
 fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
+ON_DEMAND=(rabbitmq-steps runners) # the long tests that need them call `prepare` with their names
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
@@ -21,7 +22,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     debian | shellcheck | ripgrep) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
-    helmfile) echo lib/conda-packages.sh ;;
+    helmfile | runners) echo lib/conda-packages.sh ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
     images) echo image/import-images ;;
@@ -31,6 +32,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
 part_needs() { # PART : the parts that it takes something out of
   case $1 in
     rabbitmq-conda) echo debian rabbitmq-trixie ;;
+    rabbitmq-steps) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
     rabbitmq-*) echo debian ;;
     images) echo debian pause "${RABBITMQ_PARTS[@]}" ;;
   esac
