@@ -321,6 +321,9 @@ pub struct PlanArgs {
     /// Also show the definitions that `mqctl upgrade --prune` would delete
     #[arg(long)]
     pub prune: bool,
+    /// Also show the steps that this flag adds to `mqctl upgrade`
+    #[arg(long)]
+    pub enable_feature_flags: bool,
     /// Exit with 2 if the plan contains changes
     #[arg(long)]
     pub detailed_exitcode: bool,

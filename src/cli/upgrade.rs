@@ -18,13 +18,16 @@ use clap::Args;
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  mqctl upgrade prodmq               show the plan and ask\n  mqctl upgrade prodmq --dry-run     show the plan only\n  mqctl upgrade prodmq --to 4.3      show the versions on the way to 4.3"
+    after_help = "Examples:\n  mqctl upgrade prodmq               show the plan and ask\n  mqctl upgrade prodmq --dry-run     show the plan only\n  mqctl upgrade prodmq --to 4.3      take all version steps to RabbitMQ 4.3"
 )]
 pub struct Upgrade {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Show the upgrade path to this version without changing anything
+    /// Upgrade to this version of RabbitMQ, and write it to the profile
+    ///
+    /// VERSION is a series (4.3), a version (4.3.6) or an image tag. The plan contains the intermediate versions and
+    /// enables the feature flags that they need. This cannot be undone.
     #[arg(long, value_name = "VERSION")]
     pub to: Option<String>,
     /// Enable all stable feature flags; cannot be undone
@@ -34,7 +37,7 @@ pub struct Upgrade {
     #[arg(long)]
     pub enable_feature_flags: bool,
     /// Image tag of an intermediate version; can be repeated
-    #[arg(long, value_name = "TAG", conflicts_with = "to")]
+    #[arg(long, value_name = "TAG")]
     pub via: Vec<String>,
     /// Recreate the StatefulSet to change immutable fields; pods keep running
     ///

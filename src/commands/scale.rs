@@ -3,9 +3,10 @@
 use anyhow::Result;
 
 use super::install;
+use super::profile::edit;
 use super::restart::fetch_queues;
 use super::stop::read_all_objects;
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::lookup::LookupPolicy;
 use crate::cli::Scale;
 use crate::cluster::observe::require_permissions_for;
 use crate::context::Context;
@@ -17,7 +18,6 @@ use crate::plan::preconditions::require_running_set;
 use crate::plan::release_change::{Operation, OptIns};
 use crate::plan::scale::{self, ScaleInput};
 use crate::profile::{self, Profile, Release};
-use crate::tools::input_file;
 use crate::tools::rabbitmq::inventory::{self, ClusterInventory};
 use crate::tools::secret::SecretStore;
 
@@ -52,14 +52,9 @@ fn with_replicas(context: &Context, profile: Profile, replicas: u32) -> Result<(
     if profile.replicas == replicas {
         return Ok((profile, None));
     }
-    let lookup =
-        ChartLookup { tools: &context.tools, interactivity: context.interactivity, policy: LookupPolicy::IfNeeded };
-    let old = input_file::read_if_present(&profile.path)?.unwrap_or_default();
-    let changed = profile::replicas::with_replicas(&old, replicas).and_then(|text| {
-        let checked = profile::read_with(&text, &profile.path, &|wanted| lookup.metadata(wanted)).ok()?;
-        Some((checked.warnings, text))
-    });
-    let Some((warnings, text)) = changed else {
+    let Some((Profile { warnings, .. }, text)) =
+        edit::preview(context, &profile, |old| profile::edit::with_replicas(old, replicas))?
+    else {
         let text = format!("`{}` needs more changes than the number of `replicas`", profile.path.display());
         let hint = format!("replicas: {replicas}   # in the profile; then the same command again");
         return Err(Failure::before_changes(ExitCode::InvalidProfile, text).hint(hint).into());

@@ -1,79 +1,69 @@
 //! `mqctl upgrade NAME [--to VERSION]`
 
 use anyhow::Result;
-use serde_json::json;
 
-use super::install;
+use super::install::{self, PreparedPlan};
+use super::profile::edit;
+use crate::chart::lookup::LookupPolicy;
 use crate::cli::upgrade::Upgrade;
 use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::{Operation, OptIns};
-use crate::terminal::{command_name, output};
-use crate::tools::rabbitmq::versions::{self, Series};
+use crate::plan::upgrade_path;
+use crate::profile::{self, Profile};
 
 pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
-    if let Some(to) = &args.to {
-        return show_upgrade_path(args.name.as_deref(), to, context);
-    }
     let verb = Operation::Upgrade { enable_feature_flags: args.enable_feature_flags };
     let opt_ins = OptIns {
         replaces_release: false,
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),
-        feature_flags: context.allows(args.enable_feature_flags),
+        feature_flags: context.allows(args.enable_feature_flags || args.to.is_some()),
         scale: false,
         prune: args.prune,
         without_chart: false,
         via: &args.via,
     };
-    install::carry_out(context, || install::prepare(args.name.as_deref(), Some(verb), opt_ins, context))
+    install::carry_out(context, || match &args.to {
+        Some(to) => prepare_version(args.name.as_deref(), to, verb, opt_ins, context),
+        None => install::prepare(args.name.as_deref(), Some(verb), opt_ins, context),
+    })
 }
 
-/// Prints the upgrade path from the version that has booted on the volumes. Before the first installation it begins
-/// with the profile's version.
-fn show_upgrade_path(name: Option<&str>, to: &str, context: &Context) -> Result<ExitCode> {
-    let release = context.load(name)?;
+/// Plans the upgrade as if the profile had this version, and adds the step that writes it there.
+fn prepare_version(
+    name: Option<&str>,
+    to: &str,
+    verb: Operation,
+    opt_ins: OptIns<'_>,
+    context: &Context,
+) -> Result<PreparedPlan> {
+    let mut release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
-    let from = series(state.volume_image().unwrap_or(&release.profile.image.tag))?;
-    let to = series(to)?;
-    let path = versions::upgrade_path(from, to);
-    if path.is_empty() && from != to {
-        let text = format!("RabbitMQ has no upgrade path from {from} to {to}");
-        return Err(Failure::new(ExitCode::Mismatch, text).hint("https://www.rabbitmq.com/docs/upgrade").into());
+    let tag = upgrade_path::target_tag(&release.profile, &state, to)?;
+    let text = set_tag(context, &mut release.profile, &tag)?;
+    let local = install::read_local_credentials(context, &release.profile)?;
+    let mut prepared = install::prepare_for(context, &release, local, Some(verb), opt_ins)?;
+    if let Some(text) = text.filter(|_| !prepared.is_prerequisite) {
+        upgrade_path::write_profile_first(&mut prepared.plan, &release.profile, text);
     }
-    output::print_result(&if context.json() {
-        output::to_json_text(&to_json(from, &path))
-    } else {
-        command_name::localize(&to_text(from, &path, &release.profile.name)).into_owned()
-    });
-    Ok(ExitCode::Success)
+    Ok(prepared)
 }
 
-fn series(text: &str) -> Result<Series> {
-    let unknown = || Failure::new(ExitCode::Usage, format!("`{text}` is not a version of RabbitMQ, such as 4.2"));
-    Ok(Series::parse(text).ok_or_else(unknown)?)
-}
-
-fn to_json(from: Series, path: &[Series]) -> serde_json::Value {
-    let path: Vec<String> = path.iter().map(ToString::to_string).collect();
-    json!({"apiVersion": "mqctl/v1", "kind": "UpgradePath", "from": from.to_string(), "path": path})
-}
-
-fn to_text(from: Series, path: &[Series], profile: &str) -> String {
-    if path.is_empty() {
-        return format!("already on {from}: for another {from} release, change only `version` or `image.tag`");
+/// Sets the image tag in memory, and returns the new text of the profile's file if the tag changes.
+fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option<String>> {
+    if profile.image.tag == tag {
+        return Ok(None);
     }
-    let mut lines = vec![format!("now RabbitMQ {from}")];
-    for step in path {
-        let khepri = if *step > versions::LAST_WITH_MNESIA { " and khepri_db" } else { "" };
-        lines.push(format!("  -> {step}   first enable all stable feature flags{khepri}"));
-    }
-    lines.push(format!(
-        "set `version` or `image.tag` in the profile to the last one, then run: mqctl upgrade {profile} --enable-feature-flags"
-    ));
-    lines.join("\n")
+    let Some((edited, text)) = edit::preview(context, profile, |old| profile::edit::with_tag(old, tag))? else {
+        let text = format!("mqctl cannot write the image tag `{tag}` to `{}`", profile.path.display());
+        let hint = format!("{}   # in the profile; then the same command again", profile.line_for_tag(tag));
+        return Err(Failure::before_changes(ExitCode::InvalidProfile, text).hint(hint).into());
+    };
+    (profile.image, profile.has_version, profile.warnings) = (edited.image, edited.has_version, edited.warnings);
+    Ok(Some(text))
 }

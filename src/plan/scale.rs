@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::drift::DriftKind;
 use super::preconditions::{deletes_volumes, refusal, unread_queues};
-use super::{Action, Condition, Plan, Step, delete, upgrade};
+use super::{Condition, Plan, Step, delete, upgrade};
 use crate::cluster::{ClusterState, Pod, StatefulSet};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -123,9 +123,7 @@ impl ScaleInput<'_> {
 
     fn write_profile(&self) -> Option<Step> {
         let (profile, text) = (&self.release.profile, self.profile_text.clone()?);
-        let title = profile.path.display().to_string();
-        let step = Step::changes(&title, format!("replicas: {}", profile.replicas)).done(format!("{title} written"));
-        Some(step.action(Action::WriteFile { path: profile.path.clone(), text }))
+        Some(upgrade::write_profile(profile, format!("replicas: {}", profile.replicas), text))
     }
 
     /// Returns how many quorum queues and streams need other members; `None` if the queues are unknown.

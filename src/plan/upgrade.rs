@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::{Action, Step, distribution, object_changes, upgrade_path};
 use crate::plan::release_change::{Operation, ReleaseChange};
+use crate::profile::Profile;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::target::Target;
@@ -31,6 +32,13 @@ pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
     let done = format!("definitions saved to {}", file.display());
     let step = Step::reads("save the definitions", detail).done(done);
     step.action(Action::RunAndSave { call, file })
+}
+
+/// Returns the step that replaces the profile's file with this text. `line` describes what is different.
+pub(crate) fn write_profile(profile: &Profile, line: String, text: String) -> Step {
+    let title = profile.path.display().to_string();
+    let step = Step::changes(&title, line).done(format!("{title} written"));
+    step.action(Action::WriteFile { path: profile.path.clone(), text })
 }
 
 /// Returns the step that makes Helm the manager of fields that others have changed. Otherwise Helm 4 stops at these

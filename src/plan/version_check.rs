@@ -90,7 +90,9 @@ fn step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
     };
     match versions::check_upgrade(&nodes, to) {
         Err(error) => Some(unsupported(change, brokers, &error)),
-        Ok(()) => mirrored_queues(change, brokers).or_else(|| transient_queues(change, brokers)),
+        Ok(()) => early_patch(change, brokers)
+            .or_else(|| mirrored_queues(change, brokers))
+            .or_else(|| transient_queues(change, brokers)),
     }
 }
 
@@ -124,6 +126,21 @@ fn reaches(change: &ReleaseChange<'_>, series: Series) -> bool {
     let from = change.state.volume_image().and_then(Series::parse);
     let to = Series::parse(&change.final_profile().image.tag);
     from.zip(to).is_some_and(|(from, to)| from < series && to >= series)
+}
+
+/// Refuses to leave a series from a patch release that is too old, whether a broker runs it or `--via` names it.
+fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let (series, patch) = versions::MINIMUM_PATCH;
+    // An upgrade that has begun must be able to finish.
+    if Series::parse(&change.final_profile().image.tag)? <= series || brokers.iter().any(|one| one.series > series) {
+        return None;
+    }
+    let planned = [change.release].into_iter().chain(change.later).map(|step| step.profile.image.tag.as_str());
+    let mut all = brokers.iter().map(|broker| broker.version).chain(planned);
+    let early = all.find(|version| versions::is_below_minimum_patch(version))?;
+    let reason = format!("the step after {series} needs {series}.{patch} or later, not {early}");
+    let (name, last) = (&change.release.profile.name, versions::default_version(series)?);
+    Some(refuse(change, brokers, reason).hint(format!("mqctl upgrade {name} --to {last}   # first")))
 }
 
 fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {

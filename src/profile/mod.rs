@@ -5,6 +5,7 @@
 
 pub mod definitions;
 pub mod draft;
+pub(crate) mod edit;
 mod errors;
 pub mod existing;
 pub mod exposure;
@@ -16,7 +17,6 @@ pub mod parse;
 mod ports;
 mod relative_path;
 mod release;
-pub(crate) mod replicas;
 mod schema;
 pub(crate) mod secret_variables;
 pub mod shortcuts;

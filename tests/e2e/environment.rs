@@ -59,6 +59,22 @@ pub(crate) fn has_version(version: &str) -> bool {
     !is_missing
 }
 
+/// Imports these versions of RabbitMQ into the nodes of the suite's cluster. Other clusters can pull them.
+pub(crate) fn add_images(versions: &[&str]) {
+    if let (Some(_), Ok(name)) = (ip_family(), std::env::var("MQCTL_E2E_NAME")) {
+        output(cluster_script("add-images").arg(name).args(versions));
+    }
+}
+
+/// Installs act, actionlint and gitlab-ci-local in their folder on `PATH`, unless they are there.
+pub(crate) fn install_runners() {
+    output(cluster_script("prepare").arg("runners"));
+}
+
+fn cluster_script(name: &str) -> Command {
+    Command::new(Path::new(crate::program::REPOSITORY).join("tests/cluster").join(name))
+}
+
 /// Returns whether Helmfile is installed.
 #[expect(clippy::print_stderr, reason = "standard output may be the list of tests")]
 pub(crate) fn has_helmfile() -> bool {

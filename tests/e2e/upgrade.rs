@@ -1,10 +1,13 @@
 //! What `mqctl upgrade` rejects before any change, and which manual changes it reverts.
 
+use std::time::{Duration, Instant};
+
 use serde_json::{Value, json};
 
-use crate::environment::{Helm, KHEPRI, MNESIA, OLD, has_version};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD, add_images, has_version};
 use crate::killed::{assert_back, kill_after, with_messages};
-use crate::runner::Test;
+use crate::recover::ready;
+use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
@@ -14,26 +17,99 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("upgrade: rejected before any change", refusals),
         Test::new("upgrade: field changed outside helm4", || changed_beside(Helm::Four)),
         Test::new("upgrade: field changed outside helm3", || changed_beside(Helm::Three)).long(),
-        Test::new("upgrade: mirrored queues", mirrored_queues).long(),
+        Test::new("upgrade --to: from 3.10, mirrored queues and a missing image", from_3_10).long(),
     ];
     if has_version("4.2.5") {
         tests.push(Test::new("upgrade: 4.0 to 4.3 with one command", || two_versions(Helm::Four, 1, &[])));
         let kill_points = &["definitions saved", "3 brokers ready", "feature flags of 4.2 enabled"];
         tests.push(Test::new("upgrade: 4.0 to 4.3, killed", || two_versions(Helm::Three, 3, kill_points)).long());
+        tests.push(Test::new("upgrade --to: 3.12 to 4.3, killed", four_versions).long());
+        tests.push(Test::new("upgrade --to: 3.13 to 4.2, series by series", series_by_series).long());
     }
     tests
 }
 
-fn mirrored_queues() {
-    let mut world = World::new("upgrade: mirrored queues", Helm::Four, OLD, 1);
-    world.install();
+fn from_3_10() {
+    let world = World::new("upgrade: from 3.10", Helm::Four, OLD, 1);
+    let password = with_messages(&world);
     world.namespace.shell("mq-0", r#"rabbitmqctl set_policy copies . '{"ha-mode": "all"}'"#);
-    world.set_field("/image/tag", KHEPRI.into());
-    let plan = ["upgrade", NAME, "--dry-run", "--enable-feature-flags"];
+    let plan = ["upgrade", NAME, "--to", "4.3", "--dry-run"];
     world.mqctl(&plan).expect(78).assert_stderr(&["these policies mirror: `copies`"]);
     world.namespace.shell("mq-0", "rabbitmqctl clear_policy copies");
     let planned = world.mqctl(&plan).expect(0);
-    assert!(planned.stdout.contains("image 3.13.7-management"), "{}", planned.summary());
+    for version in ["3.11.28", "3.12.14", "3.13.7", "4.2.5", "4.3.6"] {
+        assert!(planned.stdout.contains(&format!("{version}-management")), "{}", planned.summary());
+    }
+    assert_eq!(tag_in_profile(&world), OLD);
+
+    let stopped = world.mqctl(&["upgrade", NAME, "--to", "4.3", "--via", "3.11.99-missing", "--yes"]);
+    assert!(stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"), "{}", stopped.summary());
+    assert_eq!(tag_in_profile(&world), KHEPRI);
+    world.mqctl(&["upgrade", NAME, "--to", "3.10", "--yes"]).expect(0);
+    assert_eq!(tag_in_profile(&world), OLD);
+    assert_back(&world, &password);
+}
+
+fn tag_in_profile(world: &World) -> Value {
+    let text = std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
+    serde_json::from_str::<Value>(&text).expect("the profile is still JSON")["image"]["tag"].take()
+}
+
+#[track_caller]
+fn assert_runs(world: &World, version_and_store: &str) {
+    let status = world.mqctl(&["status", NAME]).expect(0);
+    assert!(status.stdout.contains(&format!("RabbitMQ {version_and_store}")), "{}", status.summary());
+}
+
+/// Each run is killed one step later than the previous one: also while the brokers run two versions.
+fn four_versions() {
+    add_images(&["3.12.13", "3.13.7"]);
+    let world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
+    let password = with_messages(&world);
+    let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes", "--enable-feature-flags"];
+    let begun = Instant::now();
+    kill_after(&world, &upgrade, "mq.yaml written");
+    assert_eq!(tag_in_profile(&world), KHEPRI);
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["nothing was changed"]);
+    kill_after(&world, &upgrade, "helm release upgraded");
+    kill_after(&world, &upgrade, "feature flags of 3.13 enabled");
+    assert_runs(&world, "3.13.7 (Mnesia)");
+    kill_in_rollout(&world, &upgrade, "4.2.5-management");
+    kill_after(&world, &upgrade, "feature flags of 4.2 enabled");
+    assert_runs(&world, "4.2.5 (Khepri)");
+    world.mqctl(&upgrade).expect(0);
+    figure(format!("3 brokers through 3.13.7 and 4.2.5 in {} s, killed 5 times", begun.elapsed().as_secs()));
+    assert_runs(&world, "4.3.6 (Khepri)");
+    let again = world.mqctl(&upgrade).expect(0);
+    assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
+    assert_back(&world, &password);
+}
+
+/// Kills mqctl when the first broker is ready with this image, and the last one still has the old image.
+fn kill_in_rollout(world: &World, args: &[&str], tag: &str) {
+    let has_tag = |pod: &Value| pod["spec"]["containers"][0]["image"].as_str().is_some_and(|one| one.ends_with(tag));
+    let run = world.start(args);
+    world.namespace.until("mq-2 has the new version", Duration::from_secs(400), |namespace| {
+        let pod = namespace.object("pod", "mq-2");
+        has_tag(&pod) && ready(&pod)
+    });
+    run.signal("KILL");
+    assert_eq!(run.wait(Duration::from_secs(20)).signal, Some(9));
+    assert!(!has_tag(&world.namespace.object("pod", "mq-0")));
+}
+
+/// Takes the steps that the shortest path leaves out.
+fn series_by_series() {
+    add_images(&["3.13.7", "4.1.3"]);
+    let world = World::new("upgrade: series by series", Helm::Three, "3.13.7-management", 1);
+    let password = with_messages(&world);
+    for (to, version) in [("4.0.5", "4.0.5"), ("4.1.3", "4.1.3"), ("4.2", "4.2.5")] {
+        world.mqctl(&["upgrade", NAME, "--to", to, "--yes"]).expect(0);
+        assert_runs(&world, &format!("{version} (Mnesia)"));
+        assert_eq!(tag_in_profile(&world), format!("{version}-management"));
+    }
+    world.mqctl(&["upgrade", NAME, "--to", "4.1", "--yes"]).expect(78).assert_stderr(&["does not support downgrades"]);
+    assert_back(&world, &password);
 }
 
 fn two_versions(helm: Helm, brokers: u32, kill_points: &[&str]) {
@@ -45,8 +121,7 @@ fn two_versions(helm: Helm, brokers: u32, kill_points: &[&str]) {
         kill_after(&world, &upgrade, words);
     }
     world.mqctl(&upgrade).expect(0);
-    let status = world.mqctl(&["status", NAME]).expect(0);
-    assert!(status.stdout.contains("RabbitMQ 4.3.6 (Khepri)"), "{}", status.summary());
+    assert_runs(&world, "4.3.6 (Khepri)");
     assert_back(&world, &password);
 }
 

@@ -43,8 +43,8 @@ pub(crate) fn run(args: &Install, context: &Context) -> Result<ExitCode> {
     carry_out(context, || prepare(args.name.as_deref(), Some(Operation::Install), opt_ins, context))
 }
 
-/// The repair of Helm's release record, and the adoption of existing objects.
-const MAX_PREREQUISITES: usize = 2;
+/// The repair of Helm's release record, the end of an interrupted rollout, and the adoption of existing objects.
+const MAX_PREREQUISITES: usize = 3;
 
 /// Carries out each prerequisite with its own confirmation and then plans again. Carries out the actual change last.
 pub(super) fn carry_out(context: &Context, prepare: impl Fn() -> Result<PreparedPlan>) -> Result<ExitCode> {
@@ -80,13 +80,19 @@ pub(super) fn prepare(
 ) -> Result<PreparedPlan> {
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
-    let local = credentials::local(context, &release.profile)?;
+    let local = read_local_credentials(context, &release.profile)?;
+    prepare_for(context, &release, local, verb, opt_ins)
+}
+
+/// Reads the secrets that are known without the cluster, and warns if they are easy to get.
+pub(super) fn read_local_credentials(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    let local = credentials::local(context, profile)?;
     warn_if_tracked(context, &local.file);
     for name in local.short() {
         let why = "it can be guessed, for example from its fingerprint or from a masked log";
         output::print_status(&format!("warning: the {name} has fewer than {MIN_SECRET_LENGTH} characters: {why}"));
     }
-    prepare_for(context, &release, local, verb, opt_ins)
+    Ok(local)
 }
 
 /// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
@@ -115,6 +121,13 @@ pub(super) fn prepare_for(
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }
     pending_release::require_no_running_helm(release, &state, context.now())?;
+    if matches!(verb, Some(Operation::Upgrade { .. }))
+        && !opt_ins.scale
+        && let Some(plan) =
+            upgrade_path::await_rollout(release, &state, context.timeout_or(release.profile.timeouts.boot))
+    {
+        return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
+    }
     if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
         state.evidence = observe::evidence(&context.tools, release)?;
     }
@@ -135,7 +148,7 @@ pub(super) fn plan_change(
         if opt_ins.feature_flags { upgrade_path::releases(release, state, opt_ins.via)? } else { Vec::new() };
     let (release, later) = versions.split_first().unwrap_or((release, &[]));
     let Release { profile, target, names } = release;
-    let upgrade = Operation::Upgrade { enable_feature_flags: false };
+    let upgrade = Operation::Upgrade { enable_feature_flags: opt_ins.feature_flags };
     let default = if state.release.is_some() { upgrade } else { Operation::Install };
     let change = ReleaseChange {
         release,

@@ -142,7 +142,7 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     if let Some(series) =
         broker.pod.tag().and_then(Series::parse).filter(|series| Series::parse(previous) != Some(*series))
     {
-        fix += &format!("; mqctl upgrade {} --to {series}     prints the steps", snapshot.profile.name);
+        fix += &format!("; mqctl upgrade {} --to {series} --dry-run     prints the steps", snapshot.profile.name);
     }
     Some(failed_start(ErrorCode::VersionStep, title, &reasons).fix(fix))
 }

@@ -48,12 +48,21 @@ pub const NEWEST: Series = Series(4, 3);
 /// The last series that can store its metadata in Mnesia.
 pub const LAST_WITH_MNESIA: Series = Series(4, 2);
 
-/// Returns the version that an upgrade uses if it only passes through this series: the last community release of a
-/// series 3.x, and the release of 4.2 that the end-to-end tests run.
-pub fn intermediate_version(series: Series) -> Option<&'static str> {
-    ["3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.2.5"]
+/// Returns the version that an upgrade uses if the user names none for this series: the last community release up to
+/// 4.1, and from 4.2 on the release that the end-to-end tests run.
+pub fn default_version(series: Series) -> Option<&'static str> {
+    ["3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.0.9", "4.1.8", "4.2.5", "4.3.6"]
         .into_iter()
         .find(|version| Series::parse(version) == Some(series))
+}
+
+/// The only series whose early releases cannot be upgraded to the next one, and its first patch release that can.
+pub const MINIMUM_PATCH: (Series, u64) = (Series(3, 11), 18);
+
+/// Returns whether this version or tag is older than [`MINIMUM_PATCH`] in the same series.
+pub fn is_below_minimum_patch(version: &str) -> bool {
+    let patch = version.split(['-', '@']).next().and_then(|numbers| numbers.split('.').nth(2)?.parse::<u64>().ok());
+    Series::parse(version) == Some(MINIMUM_PATCH.0) && patch.is_some_and(|patch| patch < MINIMUM_PATCH.1)
 }
 
 /// What one broker reports before an upgrade step. After an interrupted step, the brokers may differ.

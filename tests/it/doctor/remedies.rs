@@ -153,7 +153,7 @@ fn suggests_how_to_return_from_a_version_that_is_too_new() {
     let case = [
         "the other brokers do not support its feature flag `amqp_filter_set_bug`",
         "Feature flags: `amqp_filter_set_bug`: unsupported; aborting",
-        "image: {tag: 4.0.5-management}     in the profile, then: mqctl upgrade rmq; mqctl upgrade rmq --to 4.3     prints the steps",
+        "image: {tag: 4.0.5-management}     in the profile, then: mqctl upgrade rmq; mqctl upgrade rmq --to 4.3 --dry-run     prints the steps",
     ];
     told(&scenario, ErrorCode::VersionStep, case);
 }

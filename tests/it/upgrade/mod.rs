@@ -5,6 +5,7 @@ mod imported_release;
 mod pending;
 mod pod_management_policy;
 pub mod recreate_statefulset;
+mod to_version;
 mod versions;
 
 use insta::assert_snapshot;
@@ -251,24 +252,6 @@ fn rejects_an_upgrade_of_a_missing_release() {
     error: release `prodmq` not found in namespace `rabbitmq`; nothing was changed
     hint: mqctl install prodmq
     ");
-}
-
-#[test]
-fn shows_the_upgrade_path() {
-    let world = from_to("3.10.8-management", "3.10.8-management", &json!({}));
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--to", "4.3"]).assert_exit(0).stdout, @"
-    now RabbitMQ 3.10
-      -> 3.11   first enable all stable feature flags
-      -> 3.12   first enable all stable feature flags
-      -> 3.13   first enable all stable feature flags
-      -> 4.2   first enable all stable feature flags
-      -> 4.3   first enable all stable feature flags and khepri_db
-    set `version` or `image.tag` in the profile to the last one, then run: mqctl upgrade prodmq --enable-feature-flags
-    ");
-    let json = world.run(&["upgrade", "prodmq", "--to", "4.0.5", "-o", "json"]).assert_exit(0).json();
-    assert_eq!(json["path"], json!(["3.11", "3.12", "3.13", "4.0"]));
-    refused(&world.run(&["upgrade", "prodmq", "--to", "3.9"]), 78);
-    refused(&world.run(&["upgrade", "prodmq", "--to", "latest"]), 64);
 }
 
 #[test]

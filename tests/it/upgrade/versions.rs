@@ -112,6 +112,20 @@ fn completes_a_partial_upgrade_before_the_next() {
 }
 
 #[test]
+fn waits_for_an_interrupted_rollout_unless_a_pod_is_stuck() {
+    let world = half_way("4.3.6-management");
+    let mut set = objects::stateful_set(2, "another");
+    set["status"]["updatedReplicas"] = 1.into();
+    world.object("statefulset.prodmq", &set);
+    world.remove("cluster/pod.prodmq-1");
+    let upgrade = |flag| world.run(&[&WITH_FLAGS[..], &[flag]].concat());
+    assert!(upgrade("--dry-run").assert_exit(0).stdout.contains("rollout of 4.1.2-management"));
+    assert_eq!(upgrade("--timeout=1s").assert_exit(75).changing_verbs(), [""; 0]);
+    world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::without_image()));
+    refused(&upgrade("--dry-run"), 78);
+}
+
+#[test]
 fn accepts_a_supported_version_step() {
     let ready = json!({"version": "4.2.1", "khepri": true, "flagsOff": []});
     let run = from_to("4.2.1", "4.3.6", &ready).run(&UPGRADE).assert_exit(0);
@@ -120,7 +134,7 @@ fn accepts_a_supported_version_step() {
     assert!(refused(&install, 78).contains("mqctl upgrade prodmq"), "{install}");
 }
 
-fn on_mnesia(version: &str, to: &str) -> World {
+pub(super) fn on_mnesia(version: &str, to: &str) -> World {
     let answer =
         json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"], "defined": {"policies": []}});
     let world = from_to(version, to, &answer);
@@ -133,7 +147,7 @@ fn on_mnesia(version: &str, to: &str) -> World {
 }
 
 /// Returns the enabled feature flags and the image tags that Helm got, in order.
-fn flags_and_tags(run: &Transcript) -> String {
+pub(super) fn flags_and_tags(run: &Transcript) -> String {
     let mut words = Vec::new();
     for call in run.plan_changes() {
         match call.verb() {

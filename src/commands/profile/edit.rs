@@ -1,0 +1,22 @@
+//! Prepares a change of the profile's file, for the commands that write it.
+
+use anyhow::Result;
+
+use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::context::Context;
+use crate::profile::{self, Profile};
+use crate::tools::input_file;
+
+/// Returns the file's text after the edit, and the profile that this text describes. Returns `None` if the edit is not
+/// possible or makes the profile invalid.
+pub(crate) fn preview(
+    context: &Context,
+    profile: &Profile,
+    edit: impl FnOnce(&str) -> Option<String>,
+) -> Result<Option<(Profile, String)>> {
+    let lookup =
+        ChartLookup { tools: &context.tools, interactivity: context.interactivity, policy: LookupPolicy::IfNeeded };
+    let old = input_file::read_if_present(&profile.path)?.unwrap_or_default();
+    let check = |text: &str| profile::read_with(text, &profile.path, &|wanted| lookup.metadata(wanted)).ok();
+    Ok(edit(&old).and_then(|text| Some((check(&text)?, text))))
+}

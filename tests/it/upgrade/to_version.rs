@@ -1,0 +1,168 @@
+//! `mqctl upgrade --to`: one plan for all versions, which also writes the profile.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::versions::{flags_and_tags, on_mnesia};
+use super::{DEPLOYED, brokers_say, refused};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+
+/// The fields of a real broker's answer that depend on its version.
+const RECORDED: &str = include_str!("../../scenarios/upgrade/3.10.8.json");
+
+/// A release whose brokers answer like RabbitMQ 3.10.8, but with this version.
+fn running(version: &str) -> World {
+    let tag = format!("{version}-management");
+    let world = on_mnesia(&tag, &tag);
+    brokers_say(&world, &serde_json::from_str::<Value>(&RECORDED.replace("3.10.8", version)).unwrap());
+    world.profile("prodmq", &format!("{PROFILE}version: {version} # ours\n"));
+    world
+}
+
+fn upgrade(world: &World, to: &str, more: &[&str]) -> Transcript {
+    world.run(&[&["upgrade", "prodmq", "--yes", "--to", to], more].concat())
+}
+
+/// Returns the lines that the test has added to the profile.
+fn version_line(world: &World) -> String {
+    std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap().replace(PROFILE, "")
+}
+
+fn steps(run: &Transcript) -> String {
+    flags_and_tags(run).replace("-management", "")
+}
+
+#[test]
+fn shows_all_steps_from_3_10_as_one_plan() {
+    let world = running("3.10.8");
+    let image =
+        |version| DEPLOYED.replace("resources: {limits", &format!("image: 'rabbitmq:{version}', resources: {{limits"));
+    world.write("cluster/manifest", &image("3.10.8-management"));
+    world.object("next", &json!({"manifest": image("3.11.28-management")}));
+    let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
+    assert_snapshot!(run.stdout, @"
+    test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
+    summary: image 3.10.8-management -> 3.11.28-management; 3 restarts, about 1m30s; then 3.12.14-management with 3 restarts; then 3.13.7-management with 3 restarts; then 4.2.5-management with 3 restarts; then 4.3.6-management with 3 restarts
+
+      1  changes   profiles/prodmq.yaml             version: 4.3.6
+      2  changes   Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
+      3  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      4  changes   helm upgrade                     1 object changed
+                   ~ StatefulSet/prodmq
+                       spec.template.spec.containers[rabbitmq].image: rabbitmq:3.10.8-management -> rabbitmq:3.11.28-management
+      5  waits     3 brokers restarted              prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
+      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      7  changes   enable flags of 3.11             all stable feature flags; cannot be undone
+      8  changes   helm upgrade                     image 3.12.14-management; restarts 3 brokers
+      9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+     10  changes   enable flags of 3.12             all stable feature flags; cannot be undone
+     11  changes   helm upgrade                     image 3.13.7-management; restarts 3 brokers
+     12  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+     13  changes   enable flags of 3.13             all stable feature flags; cannot be undone
+     14  changes   helm upgrade                     image 4.2.5-management; restarts 3 brokers
+     15  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+     16  changes   enable flags of 4.2              all stable feature flags; moves the metadata to Khepri; cannot be undone
+     17  changes   helm upgrade                     image 4.3.6-management; restarts 3 brokers
+     18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+    ");
+    assert_eq!((run.changing_verbs(), version_line(&world).as_str()), (vec![], "version: 3.10.8 # ours\n"));
+    let plan = upgrade(&world, "4.3", &["--dry-run", "-o", "json"]).assert_exit(0).json();
+    assert_eq!([&plan["kind"], &plan["steps"][0]["detail"]], ["Plan", "version: 4.3.6"]);
+}
+
+#[test]
+fn takes_all_steps_and_writes_the_profile() {
+    for (from, to, expected, written) in [
+        ("3.10.8", "4.3", "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.6", "4.3.6"),
+        ("3.11.28", "4.0", "all 3.12.14 all 3.13.7 all 4.0.9", "4.0.9"),
+        ("3.13.7", "4.1.3", "all 4.1.3", "4.1.3"),
+    ] {
+        let world = running(from);
+        brokers_say(
+            &world,
+            &json!({"version": from, "flagsOff": ["a_flag"], "khepri": false, "defined": {"policies": []}}),
+        );
+        assert_eq!(steps(&upgrade(&world, to, &[]).assert_exit(0)), expected);
+        assert_eq!(version_line(&world), format!("version: {written} # ours\n"));
+    }
+}
+
+#[test]
+fn stops_at_the_first_failed_step_and_resumes_there() {
+    let world = running("3.10.8");
+    world.respond("kubectl * enable_feature_flag all*", 70, "", "Error: timeout");
+    assert_eq!(steps(&upgrade(&world, "4.3.1", &[]).assert_exit(1)), "3.11.28 all");
+    let profile = version_line(&world);
+    assert_eq!(profile, "version: 4.3.1 # ours\n");
+    let world = running("3.11.28");
+    world.profile("prodmq", &format!("{PROFILE}{profile}"));
+    refused(&world.run(&["install", "prodmq", "--yes"]), 78);
+    assert_eq!(steps(&upgrade(&world, "4.3", &[]).assert_exit(0)), "3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.1");
+}
+
+#[test]
+fn refuses_impossible_versions_without_writing_the_profile() {
+    let world = running("3.11.5");
+    let mut all =
+        vec![refused(&upgrade(&world, "latest", &[]), 64), refused(&upgrade(&world, "3.11.28-alpine", &[]), 65)];
+    all.extend(["3.10", "4.9", "4.3"].map(|to| refused(&upgrade(&world, to, &[]), 78)));
+    all.push(refused(&upgrade(&running("3.10.8"), "3.12", &["--via", "3.11.2"]), 78));
+    all.push(
+        refused(&world.run(&["upgrade", "prodmq", "--to", "3.11.28"]), 64)
+            .lines()
+            .filter(|line| line.starts_with("error"))
+            .collect(),
+    );
+    assert_snapshot!(all.join("\n"), @"
+    $ mqctl upgrade prodmq --yes --to latest   [exit 64]
+    error: `latest` is not a version of RabbitMQ, such as 4.2; nothing was changed
+
+    $ mqctl upgrade prodmq --yes --to 3.11.28-alpine   [exit 65]
+    error: mqctl cannot write the image tag `3.11.28-alpine` to `profiles/prodmq.yaml`; nothing was changed
+    hint: replace `version` with image: {tag: 3.11.28-alpine}   # in the profile; then the same command again
+
+    $ mqctl upgrade prodmq --yes --to 3.10   [exit 78]
+    error: `--to`: from 3.11 to 3.10: RabbitMQ does not support downgrades to an older series; nothing was changed
+    see: mqctl explain VERSION-STEP
+
+    $ mqctl upgrade prodmq --yes --to 4.9   [exit 78]
+    error: `--to`: from 3.11 to 4.9: RabbitMQ has no upgrade path between these versions; nothing was changed
+    see: mqctl explain VERSION-STEP
+
+    $ mqctl upgrade prodmq --yes --to 4.3   [exit 78]
+    error: `version`: from 3.11.5-management to 4.3.6-management: the step after 3.11 needs 3.11.18 or later, not 3.11.5; nothing was changed
+    hint: mqctl upgrade prodmq --to 3.11.28   # first
+    see: mqctl explain VERSION-STEP
+
+    $ mqctl upgrade prodmq --yes --to 3.12 --via 3.11.2   [exit 78]
+    error: `version`: from 3.10.8-management to 3.12.14-management: the step after 3.11 needs 3.11.18 or later, not 3.11.2; nothing was changed
+    hint: mqctl upgrade prodmq --to 3.11.28   # first
+    see: mqctl explain VERSION-STEP
+
+    error: upgrade needs confirmation, but mqctl runs non-interactively; nothing was changed
+    ");
+    assert_eq!(version_line(&world), "version: 3.11.5 # ours\n");
+}
+
+#[test]
+fn needs_whole_tags_for_other_images() {
+    let world = on_mnesia("4.0.5-ours", "4.0.5-ours");
+    brokers_say(&world, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+    for to in ["4.3", "4.3.6"] {
+        assert!(refused(&upgrade(&world, to, &[]), 78).contains("--to TAG"));
+    }
+    let run = upgrade(&world, "4.3.6-ours", &["--via", "4.2.1-ours"]).assert_exit(0);
+    assert_eq!(steps(&run), "4.2.1-ours all khepri_db 4.3.6-ours");
+    assert_eq!(version_line(&world), "image: {tag: 4.3.6-ours}\n");
+}
+
+#[test]
+fn plan_shows_the_steps_of_enable_feature_flags() {
+    let world = on_mnesia("4.0.5", "4.3.6");
+    refused(&world.run(&["plan", "prodmq"]), 78);
+    let plan = world.run(&["plan", "prodmq", "--enable-feature-flags"]).assert_exit(0);
+    let dry_run = world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run"]).assert_exit(0);
+    let titles = |run: &Transcript| run.stdout.lines().filter(|line| line.contains("enable f")).count();
+    assert_eq!([titles(&plan), titles(&dry_run)], [3, 3], "{plan}");
+}
