@@ -1,34 +1,104 @@
-# A workflow for GitHub Actions: plans on every change of the profile, installs on main. It needs
-# a kubeconfig and both secrets of the cluster as repository secrets, and mqctl, helm and kubectl on PATH.
+# A workflow for GitHub Actions; copy it to .github/workflows/. It shows the plan on each pull request, and applies the
+# profile on main. docs/ci.md of mqctl describes the two environments and their secrets.
 name: prodmq
 on:
+  pull_request:   # never pull_request_target: it would give the cluster's secrets to the profile of a fork
+    paths: ['profiles/**']
   push:
-    paths: [profiles/prodmq.yaml]
+    branches: [main]
+    paths: ['profiles/**']
   workflow_dispatch: {}
 
-# Two installs of one release never run at once: helm would refuse the second.
-concurrency: prodmq
+permissions:
+  contents: read
+
+env:
+  UPGRADE_FLAGS: ''   # for `plan` and `upgrade`: --enable-feature-flags allows all steps to a new version of RabbitMQ
+  MQCTL_ALLOW_COMMANDS: 'false'   # a `command:` in the profile would run any program
 
 jobs:
-  prodmq:
-    runs-on: [self-hosted, kubernetes]   # a runner that reaches the cluster and has mqctl, helm and kubectl installed
-    env:
-      RABBITMQ_PASSWORD: ${{ secrets.RABBITMQ_PASSWORD }}   # `credentials.password: {env: RABBITMQ_PASSWORD}` in the profile
-      RABBITMQ_COOKIE: ${{ secrets.RABBITMQ_COOKIE }}       # `credentials.erlangCookie: {env: RABBITMQ_COOKIE}`
+  plan:
+    if: github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository
+    runs-on: [self-hosted]   # reaches the cluster, and has mqctl, helm, kubectl, curl and jq
+    environment: prodmq-plan
+    concurrency:
+      group: prodmq-plan-${{ github.event.pull_request.number }}
+      cancel-in-progress: true
+    permissions:
+      contents: read
+      pull-requests: write
     steps:
       - uses: actions/checkout@v4
-      - name: Lay the kubeconfig out
+        with:
+          persist-credentials: false
+      - name: Plan
+        id: plan
         env:
           KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG_TEXT }}
+          RABBITMQ_PASSWORD: ${{ secrets.RABBITMQ_PASSWORD }}
+          RABBITMQ_COOKIE: ${{ secrets.RABBITMQ_COOKIE }}
         run: |
-          umask 077
-          printf '%s' "$KUBECONFIG_TEXT" > "$RUNNER_TEMP/kubeconfig"
-          echo "KUBECONFIG=$RUNNER_TEMP/kubeconfig" >> "$GITHUB_ENV"
-      - name: What would be done
-        run: mqctl plan prodmq
-      - name: Do it
-        if: github.ref == 'refs/heads/main'
-        run: mqctl install prodmq --yes --timeout 15m
-      - name: Is it healthy
-        if: github.ref == 'refs/heads/main'
-        run: mqctl status prodmq
+          export KUBECONFIG="$RUNNER_TEMP/kubeconfig"
+          (umask 077 && printf '%s' "$KUBECONFIG_TEXT" > "$KUBECONFIG")
+          code=0
+          # shellcheck disable=SC2086
+          mqctl plan prodmq --detailed-exitcode $UPGRADE_FLAGS > "$RUNNER_TEMP/plan.txt" 2>&1 || code=$?
+          cat "$RUNNER_TEMP/plan.txt"
+          case $code in
+            0) result='no changes' ;;
+            2) result='the merge changes the cluster' code=0 ;;
+            *) result="the plan failed with exit code $code" ;;
+          esac
+          # No text can end an indented code block. A comment has at most 65536 characters.
+          {
+            printf '### mqctl plan prodmq: %s\n\nCommit %s\n\n' "$result" "$GITHUB_SHA"
+            awk '(size += length + 5) > 60000 { print "\nThe log of the job has the rest."; exit }
+              { gsub(/\r/, ""); print "    " $0 }' "$RUNNER_TEMP/plan.txt"
+          } > "$RUNNER_TEMP/plan.md"
+          cat "$RUNNER_TEMP/plan.md" >> "$GITHUB_STEP_SUMMARY"
+          echo 'is_written=true' >> "$GITHUB_OUTPUT"
+          exit "$code"
+      - name: Write or update the comment
+        if: ${{ !cancelled() && steps.plan.outputs.is_written }}
+        env:
+          TOKEN: ${{ github.token }}
+          NUMBER: ${{ github.event.pull_request.number }}
+        run: |
+          api() { printf 'Authorization: Bearer %s' "$TOKEN" | curl --silent --show-error --fail --header @- "$@"; }
+          issues=$GITHUB_API_URL/repos/$GITHUB_REPOSITORY/issues page=1 id='' comments=''
+          while [ -z "$id" ] && [ "$comments" != '[]' ]; do
+            comments=$(api "$issues/$NUMBER/comments?per_page=100&page=$page")
+            comments=$(printf '%s' "$comments" | jq --compact-output .) page=$((page + 1))
+            id=$(printf '%s' "$comments" |
+              jq 'first(.[] | select(.user.login == "github-actions[bot]" and (.body | startswith("### mqctl plan prodmq:")))).id')
+          done
+          if [ -n "$id" ]; then method=PATCH url=$issues/comments/$id; else method=POST url=$issues/$NUMBER/comments; fi
+          jq --raw-input --slurp '{body: .}' "$RUNNER_TEMP/plan.md" > "$RUNNER_TEMP/comment.json"
+          api --request "$method" --header 'Content-Type: application/json' --data-binary "@$RUNNER_TEMP/comment.json" "$url" > /dev/null
+
+  upgrade:
+    if: github.event_name != 'pull_request' && github.ref == 'refs/heads/main'
+    runs-on: [self-hosted]
+    environment: prodmq
+    concurrency:   # one run at a time; a newer commit waits
+      group: prodmq-upgrade
+      cancel-in-progress: false
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Upgrade, or install for the first time
+        env:
+          KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG_TEXT }}
+          RABBITMQ_PASSWORD: ${{ secrets.RABBITMQ_PASSWORD }}
+          RABBITMQ_COOKIE: ${{ secrets.RABBITMQ_COOKIE }}
+        run: |
+          export KUBECONFIG="$RUNNER_TEMP/kubeconfig"
+          (umask 077 && printf '%s' "$KUBECONFIG_TEXT" > "$KUBECONFIG")
+          # shellcheck disable=SC2086
+          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS)
+          verb=$(printf '%s' "$plan" | jq --raw-output .verb)
+          [ "$verb" = upgrade ] || UPGRADE_FLAGS=''
+          # shellcheck disable=SC2086
+          mqctl "$verb" prodmq --yes --timeout 15m $UPGRADE_FLAGS
+          mqctl status prodmq

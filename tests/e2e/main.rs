@@ -29,6 +29,7 @@ mod causes;
 mod chart_features;
 mod classic_queues;
 mod cluster;
+mod comment_api;
 mod definitions;
 mod dialect_life;
 mod dialects;
@@ -58,6 +59,7 @@ mod migrate_charts;
 mod migrate_load;
 mod objects;
 mod outages;
+mod pipeline_runners;
 mod pipelines;
 mod processes;
 #[path = "../program.rs"]
@@ -118,6 +120,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(drift::tests());
     tests.extend(definitions::tests());
     tests.extend(pipelines::tests());
+    tests.extend(pipeline_runners::tests());
     tests.extend(rotate::tests());
     tests.extend(users::tests());
     tests.extend(adopt::tests());

@@ -5,41 +5,48 @@ use std::process::Command;
 use crate::environment::{Helm, KHEPRI};
 use crate::runner::Test;
 use crate::running::RunResult;
-use crate::scripts::{EXAMPLES, script};
+use crate::scripts::{TEMPLATES, example, script};
 use crate::world::{NAME, World};
+
+pub(crate) const SECRETS: [(&str, &str); 2] =
+    [("RABBITMQ_PASSWORD", "a-password-of-the-pipeline"), ("RABBITMQ_COOKIE", "ACOOKIEOFTHEPIPELINE")];
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![Test::new("pipelines: all examples", all)]
 }
 
+/// Makes the profile take its secrets from the variables of the pipeline, and puts mqctl on `PATH`.
+pub(crate) fn use_variables(world: &mut World) {
+    let sources = serde_json::json!({"password": {"env": SECRETS[0].0}, "erlangCookie": {"env": SECRETS[1].0}});
+    world.set_field("/credentials", sources);
+    world.link_mqctl();
+}
+
+pub(crate) fn kubeconfig_text() -> String {
+    let text = std::env::var("KUBECONFIG").ok().and_then(|file| std::fs::read_to_string(file).ok());
+    text.expect("KUBECONFIG names a file")
+}
+
 /// The first example installs the release, and the others change nothing.
 fn all() {
     let mut world = World::new("pipelines", Helm::Four, KHEPRI, 1);
-    world.set_field(
-        "/credentials",
-        serde_json::json!({
-            "password": {"env": "RABBITMQ_PASSWORD"}, "erlangCookie": {"env": "RABBITMQ_COOKIE"},
-        }),
-    );
-    world.link_mqctl();
-    for name in EXAMPLES {
-        let ran = run(&world, name).expect(0);
-        assert!(ran.stdout.contains("healthy"), "{name}: {}", ran.summary());
-        assert_eq!(world.releases(), [("deployed".to_owned(), "1".to_owned())], "{name}");
+    use_variables(&mut world);
+    let shell_script = example("pipeline.sh");
+    for script in TEMPLATES.map(|template| script(template, "upgrade")).iter().chain([&shell_script]) {
+        let ran = run(&world, script).expect(0);
+        assert!(ran.stdout.contains("healthy"), "{script}: {}", ran.summary());
+        assert_eq!(world.releases(), [("deployed".to_owned(), "1".to_owned())], "{script}");
     }
     // A change is brought to the cluster by the one that looks for a difference.
     world.set_field("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
-    run(&world, "pipeline.sh").expect(0);
+    run(&world, &shell_script).expect(0);
     assert_eq!(world.releases(), [("deployed".to_owned(), "2".to_owned())]);
 }
 
-fn run(world: &World, name: &str) -> RunResult {
+fn run(world: &World, script: &str) -> RunResult {
     let mut shell: Command = world.command("sh");
     // The examples' release is called `prodmq`, this world's `mq`.
-    shell.args(["-c", &script(name).replace("prodmq", NAME)]);
-    let kubeconfig = std::env::var("KUBECONFIG").ok().and_then(|file| std::fs::read_to_string(file).ok());
-    shell.env("CI", "true").env("KUBECONFIG_TEXT", kubeconfig.expect("KUBECONFIG names a file"));
-    shell.env("RABBITMQ_PASSWORD", "a-password-of-the-pipeline").env("RABBITMQ_COOKIE", "ACOOKIEOFTHEPIPELINE");
-    shell.env("RUNNER_TEMP", world.root().join("tmp")).env("GITHUB_ENV", world.root().join("tmp/env"));
-    World::run(&mut shell)
+    shell.args(["-c", &script.replace("prodmq", NAME)]);
+    shell.env("CI", "true").env("KUBECONFIG_TEXT", kubeconfig_text()).envs(SECRETS);
+    World::run(shell.env("RUNNER_TEMP", world.root().join("tmp")))
 }

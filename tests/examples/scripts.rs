@@ -6,23 +6,19 @@ use serde_json::Value;
 
 use crate::program;
 
-pub(crate) const EXAMPLES: [&str; 3] = ["github-actions.yaml", "gitlab-ci.yaml", "pipeline.sh"];
+pub(crate) const TEMPLATES: [&str; 2] = ["github-actions.yaml", "gitlab-ci.yaml"];
 
-fn example(name: &str) -> String {
+pub(crate) fn example(name: &str) -> String {
     std::fs::read_to_string(Path::new(program::REPOSITORY).join("examples").join(name)).unwrap()
 }
 
-/// What the steps of a job run, one after the other: `run` of GitHub's, `script` of GitLab's.
-pub(crate) fn script(name: &str) -> String {
-    let text = example(name);
-    if Path::new(name).extension().is_some_and(|ending| ending == "sh") {
-        return text;
-    }
-    let file: Value = serde_yaml::from_str(&text).unwrap();
-    let jobs = file.get("jobs").unwrap_or(&file).as_object().unwrap();
-    let github = jobs.values().flat_map(|job| job["steps"].as_array().into_iter().flatten()).map(|step| &step["run"]);
-    let gitlab = jobs.values().flat_map(|job| job["script"].as_array().into_iter().flatten());
-    let lines: Vec<&str> = github.chain(gitlab).filter_map(Value::as_str).collect();
-    assert!(lines.len() > 2, "{name} runs nothing: {lines:?}");
+/// Returns the steps of a job as one script: `run` of GitHub's, `script` of GitLab's. Steps with a condition are left out.
+pub(crate) fn script(template: &str, job: &str) -> String {
+    let file: Value = serde_yaml::from_str(&example(template)).unwrap();
+    let job = &file.get("jobs").unwrap_or(&file)[job];
+    let github = job["steps"].as_array().into_iter().flatten().filter(|step| step["if"].is_null());
+    let gitlab = job["script"].as_array().into_iter().flatten();
+    let lines: Vec<&str> = github.map(|step| &step["run"]).chain(gitlab).filter_map(Value::as_str).collect();
+    assert!(!lines.is_empty(), "{template} runs nothing");
     format!("set -e\n{}", lines.join("\n"))
 }

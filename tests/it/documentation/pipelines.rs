@@ -6,29 +6,68 @@ use std::process::Command;
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 use crate::program;
-use crate::scripts::{EXAMPLES, script};
+use crate::scripts::{TEMPLATES, example, script};
+
+fn repository() -> World {
+    let world = World::new();
+    symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
+    let credentials = "credentials: {password: {env: RABBITMQ_PASSWORD}, erlangCookie: {env: RABBITMQ_COOKIE}}\n";
+    world.profile("prodmq", &format!("{PROFILE}{credentials}"));
+    world
+}
 
 /// Returns a shell in the folder of a runner, without a terminal.
-fn runner(world: &World, name: &str) -> Command {
-    let mut shell = world.shell(&script(name), &[]);
+fn runner(world: &World, script: &str) -> Command {
+    let mut shell = world.shell(&format!("PATH=$PATH:/usr/bin:/bin\n{script}"), &[]);
     shell.env("CI", "true").env("RABBITMQ_PASSWORD", PASSWORD).env("RABBITMQ_COOKIE", COOKIE);
-    shell.env("RUNNER_TEMP", world.path("home")).env("GITHUB_ENV", world.path("home/env"));
+    shell.env("RUNNER_TEMP", world.path("work")).env("GITHUB_OUTPUT", world.path("home/output"));
+    shell.env("GITHUB_STEP_SUMMARY", world.path("home/summary"));
     shell.env("KUBECONFIG_TEXT", "apiVersion: v1\nkind: Config\ncurrent-context: test\n");
     shell
 }
 
 #[test]
-fn pipeline_examples_install_once() {
-    for name in EXAMPLES {
-        let world = World::new();
-        symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
-        let credentials = "credentials: {password: {env: RABBITMQ_PASSWORD}, erlangCookie: {env: RABBITMQ_COOKIE}}\n";
-        world.profile("prodmq", &format!("{PROFILE}{credentials}"));
-        let first = world.transcribe(&[name], &mut runner(&world, name)).assert_exit(0);
-        assert_eq!(first.changing_verbs(), ["create", "upgrade", "annotate"], "{name}: {first}");
-        assert!(first.stdout.contains("healthy"), "{name}: {first}");
-        assert!(!format!("{}{}", first.stdout, first.stderr).contains(PASSWORD), "{name}: {first}");
-        let again = world.transcribe(&[name], &mut runner(&world, name)).assert_exit(0);
-        assert_eq!(again.changing_verbs(), [""; 0], "{name}: {again}");
+fn shell_example_installs_once() {
+    let (world, name) = (repository(), "pipeline.sh");
+    let first = world.transcribe(&[name], &mut runner(&world, &example(name))).assert_exit(0);
+    assert_eq!(first.changing_verbs(), ["create", "upgrade", "annotate"], "{first}");
+    assert!(first.stdout.contains("healthy"), "{first}");
+    assert!(!format!("{}{}", first.stdout, first.stderr).contains(PASSWORD), "{first}");
+    let again = world.transcribe(&[name], &mut runner(&world, &example(name))).assert_exit(0);
+    assert_eq!(again.changing_verbs(), [""; 0], "{again}");
+}
+
+/// Runs the job `plan` after this shell code, and returns the Markdown that it writes.
+fn plan_job(template: &str, before: &str, code: i32) -> String {
+    let world = repository();
+    let mut shell = runner(&world, &format!("{before}\n{}", script(template, "plan")));
+    let run = world.transcribe(&[template], &mut shell).assert_exit(code);
+    assert_eq!(run.changing_verbs(), [""; 0], "{run}");
+    let markdown = std::fs::read_to_string(world.path("work/plan.md")).unwrap();
+    if template.starts_with("github") {
+        assert_eq!(std::fs::read_to_string(world.path("home/summary")).unwrap(), markdown);
+    }
+    markdown
+}
+
+#[test]
+fn templates_report_changes_and_errors() {
+    for template in TEMPLATES {
+        let changes = plan_job(template, "", 0);
+        assert!(changes.contains("the merge changes the cluster") && changes.contains("helm install"), "{changes}");
+        let error = plan_job(template, "echo 'replicaz: 3' >> profiles/prodmq.yaml", 65);
+        assert!(error.contains("failed with exit code 65") && error.contains("replicaz"), "{error}");
+    }
+}
+
+#[test]
+fn templates_keep_any_output_in_one_code_block_that_fits_a_comment() {
+    let noisy = r#"rm ../bin/mqctl; printf '%s\n' '#!/bin/sh' 'printf "\140\140\140\n/merge\r/close\n"; seq 20000' > ../bin/mqctl
+        chmod +x ../bin/mqctl"#;
+    for template in TEMPLATES {
+        let markdown = plan_job(template, noisy, 0);
+        let block = markdown.strip_suffix("\nThe log of the job has the rest.\n").unwrap();
+        assert!(block.contains("```") && markdown.len() < 65536);
+        assert!(block.split_terminator(['\n', '\r']).skip(4).all(|line| line.starts_with("    ")));
     }
 }
