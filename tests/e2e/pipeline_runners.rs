@@ -124,7 +124,9 @@ impl Pipeline {
         };
         let (event_file, secret_file) = (self.world.root().join("event.json"), self.world.root().join("secrets.yaml"));
         let mut secrets = json!({"GITHUB_TOKEN": TOKEN, "KUBECONFIG_TEXT": kubeconfig_text()});
-        SECRETS.iter().for_each(|(name, secret)| secrets[name] = json!(secret));
+        for (name, secret) in SECRETS {
+            secrets[name] = json!(secret);
+        }
         std::fs::write(&event_file, payload.to_string()).expect("the event");
         std::fs::write(&secret_file, secrets.to_string()).expect("the secrets");
         let mut act = self.world.command("act");

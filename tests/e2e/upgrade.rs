@@ -42,7 +42,8 @@ fn from_3_10() {
     }
     assert_eq!(tag_in_profile(&world), OLD);
 
-    let stopped = world.mqctl(&["upgrade", NAME, "--to", "4.3", "--via", "3.11.99-missing", "--yes"]);
+    let stopped =
+        world.mqctl(&["upgrade", NAME, "--to", "4.3", "--via", "3.11.99-missing", "--yes", "--timeout", "45s"]);
     assert!(stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"), "{}", stopped.summary());
     assert_eq!(tag_in_profile(&world), KHEPRI);
     world.mqctl(&["upgrade", NAME, "--to", "3.10", "--yes"]).expect(0);
