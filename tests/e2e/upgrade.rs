@@ -4,9 +4,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::amqp::Kind;
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD, add_images, has_version};
+use crate::family::Family;
 use crate::killed::{assert_back, kill_after, with_messages};
-use crate::recover::ready;
+use crate::recover::{drain, ready};
 use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
@@ -25,6 +27,7 @@ pub(crate) fn tests() -> Vec<Test> {
         tests.push(Test::new("upgrade: 4.0 to 4.3, killed", || two_versions(Helm::Three, 3, kill_points)).long());
         tests.push(Test::new("upgrade --to: 3.12 to 4.3, killed", four_versions).long());
         tests.push(Test::new("upgrade --to: 3.13 to 4.2, series by series", series_by_series).long());
+        tests.push(Test::new("upgrade --to: 3.13 to 4.3 with an external chart", external_chart).long());
     }
     tests
 }
@@ -97,6 +100,20 @@ fn kill_in_rollout(world: &World, args: &[&str], tag: &str) {
     run.signal("KILL");
     assert_eq!(run.wait(Duration::from_secs(20)).signal, Some(9));
     assert!(!has_tag(&world.namespace.object("pod", "mq-0")));
+}
+
+fn external_chart() {
+    add_images(&["3.13.7", "4.1.3"]);
+    let mut world = World::new("upgrade: external chart", Helm::Four, "3.13.7-management", 1);
+    Family::CloudPirates.set_chart(&mut world);
+    let password = with_messages(&world);
+    for (to, runs) in [("4.1.3", "4.1.3 (Mnesia)"), ("4.3", "4.3.6 (Khepri)")] {
+        let report = world.mqctl(&["upgrade", NAME, "--to", to, "--yes", "-o", "json"]).expect(0).json();
+        assert_eq!(report["kind"], "Report");
+        assert_runs(&world, runs);
+    }
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    drain(&world, &password, &Kind::BOTH);
 }
 
 /// Takes the steps that the shortest path leaves out.
