@@ -105,6 +105,10 @@ fn run_page(file: &str) -> Vec<String> {
         if let Some((_, comment)) = text_and_block[0].split_once("<!-- given: ") {
             world = given(comment.split_once(" -->").unwrap().0);
         }
+        // `tests/release` runs these blocks, with the files of a real release.
+        if text_and_block[0].contains("<!-- tests/release: ") {
+            continue;
+        }
         for stop in commands(text_and_block[1]) {
             if catch_unwind(AssertUnwindSafe(|| run_command(&world, &stop))).is_err() {
                 failed.push(format!("{file}: {}", stop.command));
