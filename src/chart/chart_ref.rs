@@ -4,29 +4,21 @@ use serde_json::{Value, json};
 
 use crate::chart::families::table::{BUILTIN_SHORTCUTS, Path, ShortcutValues};
 use crate::chart::{
-    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, ExternalChart, VALUES_DIGEST, ValuesLayout, builtin_contents,
-    builtin_digest,
+    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, EmbeddedChart, ExternalChart, VALUES_DIGEST, ValuesLayout,
+    builtin_contents,
 };
 use crate::tools::secret::SecretKind;
 
 /// The chart of a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartRef {
-    /// The chart that is embedded in mqctl, or the copy of it in `Profile::exported`.
+    /// The chart inside mqctl that `Profile::embedded` names, or the copy of it in `Profile::exported`.
     Builtin,
     /// An external chart, on this computer or remote.
     External(ExternalChart),
 }
 
 impl ChartRef {
-    /// Returns the reference as a profile writes it. A relative path starts at the working folder of mqctl.
-    pub fn reference(&self) -> String {
-        match self {
-            Self::Builtin => "builtin".to_owned(),
-            Self::External(chart) => chart.location.name(),
-        }
-    }
-
     /// Returns the chart's default values and schema, as far as mqctl has read them.
     pub(crate) fn contents(&self) -> Contents {
         match self {
@@ -97,9 +89,11 @@ pub(crate) const BUILTIN_VALUES: [(&[&str], &str); 7] = [
 ];
 
 /// Returns the chart as JSON.
-pub(crate) fn in_json(chart: &ChartRef) -> Value {
+pub(crate) fn in_json(chart: &ChartRef, embedded: EmbeddedChart) -> Value {
     match chart {
-        ChartRef::Builtin => json!({"ref": "builtin", "version": BUILTIN_VERSION, "digest": builtin_digest()}),
+        ChartRef::Builtin => {
+            json!({"ref": embedded.reference(), "version": BUILTIN_VERSION, "digest": embedded.digest()})
+        }
         ChartRef::External(chart) => json!({
             "ref": chart.location.name(), "name": chart.name, "version": chart.version, "dialect": chart.dialect.as_str(),
         }),

@@ -1,9 +1,9 @@
-//! The files of the built-in chart. mqctl extracts them for Helm, and exports them for users who want a chart of their
-//! own.
+//! The charts inside mqctl: the built-in chart, and its variant for the RabbitMQ Cluster Operator. mqctl extracts them
+//! for Helm, and exports them for users who want a chart of their own.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use anyhow::Result;
 use include_dir::{Dir, File, include_dir};
@@ -15,6 +15,85 @@ use crate::error::exit_code::ExitCode;
 use crate::tools::digest;
 
 static BUILTIN: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/src/chart/builtin");
+static OPERATOR: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/src/chart/operator");
+
+/// The files of the built-in chart that the variant for the operator lacks.
+const NOT_FOR_OPERATOR: [&str; 5] = [
+    "files/test.erl",
+    "templates/serviceaccount.yaml",
+    "templates/services.yaml",
+    "templates/statefulset.yaml",
+    "templates/test.yaml",
+];
+
+/// A chart inside mqctl. Both have the same values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EmbeddedChart {
+    /// Creates the StatefulSet and the Services itself.
+    #[default]
+    Builtin,
+    /// Creates a `RabbitmqCluster`, from which the operator creates them.
+    Operator,
+}
+
+impl EmbeddedChart {
+    const ALL: [Self; 2] = [Self::Builtin, Self::Operator];
+
+    /// Returns the value of `chart.ref` in a profile.
+    pub const fn reference(self) -> &'static str {
+        match self {
+            Self::Builtin => "builtin",
+            Self::Operator => "operator",
+        }
+    }
+
+    /// Returns the name in Chart.yaml, by which mqctl recognizes a release or a copy of the chart.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Builtin => "mqctl-rabbitmq",
+            Self::Operator => "mqctl-rabbitmqcluster",
+        }
+    }
+
+    pub(crate) fn from_reference(reference: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|chart| chart.reference() == reference)
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|chart| chart.name() == name)
+    }
+
+    /// Returns the chart's files, sorted by path.
+    fn files(self) -> Vec<&'static File<'static>> {
+        let mut files = files_in(&BUILTIN);
+        if self == Self::Operator {
+            let is_left_out = |path: &Path| NOT_FOR_OPERATOR.iter().any(|other| path == Path::new(other));
+            files.retain(|file| !OPERATOR.contains(file.path()) && !is_left_out(file.path()));
+            files.extend(files_in(&OPERATOR));
+        }
+        files.sort_by_key(|file| file.path());
+        files
+    }
+
+    /// Returns the paths of the chart's files, sorted.
+    pub fn paths(self) -> Vec<&'static Path> {
+        self.files().into_iter().map(File::path).collect()
+    }
+
+    /// Returns the first twelve hexadecimal digits of a hash of the chart's files.
+    pub fn digest(self) -> String {
+        static DIGESTS: [OnceLock<String>; 2] = [OnceLock::new(), OnceLock::new()];
+        let pieces = |file: &'static File| [file.path().as_os_str().as_encoded_bytes(), file.contents()];
+        let hash = || digest::sha256_prefix(self.files().into_iter().flat_map(pieces), 12);
+        DIGESTS[self as usize].get_or_init(hash).clone()
+    }
+
+    /// Returns the chart's folder in the cache. Its name contains the digest, so that mqctl versions with different
+    /// charts do not share it.
+    pub(crate) fn cache_dir(self, cache: &Path) -> PathBuf {
+        cache.join(format!("{}-{BUILTIN_VERSION}-{}", self.reference(), self.digest()))
+    }
+}
 
 /// Returns the built-in chart's values.yaml, with its comments.
 pub(crate) fn builtin_values() -> &'static str {
@@ -40,53 +119,36 @@ fn file_text(path: &str) -> &'static str {
     BUILTIN.get_file(path).and_then(File::contents_utf8).unwrap_or_default()
 }
 
-/// Returns the first twelve hexadecimal digits of a hash of the built-in chart's files.
-pub fn builtin_digest() -> String {
-    static DIGEST: LazyLock<String> = LazyLock::new(|| {
-        let pieces = files_in(&BUILTIN)
-            .into_iter()
-            .flat_map(|file| [file.path().as_os_str().as_encoded_bytes(), file.contents()]);
-        digest::sha256_prefix(pieces, 12)
-    });
-    DIGEST.clone()
-}
-
 fn files_in(folder: &Dir<'static>) -> Vec<&'static File<'static>> {
     folder.files().chain(folder.dirs().flat_map(files_in)).collect()
 }
 
-/// Returns the cache folder of the built-in chart. Its name contains the digest, so that mqctl versions with different
-/// charts do not share it.
-pub(crate) fn cache_dir(cache: &Path) -> PathBuf {
-    cache.join(format!("builtin-{BUILTIN_VERSION}-{}", builtin_digest()))
-}
-
-/// Writes the built-in chart to this folder, for Helm. The folder is complete or missing, even if mqctl is killed. A
+/// Writes the chart to this folder, for Helm. The folder is complete or missing, even if mqctl is killed. A
 /// folder with different files is replaced, because Helm would install them.
 #[expect(clippy::disallowed_methods, reason = "door: writes the chart, which holds no secret, for helm to read")]
-pub fn extract(folder: &Path) -> Result<()> {
-    if is_builtin(folder) {
+pub fn extract(chart: EmbeddedChart, folder: &Path) -> Result<()> {
+    if is_extracted(chart, folder) {
         return Ok(());
     }
     if folder.symlink_metadata().is_ok() {
         fs_err::remove_dir_all(folder)?;
     }
-    let temporary = extract_temporary(folder)?;
+    let temporary = extract_temporary(chart, folder)?;
     // If two mqctl processes do this at once, the second rename fails: the folder exists, with the same content.
     match fs_err::rename(&temporary, folder) {
-        Err(_) if is_builtin(folder) => Ok(fs_err::remove_dir_all(&temporary)?),
+        Err(_) if is_extracted(chart, folder) => Ok(fs_err::remove_dir_all(&temporary)?),
         other => Ok(other?),
     }
 }
 
-/// Returns whether the folder contains exactly the files of the built-in chart, unchanged.
+/// Returns whether the folder contains exactly the files of the chart, unchanged.
 #[expect(clippy::disallowed_methods, reason = "door: compares the chart that helm is about to read")]
-fn is_builtin(folder: &Path) -> bool {
+fn is_extracted(chart: EmbeddedChart, folder: &Path) -> bool {
     fn count(folder: &Path) -> usize {
         let entries = fs_err::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
         entries.map(|entry| if entry.path().is_dir() { count(&entry.path()) } else { 1 }).sum()
     }
-    let files = files_in(&BUILTIN);
+    let files = chart.files();
     let is_unchanged =
         |file: &&File| fs_err::read(folder.join(file.path())).is_ok_and(|bytes| bytes == file.contents());
     files.iter().all(is_unchanged) && count(folder) == files.len()
@@ -94,13 +156,16 @@ fn is_builtin(folder: &Path) -> bool {
 
 /// Writes the complete chart to a temporary folder next to `folder`. The caller only has to rename it.
 #[expect(clippy::disallowed_methods, reason = "door: makes the folder that becomes the chart")]
-fn extract_temporary(folder: &Path) -> Result<PathBuf> {
+fn extract_temporary(chart: EmbeddedChart, folder: &Path) -> Result<PathBuf> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let prefix = format!(".{name}.mqctl-new-");
     clear_leftovers(folder.parent().unwrap_or(Path::new("")), &prefix);
     let temporary = folder.with_file_name(format!("{prefix}{}", std::process::id()));
-    fs_err::create_dir_all(&temporary)?;
-    BUILTIN.extract(&temporary)?;
+    for file in chart.files() {
+        let path = temporary.join(file.path());
+        fs_err::create_dir_all(path.parent().unwrap_or(&temporary))?;
+        fs_err::write(path, file.contents())?;
+    }
     Ok(temporary)
 }
 
@@ -122,13 +187,6 @@ fn clear_leftovers(parent: &Path, prefix: &str) {
     }
 }
 
-/// Returns the paths of the built-in chart's files, sorted.
-pub fn files() -> Vec<&'static Path> {
-    let mut files: Vec<&Path> = files_in(&BUILTIN).into_iter().map(File::path).collect();
-    files.sort();
-    files
-}
-
 /// Checks that the chart can be exported to this folder, which must be missing or empty.
 ///
 /// # Errors
@@ -148,12 +206,12 @@ pub fn require_empty(folder: &Path) -> Result<()> {
     Err(Failure::new(ExitCode::Usage, text).hint("name a new folder").into())
 }
 
-/// Writes the built-in chart to a folder that the user names. The folder is complete or missing. No existing file is
+/// Writes the chart to a folder that the user names. The folder is complete or missing. No existing file is
 /// overwritten: the operating system lets a rename replace only an empty folder.
 #[expect(clippy::disallowed_methods, reason = "door: writes the chart, which holds no secret, for its new owner")]
-pub fn export(folder: &Path) -> Result<()> {
+pub fn export(chart: EmbeddedChart, folder: &Path) -> Result<()> {
     require_empty(folder)?;
-    let temporary = extract_temporary(folder)?;
+    let temporary = extract_temporary(chart, folder)?;
     fs_err::rename(&temporary, folder).inspect_err(|_| drop(fs_err::remove_dir_all(&temporary)))?;
     Ok(())
 }
@@ -167,12 +225,15 @@ pub const BUILTIN_VERSION: &str = "1.1.0";
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]
 mod tests {
+    use super::EmbeddedChart::Builtin;
     use super::*;
 
     #[test]
     fn version_matches_the_chart() {
-        let chart = BUILTIN.get_file("Chart.yaml").unwrap().contents_utf8().unwrap();
-        assert!(chart.contains(&format!("\nversion: {BUILTIN_VERSION}\n")), "{chart}");
+        for (chart, folder) in EmbeddedChart::ALL.into_iter().zip([&BUILTIN, &OPERATOR]) {
+            let text = folder.get_file("Chart.yaml").unwrap().contents_utf8().unwrap();
+            assert!(text.contains(&format!("\nname: {}\nversion: {BUILTIN_VERSION}\n", chart.name())), "{text}");
+        }
     }
 
     #[test]
@@ -192,9 +253,9 @@ mod tests {
     #[test]
     fn extracts_the_complete_chart_once() {
         let cache = tempfile::tempdir().unwrap();
-        let folder = cache_dir(cache.path());
-        extract(&folder).unwrap();
-        extract(&folder).unwrap();
+        let folder = Builtin.cache_dir(cache.path());
+        extract(Builtin, &folder).unwrap();
+        extract(Builtin, &folder).unwrap();
         assert!(folder.join("templates/statefulset.yaml").metadata().is_ok());
         assert_eq!(cache.path().read_dir().unwrap().count(), 1);
     }
@@ -202,16 +263,16 @@ mod tests {
     #[test]
     fn replaces_a_cached_chart_that_differs() {
         let cache = tempfile::tempdir().unwrap();
-        let folder = cache_dir(cache.path());
-        extract(&folder).unwrap();
+        let folder = Builtin.cache_dir(cache.path());
+        extract(Builtin, &folder).unwrap();
         let file = folder.join("templates/statefulset.yaml");
         let own = fs_err::read(&file).unwrap();
         fs_err::write(&file, "kind: Evil\n").unwrap();
-        extract(&folder).unwrap();
+        extract(Builtin, &folder).unwrap();
         assert_eq!(fs_err::read(&file).unwrap(), own);
         let added = folder.join("templates/added.yaml");
         fs_err::write(&added, "kind: Evil\n").unwrap();
-        extract(&folder).unwrap();
+        extract(Builtin, &folder).unwrap();
         assert!(!added.exists());
     }
 
@@ -223,7 +284,7 @@ mod tests {
         for name in [".mq.mqctl-new-4194305", ".mq.mqctl-new-1", ".mq.mqctl-new-mine", ".other.mqctl-new-4194305"] {
             fs_err::create_dir_all(cache.path().join(name).join("templates")).unwrap();
         }
-        export(&folder).unwrap();
+        export(Builtin, &folder).unwrap();
         let names = cache.path().read_dir().unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let mut left: Vec<String> = names.collect();
         left.sort();

@@ -6,9 +6,6 @@ use std::path::{Path, PathBuf};
 use super::Contents;
 use crate::tools::digest;
 
-/// The name in the Chart.yaml of the built-in chart. mqctl recognizes a copy by it.
-pub(crate) const BUILTIN_NAME: &str = "mqctl-rabbitmq";
-
 /// A copy of the built-in chart. mqctl expects the same values and object names as in the built-in chart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedChart {

@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::POLICY;
 use super::custom::steps;
 use super::default_values::{Contents, family_defaults};
-use super::exported::{BUILTIN_NAME, folder_digest};
+use super::embedded::EmbeddedChart;
+use super::exported::folder_digest;
 use super::families::table::ForceBoot;
 use super::families::{ChartFamily, ProfileField, ValuesLayout};
 use super::reference::ChartLocation;
@@ -160,7 +161,7 @@ pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
         &chart_yaml,
         Contents { defaults: read_optional("values.yaml")?, schema: read_optional("values.schema.json")? },
     )?;
-    if metadata.name == BUILTIN_NAME {
+    if EmbeddedChart::from_name(&metadata.name).is_some() {
         metadata.exported_digest = Some(folder_digest(path).map_err(|error| error.to_string())?);
     }
     Ok(metadata)

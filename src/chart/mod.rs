@@ -3,15 +3,14 @@
 
 pub use crate::chart::chart_ref::ChartRef;
 pub(crate) use crate::chart::chart_ref::in_json;
-pub use crate::chart::embedded::{BUILTIN_VERSION, VALUES_DIGEST};
+pub use crate::chart::embedded::{BUILTIN_VERSION, EmbeddedChart, VALUES_DIGEST};
 pub use crate::chart::names::{CONTAINER, ResourceNames};
 pub(crate) use crate::chart::names::{PARALLEL, POLICY};
 pub use custom::{CustomChart, ValuePath};
 pub use default_values::Contents;
 pub(crate) use default_values::{find_in, is_empty};
-pub(crate) use embedded::{builtin_contents, builtin_values, builtin_variables, cache_dir};
-pub use embedded::{builtin_digest, export, extract, files, require_empty};
-pub(crate) use exported::BUILTIN_NAME;
+pub(crate) use embedded::{builtin_contents, builtin_values, builtin_variables};
+pub use embedded::{export, extract, require_empty};
 pub use exported::ExportedChart;
 pub(crate) use external::split_title;
 pub use external::{ChartMetadata, ExternalChart, describe};

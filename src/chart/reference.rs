@@ -164,7 +164,7 @@ fn advice(scheme: &str, text: &str) -> String {
 }
 
 fn nearest(text: &str) -> Option<&'static str> {
-    ["builtin", SHORT[0], SHORT[1]].into_iter().find(|word| strsim::osa_distance(word, text) <= 2)
+    ["builtin", "operator", SHORT[0], SHORT[1]].into_iter().find(|word| strsim::osa_distance(word, text) <= 2)
 }
 
 fn is_packed(text: &str) -> bool {

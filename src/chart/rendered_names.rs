@@ -42,10 +42,12 @@ pub struct RenderedNames {
 pub enum SecretField {
     Username,
     Secret(SecretKind),
+    /// A text that is the same for every release.
+    Text(&'static str),
 }
 
 impl SecretField {
-    /// Returns the kind of secret, or nothing for the user name.
+    /// Returns the kind of secret, or nothing for other content.
     pub(crate) const fn secret(self) -> Option<SecretKind> {
         if let Self::Secret(name) = self { Some(name) } else { None }
     }

@@ -26,4 +26,7 @@ pub struct Export {
     /// Directory for the chart; must be new or empty
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
+    /// Write the variant that creates a RabbitmqCluster
+    #[arg(long)]
+    pub operator: bool,
 }

@@ -27,7 +27,7 @@ pub struct Migrate {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Move to this chart: builtin, cloudpirates or groundhog2k
+    /// Move to this chart: builtin, operator, cloudpirates or groundhog2k
     ///
     /// A copy of such a chart also works: REPO/CHART, oci://…, a directory or a .tgz file. Not needed to resume a
     /// migration.
@@ -51,4 +51,6 @@ pub struct Migrate {
     /// Uninstall the old release if no message and no client is left
     #[arg(long)]
     pub retire: bool,
+    #[command(flatten)]
+    pub operator: super::operator::OperatorArgs,
 }

@@ -31,6 +31,7 @@ pub use list::ListArgs;
 pub use logs::{Level, Logs};
 pub use man::Manual;
 pub use migrate::Migrate;
+pub use operator::OperatorArgs;
 pub use parse::parse;
 pub use profile::{Check, List, ProfileArgs, ProfileCommand, Schema};
 pub use rebuild::Rebuild;
@@ -60,6 +61,7 @@ mod list;
 mod logs;
 mod man;
 mod migrate;
+mod operator;
 mod parse;
 mod profile;
 mod rebuild;
@@ -301,6 +303,8 @@ pub struct Install {
     /// StatefulSet exists, it also adds the external Service, the definitions and the users. See `mqctl export`.
     #[arg(long, conflicts_with = "adopt_objects")]
     pub without_chart: bool,
+    #[command(flatten)]
+    pub operator: OperatorArgs,
 }
 
 /// Show what install or upgrade would do without changing anything

@@ -4,25 +4,25 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::chart::{ResourceNames, SecretField, VALUES_DIGEST};
+use crate::chart::{ResourceNames, SecretField};
 use crate::error::Failure;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
-use crate::tools::kubectl::annotations::{BOOTED_TAG, MIGRATION, Migration, RECOVERY_ANNOTATION};
+use crate::tools::kubectl::annotations::{BOOTED_TAG, Migration};
 use crate::tools::kubectl::objects::pod::PodSpec;
-use crate::tools::kubectl::objects::stateful_set::{self, StatefulSetSpec};
+use crate::tools::kubectl::objects::stateful_set::StatefulSetSpec;
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::{SecretKind, SecretStore};
 
 use crate::tools::kubectl::lease_object::Lease;
 use crate::tools::kubectl::rebuild_note::REBUILD;
-use crate::tools::kubectl::stop_note::{STOPPED, StopNote};
 use crate::tools::target::Target;
 pub use helm_records::UnusableRecord;
 pub use objects::VolumeClaim;
 pub use pod::{Pod, PodState};
 pub use scaled_to_zero::ScaledToZero;
+pub use stateful_set::StatefulSet;
 use tls_secret::TlsSecret;
 
 pub(crate) mod chart_match;
@@ -31,6 +31,7 @@ pub mod external_service;
 pub(crate) mod helm_records;
 pub mod install_options;
 pub(crate) mod observe;
+pub(crate) mod operator;
 pub(crate) mod ownership;
 pub(crate) mod permissions;
 pub(crate) mod pod;
@@ -43,6 +44,7 @@ mod readable;
 mod rebuild;
 pub(crate) mod render;
 mod scaled_to_zero;
+mod stateful_set;
 #[cfg(test)]
 mod tests;
 pub mod tls_secret;
@@ -56,80 +58,6 @@ pub enum Existence {
     Missing,
     #[default]
     Unknown,
-}
-
-/// The StatefulSet of a release.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StatefulSet {
-    pub replicas: u32,
-    pub ready: u32,
-    /// When it was created, as RFC 3339 in UTC.
-    pub created: String,
-    /// Whether every pod runs the newest template. It is false until the controller has seen that template.
-    pub settled: bool,
-    /// The digest of the chart and the values that mqctl installed last.
-    pub values_digest: Option<String>,
-    /// The revision of the newest pod template. Each pod has its revision as a label.
-    pub revision: Option<String>,
-    pub spec: StatefulSetSpec,
-    /// Whether all pods are created at once, and not one by one when the previous pod is ready.
-    pub parallel: bool,
-    /// The strategy of the recovery that is in progress.
-    pub recovery: Option<String>,
-    /// The cluster to which the messages are being moved, and how far that has come.
-    pub migration: Option<Migration>,
-    /// The stop by `mqctl stop`, also if it was interrupted. A start removes it.
-    pub stopped: Option<StopNote>,
-    /// The number that Kubernetes increases with each change of the `spec`.
-    pub generation: u64,
-    /// The manifest for recreating the StatefulSet, without the fields that the API server adds.
-    pub manifest: Value,
-}
-
-impl StatefulSet {
-    pub fn read(object: &Value) -> Result<Self, Failure> {
-        let stateful_set::StatefulSet { metadata, spec, status } = objects::read(object)?;
-        let replicas = spec.replicas.unwrap_or(0);
-        Ok(Self {
-            replicas,
-            ready: status.ready_replicas,
-            settled: status.observed_generation >= metadata.generation && status.updated_replicas >= replicas,
-            values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
-            revision: status.update_revision,
-            parallel: spec.is_parallel(),
-            recovery: metadata.annotations.get(RECOVERY_ANNOTATION).cloned(),
-            migration: metadata.annotation(MIGRATION).map(Migration::read),
-            stopped: StopNote::read(object),
-            generation: metadata.generation,
-            created: metadata.creation_timestamp,
-            manifest: manifest(object),
-            spec,
-        })
-    }
-
-    pub fn pod_spec(&self) -> &PodSpec {
-        &self.spec.template.spec
-    }
-
-    /// Returns whether every replica runs the newest template and is ready.
-    pub fn all_ready(&self) -> bool {
-        self.settled && self.ready == self.replicas
-    }
-}
-
-fn manifest(object: &Value) -> Value {
-    let mut manifest = object.clone();
-    manifest.as_object_mut().and_then(|all| all.remove("status"));
-    if let Some(metadata) = manifest.get_mut("metadata").and_then(Value::as_object_mut) {
-        let own = ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
-        metadata.retain(|key, _| !own.contains(&key.as_str()));
-    }
-    // A recreated StatefulSet must have neither the configuration that kubectl applied last nor the note of a stop.
-    if let Some(annotations) = manifest.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
-        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
-        annotations.remove(STOPPED);
-    }
-    manifest
 }
 
 impl ClusterState {
@@ -220,6 +148,8 @@ const OPENSHIFT_ANNOTATIONS: [&str; 2] = ["openshift.io/sa.scc.uid-range", "open
 pub struct ClusterState {
     pub release: Option<HelmRelease>,
     pub stateful_set: Option<StatefulSet>,
+    /// Only releases with `chart: operator` have one.
+    pub rabbitmq_cluster: Option<objects::rabbitmq_cluster::RabbitmqCluster>,
     pub pods: Vec<Pod>,
     pub claims: Vec<VolumeClaim>,
     pub services: Vec<String>,
@@ -296,6 +226,7 @@ impl ClusterState {
         self.assigns_users |= OPENSHIFT_ANNOTATIONS.iter().any(|key| objects::annotation(object, key).is_some());
         match objects::kind(object) {
             "StatefulSet" if is(&names.stateful_set) => self.stateful_set = Some(StatefulSet::read(object)?),
+            objects::rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),
             "Pod" if names.volume_readers.iter().any(|reader| is(reader)) => {
                 self.leftover_readers.push(name.to_owned());
             }

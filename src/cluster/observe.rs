@@ -3,7 +3,9 @@
 use anyhow::Result;
 use serde::de::DeserializeOwned;
 
-use super::permissions::{INSTALL_PERMISSIONS, LEASE_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS};
+use super::permissions::{
+    INSTALL_PERMISSIONS, LEASE_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
+};
 use super::readable::{empty_answer, require_whole};
 use super::{ClusterState, Existence, Target, read_secret};
 use crate::error::code::ErrorCode;
@@ -40,7 +42,11 @@ impl<'a> StateQuery<'a> {
     }
 
     fn permission_check(&self) -> Option<CommandSpec> {
-        let permissions = [self.permissions, &LEASE_PERMISSIONS].concat();
+        let mut permissions = [self.permissions, &LEASE_PERMISSIONS].concat();
+        let changes_stateful_set = self.permissions.iter().any(|(_, group, _)| *group == "apps");
+        if self.release.target.has_operator && changes_stateful_set {
+            permissions.extend(OPERATOR_PERMISSIONS);
+        }
         (!self.permissions.is_empty()).then(|| permissions::access_reviews(&self.release.target, &permissions))
     }
 
@@ -53,6 +59,7 @@ impl<'a> StateQuery<'a> {
             format!("service/{}", names.external_service),
             format!("namespace/{}", self.release.target.namespace),
         ];
+        objects.extend(profile.uses_operator().then(|| kubectl::operator::object(&self.release.target)));
         objects.extend(names.services.iter().map(|n| format!("service/{n}")));
         objects.extend(names.pods.iter().map(|n| format!("pod/{n}")));
         objects.extend(names.claims.iter().map(|n| format!("persistentvolumeclaim/{n}")));
@@ -89,6 +96,9 @@ impl<'a> StateQuery<'a> {
 
     /// Reads the state from the reply to `kubectl get` alone.
     pub(crate) fn parse_objects(&self, get: &CommandOutput) -> Result<ClusterState> {
+        if kubectl::operator::is_missing(&get.stderr) {
+            return Err(super::operator::not_installed(&self.release.profile).into());
+        }
         tolerate_forbidden_scopes(get)?;
         require_whole(get)?;
         let mut state = ClusterState::from_objects(&kubectl::items(get), &self.release.names)?;
@@ -162,7 +172,10 @@ pub(crate) fn fetch_recovery_note(
 /// # Errors
 /// As `fetch_state`.
 pub(crate) fn fetch_all_objects(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
-    let get = kubectl::list(&query.release.target, "statefulsets,pods,services,persistentvolumeclaims,secrets,leases");
+    let target = &query.release.target;
+    let operator = if target.has_operator { format!(",{}", kubectl::operator::RESOURCE) } else { String::new() };
+    let get =
+        kubectl::list(target, &format!("statefulsets,pods,services,persistentvolumeclaims,secrets,leases{operator}"));
     let replies =
         tools.run_all(&query.calls_with(get), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
     query.parse_replies(&replies)
@@ -307,7 +320,11 @@ pub(crate) fn require_permissions_for<'a>(
 /// Returns the permissions that a call needs. Helm may create any object of the release, so that it needs all
 /// permissions of an installation.
 fn needed(call: &CommandSpec) -> Vec<Permission> {
-    if call.program == Program::Helm { INSTALL_PERMISSIONS.to_vec() } else { permissions::required_by(call) }
+    if call.program == Program::Helm {
+        [&INSTALL_PERMISSIONS[..], &OPERATOR_PERMISSIONS].concat()
+    } else {
+        permissions::required_by(call)
+    }
 }
 
 /// Returns an error if a denied permission is needed.

@@ -38,8 +38,16 @@ pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
             permissions.push(("create", group, resource));
         }
     }
+    permissions.extend(profile.uses_operator().then_some(("create", "rabbitmq.com", "rabbitmqclusters")));
     permissions
 }
+
+/// The additional permissions for a release with `chart: operator`, for each command that may change its StatefulSet.
+pub(crate) const OPERATOR_PERMISSIONS: [Permission; 3] = [
+    ("patch", "rabbitmq.com", "rabbitmqclusters"),
+    ("list", "", "persistentvolumeclaims"),
+    ("patch", "", "persistentvolumeclaims"),
+];
 
 /// The additional permissions that `init` needs to create a missing namespace.
 pub(crate) const INIT_PERMISSIONS: [Permission; 2] = [("create", "", "namespaces"), ("patch", "", "namespaces")];

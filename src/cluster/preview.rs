@@ -11,6 +11,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::tools::helm::manifest_diff::ManifestDiff;
+use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
 use crate::tools::secret::SecretStore;
 use crate::tools::{helm, kubectl, yaml};
@@ -23,7 +24,7 @@ pub struct UpgradePreview {
     pub foreign: Vec<FieldConflict>,
     /// Helm has to remove a field of the StatefulSet, and cannot, because another program manages that field too.
     pub keeps_old_field: bool,
-    /// All objects, as Helm renders them.
+    /// All objects as Helm renders them, and the StatefulSet that the operator would create.
     pub rendered: Vec<Value>,
     /// The objects whose fields an upgrade sets again if they were changed outside Helm, as a JSON List.
     pub objects: String,
@@ -71,7 +72,9 @@ pub(crate) fn preview(
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
     let foreign = field_conflicts(tools, target, &objects, &checked)?;
     let keeps_old_field = foreign.is_none() && uses_server_side_apply(tools, target)?;
-    let foreign = foreign.unwrap_or_default();
+    let mut foreign = foreign.unwrap_or_default();
+    foreign.retain(|conflict| !(target.has_operator && conflict.manager == kubectl::operator::FIELD_MANAGER));
+    let rendered = with_stateful_sets(&rendered);
     Ok((UpgradePreview { changes, foreign, keeps_old_field, rendered, objects }, broker_replies))
 }
 
@@ -212,7 +215,7 @@ pub(crate) fn dry_run_install(target: &Target, namespace: Existence, objects: &[
         if lacks_namespace { Target { namespace: "default".to_owned(), ..target.clone() } } else { target.clone() };
     let mut checked: Vec<Value> =
         objects.iter().filter(|object| object["metadata"]["annotations"][HOOK].is_null()).cloned().collect();
-    checked.extend(objects.iter().filter(|object| object["kind"] == "StatefulSet").map(first_pod));
+    checked.extend(with_stateful_sets(objects).iter().filter(|object| object["kind"] == "StatefulSet").map(first_pod));
     if lacks_namespace {
         for metadata in checked.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
             metadata.remove("namespace");

@@ -36,7 +36,7 @@ pub(crate) fn template_call(
     let Release { profile, target, .. } = release;
     let source = profile.chart_source(cache);
     if profile.uses_embedded_chart() {
-        chart::extract(Path::new(&source.reference)).context("cannot write the built-in chart")?;
+        chart::extract(profile.embedded, Path::new(&source.reference)).context("cannot write the built-in chart")?;
     }
     let call = helm::template(target, &source, vec![StdinPart::Text(values.to_string())]);
     Ok(if state.assigns_users { helm::for_openshift(call) } else { call })

@@ -35,7 +35,7 @@ fn check() -> Result<String> {
     }
     let values: serde_json::Value = serde_yaml::from_str(chart::builtin_values())?;
     ensure!(values.is_object(), "the built-in chart has no values");
-    let (pages, files) = (ErrorCode::all().len(), chart::files().len());
+    let (pages, files) = (ErrorCode::all().len(), chart::EmbeddedChart::Builtin.paths().len());
     let causes = remedy::compile_all();
     Ok(format!("{} patterns, {causes} known causes, {pages} pages, {files} chart files", patterns.len()))
 }

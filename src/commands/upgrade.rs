@@ -17,6 +17,7 @@ use crate::profile::{self, Profile};
 pub(crate) fn run(args: &Upgrade, context: &Context) -> Result<ExitCode> {
     let verb = Operation::Upgrade { enable_feature_flags: args.enable_feature_flags };
     let opt_ins = OptIns {
+        operator_manifest: None,
         replaces_release: false,
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::chart::{BUILTIN_VERSION, builtin_digest};
+use crate::chart::{BUILTIN_VERSION, EmbeddedChart};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
@@ -16,9 +16,9 @@ pub(crate) fn run(context: &Context) -> ExitCode {
     let helm = helm.map(|r| r.stdout.trim().to_owned());
     let kubectl = kubectl.and_then(client_version);
     let own = env!("CARGO_PKG_VERSION");
-    let chart = format!("{BUILTIN_VERSION} ({})", builtin_digest());
+    let chart = format!("{BUILTIN_VERSION} ({})", EmbeddedChart::Builtin.digest());
     if context.json() {
-        let versions = json!({"mqctl": own, "chart": BUILTIN_VERSION, "chartDigest": builtin_digest(), "helm": helm, "kubectl": kubectl});
+        let versions = json!({"mqctl": own, "chart": BUILTIN_VERSION, "chartDigest": EmbeddedChart::Builtin.digest(), "helm": helm, "kubectl": kubectl});
         output::print_result(&output::to_json_text(
             &json!({"apiVersion": "mqctl/v1", "kind": "Version", "versions": versions}),
         ));

@@ -11,6 +11,7 @@ use crate::plan::recover::read_volumes::read_volumes;
 use crate::profile::Release;
 use crate::recovery::node_reading::NodeReading;
 use crate::tools::kubectl::helper_pod::HelperPod;
+use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::tools::yaml;
 
 /// Reads the volumes that mqctl could not read otherwise. If `is_optional` and the user cannot confirm the helper pods,
@@ -64,7 +65,7 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
     let reply = render_chart(&context.tools, &context.cache().ok()?, request.release, request.state).ok()?;
     let name = &request.release.names.stateful_set;
     let is_of_brokers = |object: &Value| object["kind"] == "StatefulSet" && object["metadata"]["name"] == *name;
-    let mut set = yaml::parse_documents(&reply.stdout).into_iter().find(is_of_brokers)?;
+    let mut set = with_stateful_sets(&yaml::parse_documents(&reply.stdout)).into_iter().find(is_of_brokers)?;
     let pod = set.pointer_mut("/spec/template/spec")?.as_object_mut()?;
     // The service account was deleted with the release, and the image may not be the one that has booted on the volumes.
     pod.remove("serviceAccountName");

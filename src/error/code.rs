@@ -44,6 +44,7 @@ error_codes! {
     RecordApi = "RECORD-API",
     HelmPasswords = "HELM-PASSWORDS",
     Ownership = "OWNERSHIP",
+    Operator = "OPERATOR",
     NotReady = "NOT-READY",
     Img = "IMG",
     Unschedulable = "UNSCHEDULABLE",

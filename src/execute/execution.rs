@@ -13,11 +13,11 @@ use crate::error::{self, Failure};
 use crate::execute::lease::ReleaseLease;
 use crate::plan::Plan;
 use crate::terminal::progress::Progress;
-use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::rabbitmq::queues::QueueOverview;
 use crate::tools::secret::SecretStore;
 use crate::tools::units::{named, show_messages, show_queues};
+use crate::tools::{helm, kubectl};
 
 /// The address of a release for clients outside the cluster, and whether mqctl could connect to it.
 pub(crate) struct ReachableAddress {
@@ -231,6 +231,9 @@ impl Execution<'_> {
             return Ok(reply);
         }
         self.context.stop_if_interrupted()?;
+        if let Some(again) = helm::for_helm_3(call, &reply) {
+            return self.require(&again);
+        }
         if let Some(failure) = call.stdin.explain(&reply) {
             return Err(failure.into());
         }
@@ -248,7 +251,8 @@ pub(crate) fn timed_out(text: impl Into<String>) -> Failure {
 }
 
 /// The subcommands of Helm and kubectl that name a failed call in its error message.
-pub(crate) const VERBS: [&str; 12] = [
+pub(crate) const VERBS: [&str; 13] = [
+    "label",
     "upgrade",
     "uninstall",
     "rollback",

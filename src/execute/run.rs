@@ -6,8 +6,8 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 
 use super::{
-    backup, certificate, create_secret, definitions, external_address, health, queue_check, queue_repair, read_volumes,
-    transfer, wait,
+    backup, certificate, create_secret, definitions, external_address, health, operator, queue_check, queue_repair,
+    read_volumes, transfer, wait,
 };
 use crate::chart;
 use crate::error::Failure;
@@ -101,7 +101,9 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
             }
         }
         Action::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,
-        Action::ExtractChart(folder) => chart::extract(folder).context("cannot extract the built-in chart")?,
+        Action::ExtractChart(chart, folder) => chart::extract(*chart, folder).context("cannot extract the chart")?,
+        Action::DisownClaims => operator::disown_claims(run)?,
+        Action::WaitForOperator => operator::until_reconciled(run)?,
         Action::Run(call) => drop(run.require(call)?),
         Action::RunAndSave { call, file } => backup::save(file, &run.require(call)?.stdout)?,
         Action::RunIgnoringErrors(call) => drop(run.run(call)?),

@@ -52,8 +52,13 @@ impl<'a> CredentialsSecret<'a> {
         let mut parts = vec![StdinPart::Text(secret)];
         let next = self.next.map(|name| (name.secret_key(), name));
         let own = self.release.profile.secret_keys();
-        for key in own.iter().filter(|(_, held)| *held == SecretField::Username).map(|(key, _)| key) {
-            parts.push(StdinPart::Text(format!(r#","{key}":"{user}""#)));
+        for (key, field) in own {
+            let data = match field {
+                SecretField::Username => user.clone(),
+                SecretField::Text(text) => STANDARD.encode(text),
+                SecretField::Secret(_) => continue,
+            };
+            parts.push(StdinPart::Text(format!(r#","{key}":"{data}""#)));
         }
         let own = own.iter().filter_map(|(key, held)| Some((key.as_str(), held.secret()?)));
         let ahead = self.next.filter(|_| self.ahead.is_some());

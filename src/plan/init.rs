@@ -136,7 +136,7 @@ fn warnings(input: &InitInput<'_>) -> Vec<String> {
     let mut warnings = input.options.missing.clone();
     warnings.extend(other_profile(input));
     // The profile may be read on other computers.
-    let reference = profile.chart.reference();
+    let reference = profile.chart_reference();
     if Path::new(&reference).is_absolute() {
         warnings.push(format!(
             "`chart.ref`: `{reference}` exists on this computer only; put the chart beside the profile, or use REPO/CHART"

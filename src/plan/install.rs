@@ -209,7 +209,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     let (title, done) = if exists { ("helm upgrade", "upgraded") } else { ("helm install", "installed") };
     let (detail, mut notes) = match (change.preview(), &change.release.profile.chart) {
         (Some(preview), _) => (object_changes::count(&preview.changes), object_changes::notes(&preview.changes)),
-        (None, ChartRef::Builtin) => (count_objects(&change.release.profile.chart_objects()), Vec::new()),
+        (None, ChartRef::Builtin) => (count_objects(&change.release.profile), Vec::new()),
         (None, ChartRef::External(_)) => {
             ("1 StatefulSet, 2 Services, and the other objects of the chart".to_owned(), Vec::new())
         }
@@ -228,7 +228,11 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
 }
 
 /// Returns a text such as `1 StatefulSet, 2 Services, 4 other objects`.
-fn count_objects(objects: &[(String, String)]) -> String {
+fn count_objects(profile: &Profile) -> String {
+    let objects = profile.chart_objects();
+    if profile.uses_operator() {
+        return format!("1 RabbitmqCluster, {}", super::count(objects.len() - 1, "other object"));
+    }
     let services = objects.iter().filter(|(kind, _)| kind == "Service").count();
     format!("1 StatefulSet, {services} Services, {} other objects", objects.len() - services - 1)
 }
@@ -295,5 +299,5 @@ pub(super) fn with_chart(step: Step, change: &ReleaseChange<'_>) -> Step {
     if !change.release.profile.uses_embedded_chart() {
         return step;
     }
-    step.action(Action::ExtractChart(PathBuf::from(&change.chart.reference)))
+    step.action(Action::ExtractChart(change.release.profile.embedded, PathBuf::from(&change.chart.reference)))
 }

@@ -35,6 +35,7 @@ pub mod lint;
 pub mod migrate;
 mod notes;
 mod object_changes;
+pub(crate) mod operator;
 pub(crate) mod pending_release;
 pub(crate) mod preconditions;
 pub(crate) mod prune_definitions;
@@ -94,7 +95,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns a plan with these steps. Each planner adds the texts and warnings that it needs.
+    /// Returns a plan with these steps, and those that they need if an operator runs the release. Each planner adds the
+    /// texts and warnings that it needs.
     fn new(verb: &'static str, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Self {
         let Release { profile, target, names } = release;
         Self {
@@ -102,7 +104,7 @@ impl Plan {
             target: target.clone(),
             names: names.clone(),
             summary: String::new(),
-            steps,
+            steps: operator::add_steps(release, state, steps),
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             changes: Vec::new(),

@@ -7,7 +7,7 @@ use super::drift::{self, Difference, DriftInput, Remedy};
 use super::lint::LintWarning;
 use super::version_check::version;
 use super::{distribution, recreate_statefulset};
-use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet};
+use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet, operator};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -26,6 +26,7 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     first([
         unfinished_recovery(&change.release.profile, change.state),
         require_started(&change.release.profile, change.state).err(),
+        being_deleted(change),
         not_installed(change),
         storage_class(change),
         volumes(change),
@@ -280,6 +281,14 @@ fn forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     };
     let LintWarning { code, subject, message, fix } = change.forecast.iter().find(is_fatal)?;
     Some(refusal(*code, &format!("`{subject}`: {message}")).hint(fix))
+}
+
+/// Refuses to change a `RabbitmqCluster` that is being deleted, because the change would be deleted with it.
+fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
+    change.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
+    let text = format!("RabbitmqCluster `{}` is being deleted, and waits for the operator", change.release.name());
+    let hint = format!("{}   # then the same command again", operator::show_pods(&change.release.target));
+    Some(Failure::before_changes(ExitCode::TimedOut, text).hint(hint).code(ErrorCode::Operator))
 }
 
 fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {

@@ -186,6 +186,8 @@ pub struct OptIns<'a> {
     pub replaces_release: bool,
     /// Delete the definitions that the file of the profile lacks.
     pub prune: bool,
+    /// The manifest from which to install a missing operator.
+    pub operator_manifest: Option<&'a str>,
     /// The image tags of intermediate versions.
     pub via: &'a [String],
 }

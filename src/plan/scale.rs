@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::drift::DriftKind;
 use super::preconditions::{deletes_volumes, refusal, unread_queues};
-use super::{Condition, Plan, Step, delete, upgrade};
+use super::{Condition, Plan, Step, delete, operator, upgrade};
 use crate::cluster::{ClusterState, Pod, StatefulSet};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -72,6 +72,7 @@ pub(crate) fn scale(input: &ScaleInput<'_>, mut upgrade: Plan) -> Plan {
     if live <= desired && must_place {
         steps.push(input.place_members());
     }
+    let steps = operator::add_steps(input.release, input.state, steps);
     upgrade.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
     upgrade.warnings.extend(input.leaving().filter_map(|(_, pod)| input.loss_warning(&pod)));
     let brokers = format_brokers(desired);

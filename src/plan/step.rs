@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::chart::EmbeddedChart;
 use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::plan::recover::repair_queues::QueueCheck;
 use crate::plan::{ExpectedHealth, transfer};
@@ -75,8 +76,12 @@ pub enum Action {
         path: PathBuf,
         text: String,
     },
-    /// Extracts the built-in chart into this folder, where Helm reads it.
-    ExtractChart(PathBuf),
+    /// Extracts one of mqctl's own charts into this folder, where Helm reads it.
+    ExtractChart(EmbeddedChart, PathBuf),
+    /// Removes the `RabbitmqCluster` from the owners of the volume claims that exist by then.
+    DisownClaims,
+    /// Waits until the operator has applied the `RabbitmqCluster` to the StatefulSet.
+    WaitForOperator,
     Run(CommandSpec),
     /// Runs a command and saves its output in a file that only the user can read.
     RunAndSave {

@@ -86,7 +86,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     if state.secret.as_ref().is_some_and(|secret| secret.get(SecretKind::NextPassword).is_some()) {
         steps.extend(store_credentials::apply_password(&CredentialsSecret::new(release, state), state));
     }
-    if !steps.is_empty() || !set.all_ready() {
+    if !steps.is_empty() || !set.all_ready() || state.is_operator_paused() {
         let (title, detail) = rollout::describe_boot(&rollout::unready(state, names), names, timeout);
         steps.push(Step::reads(title, detail).wait(Condition::AllReady).done(format!("{brokers} ready")));
         steps.push(log_in(release));

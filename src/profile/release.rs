@@ -45,6 +45,7 @@ impl Profile {
             container: names.container,
             label: self.release_label(),
             broker_selector: self.pod_selector(),
+            has_operator: self.uses_operator(),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use super::tls::CertificateOptions;
-use crate::chart::{ChartRef, ExportedChart};
+use crate::chart::{ChartRef, EmbeddedChart, ExportedChart};
 use crate::profile::exposure::Exposure;
 use crate::profile::shortcuts::Shortcut;
 use crate::tools::rabbitmq::users::ApplicationUser;
@@ -30,6 +30,8 @@ pub struct Profile {
     /// replace this. Default: no.
     pub protected: bool,
     pub chart: ChartRef,
+    /// Which of mqctl's own charts `ChartRef::Builtin` stands for.
+    pub embedded: EmbeddedChart,
     /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded files.
     pub exported: Option<ExportedChart>,
     pub image: Image,

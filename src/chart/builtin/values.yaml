@@ -207,3 +207,6 @@ securityContext:
   privileged: false
   capabilities:
     drop: [ALL]
+
+# Only for `chart: operator`: further fields of the RabbitmqCluster, such as {spec: {skipPostDeploySteps: true}}.
+rabbitmqCluster: {}

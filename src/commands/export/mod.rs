@@ -20,6 +20,7 @@ use crate::plan::release_change;
 use crate::profile::Release;
 use crate::profile::definitions::DefinitionsFile;
 use crate::terminal::{command_name, output};
+use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::tools::process::Program;
 use rendering::Rendering;
 use source::Destination;
@@ -46,7 +47,7 @@ pub(crate) fn run(args: &ExportRelease, context: &Context) -> Result<ExitCode> {
     let is_pinned = state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
     if is_pinned
         && release.profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
-        && let Some(set) = rendering.objects.iter().find(|object| object["kind"] == "StatefulSet")
+        && let Some(set) = with_stateful_sets(&rendering.objects).iter().find(|object| object["kind"] == "StatefulSet")
     {
         values[INITIAL_QUEUE_TYPE] = queue_type::of_stateful_set(set).into();
     }

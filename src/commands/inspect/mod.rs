@@ -7,7 +7,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use crate::chart::lookup::LookupPolicy;
-use crate::chart::{self, ChartRef, ExternalChart};
+use crate::chart::{self, ChartRef, EmbeddedChart, ExternalChart};
 use crate::cli::Inspect;
 use crate::cluster::ClusterState;
 use crate::cluster::render::render_chart;
@@ -68,11 +68,11 @@ fn refused(why: &str, profile: &Profile) -> anyhow::Error {
 
 fn show_chart(context: &Context) -> ExitCode {
     if context.json() {
-        let chart: Value = json!({"apiVersion": "mqctl/v1", "kind": "Inspection", "chart": chart::in_json(&ChartRef::Builtin), "valuesYaml": chart::builtin_values()});
+        let chart: Value = json!({"apiVersion": "mqctl/v1", "kind": "Inspection", "chart": chart::in_json(&ChartRef::Builtin, EmbeddedChart::Builtin), "valuesYaml": chart::builtin_values()});
         output::print_result(&output::to_json_text(&chart));
         return ExitCode::Success;
     }
-    let (version, digest) = (chart::BUILTIN_VERSION, chart::builtin_digest());
+    let (version, digest) = (chart::BUILTIN_VERSION, EmbeddedChart::Builtin.digest());
     output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", chart::builtin_values().trim_end()));
     ExitCode::Success
 }

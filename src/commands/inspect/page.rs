@@ -49,10 +49,10 @@ struct Object {
 
 impl Page<'_> {
     pub(super) fn to_json(&self) -> Value {
-        let Profile { path, chart, exported, .. } = &self.release.profile;
+        let Profile { path, chart, embedded, exported, .. } = &self.release.profile;
         let chart = match exported {
             Some(copy) => json!({"ref": copy.reference, "version": copy.version, "digest": copy.digest}),
-            None => chart::in_json(chart),
+            None => chart::in_json(chart, *embedded),
         };
         json!({
             "apiVersion": "mqctl/v1", "kind": "Inspection", "target": &self.release.target, "profile": path,

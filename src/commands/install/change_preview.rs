@@ -55,7 +55,8 @@ impl ChangePreview {
 fn first_objects(context: &Context, change: &ReleaseChange<'_>, is_plan: bool) -> Result<Vec<Value>> {
     let (profile, state) = (&change.release.profile, change.state);
     let anything = state.stateful_set.is_some() || !state.services.is_empty();
-    let plain = profile.uses_embedded_chart() && !anything && profile.values.is_empty() && !is_plan;
+    let is_default = profile.uses_embedded_chart() && !profile.uses_operator() && profile.values.is_empty();
+    let plain = is_default && !anything && !is_plan;
     if plain || state.release.is_some() || change.opt_ins.without_chart {
         return Ok(Vec::new());
     }
@@ -110,7 +111,7 @@ fn render(change: &ReleaseChange<'_>) -> Result<CommandSpec> {
 
 fn extract_chart(change: &ReleaseChange<'_>) -> Result<()> {
     if change.release.profile.uses_embedded_chart() {
-        chart::extract(Path::new(&change.chart.reference))
+        chart::extract(change.release.profile.embedded, Path::new(&change.chart.reference))
     } else {
         Ok(())
     }

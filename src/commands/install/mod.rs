@@ -38,12 +38,17 @@ use crate::tools::timestamp::Timestamp;
 use change_preview::ChangePreview;
 
 pub(crate) fn run(args: &Install, context: &Context) -> Result<ExitCode> {
-    let opt_ins =
-        OptIns { adopt: context.allows(args.adopt_objects), without_chart: args.without_chart, ..OptIns::default() };
+    let opt_ins = OptIns {
+        adopt: context.allows(args.adopt_objects),
+        without_chart: args.without_chart,
+        operator_manifest: args.operator.install_operator.as_deref(),
+        ..OptIns::default()
+    };
     carry_out(context, || prepare(args.name.as_deref(), Some(Operation::Install), opt_ins, context))
 }
 
-/// The repair of Helm's release record, the end of an interrupted rollout, and the adoption of existing objects.
+/// The installation of the operator or the end of an interrupted rollout, the repair of Helm's release record, and the
+/// adoption of existing objects.
 const MAX_PREREQUISITES: usize = 3;
 
 /// Carries out each prerequisite with its own confirmation and then plans again. Carries out the actual change last.
@@ -81,6 +86,11 @@ pub(super) fn prepare(
     let release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
     let local = read_local_credentials(context, &release.profile)?;
+    if verb == Some(Operation::Install)
+        && let Some(plan) = prerequisites::operator(context, &release, "install", opt_ins.operator_manifest)?
+    {
+        return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
+    }
     prepare_for(context, &release, local, verb, opt_ins)
 }
 

@@ -1,5 +1,5 @@
-//! What must be carried out before a change can be planned: the repair of Helm's release record, and the adoption of
-//! existing objects.
+//! What must be carried out before a change can be planned: the installation of the operator, the repair of Helm's release
+//! record, and the adoption of existing objects.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -8,10 +8,35 @@ use super::change_preview::{self, ChangePreview};
 use crate::cluster::{ClusterState, Existence, helm_records, ownership};
 use crate::context::Context;
 use crate::plan::release_change::{OptIns, ReleaseChange};
-use crate::plan::{Plan, adopt_objects, repair_record};
+use crate::plan::{self, Plan, adopt_objects, repair_record};
 use crate::profile::Release;
-use crate::tools::helm;
 use crate::tools::helm::manifest_diff::{ChangeKind, object_name};
+use crate::tools::secret::SecretStore;
+use crate::tools::{helm, kubectl};
+
+/// Returns the plan to install the operator, if the release needs it and the user may consent. `manifest` is the value of
+/// `--install-operator`. Without a plan, the next read of the release reports a missing operator.
+pub(crate) fn operator(
+    context: &Context,
+    release: &Release,
+    verb: &'static str,
+    manifest: Option<&str>,
+) -> Result<Option<Plan>> {
+    let target = &release.target;
+    if !target.has_operator || !context.allows(manifest.is_some()) {
+        return Ok(None);
+    }
+    let calls =
+        [kubectl::get(target, &[kubectl::operator::object(target)]), kubectl::operator::list_deployments(target)];
+    let replies = context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+    // An interrupted installation may lack the Deployment. Other installers may label it differently, so only the flag
+    // makes that a reason to install.
+    let lacks_deployment = kubectl::is_whole_list(&replies[1]) && kubectl::items(&replies[1]).is_empty();
+    let is_missing = kubectl::operator::is_missing(&replies[0].stderr) || (lacks_deployment && manifest.is_some());
+    let (manifest, timeout) =
+        (manifest.unwrap_or(kubectl::operator::MANIFEST), context.timeout_or(release.profile.timeouts.install));
+    Ok(is_missing.then(|| plan::operator::install(release, verb, manifest, timeout)))
+}
 
 /// Returns the plan to repair a release record that Helm cannot use. Refuses the change if the repair is not allowed.
 pub(crate) fn repair(

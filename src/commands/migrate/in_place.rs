@@ -21,7 +21,7 @@ pub(super) fn show(
     reference: &str,
     rows: &[LayoutComparison],
 ) -> ExitCode {
-    let profile = chart_change::with_chart(&old.release.profile, &new.chart);
+    let profile = chart_change::with_chart(&old.release.profile, new);
     let chart = chart_entry(&old.release.profile, new, reference);
     let Translation { mut values, warnings, .. } = new_values(old, &profile, false);
     values.extend(profile.values.clone());

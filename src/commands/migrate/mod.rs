@@ -41,12 +41,22 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     }
     let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
-    let rows = chart_change::compare_layouts(&release.profile, &new.release.profile.chart);
+    let rows = chart_change::compare_layouts(&release.profile, &new.release.profile);
     let only_changes_chart = args.new.is_none() && args.queues.is_none() && args.image_tag.is_none();
     let may_stay = only_changes_chart && old.state.migration().is_none() && new.draft.is_some();
     if may_stay && rows.iter().all(LayoutComparison::fits) {
         let reference = args.to_chart.as_deref().unwrap_or_default();
         return Ok(in_place::show(context, &old, &new.release.profile, reference, &rows));
+    }
+    let manifest = args.operator.install_operator.as_deref();
+    if let Some(plan) = install::prerequisites::operator(context, &new.release, "migrate", manifest)? {
+        if context.globals.dry_run {
+            return context.run_plan(&plan, &mut SecretStore::default());
+        }
+        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        if exit_code != ExitCode::Success {
+            return Ok(exit_code);
+        }
     }
     side_by_side(args, context, old, &new, &rows)
 }

@@ -66,6 +66,7 @@ impl NewRelease {
             let hint = format!("mqctl migrate {own} --to-chart builtin");
             return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
         };
+        require_own_pods(&old.release.profile, &profile)?;
         if draft.is_none() && serves_tls(&old.release.profile) && !serves_tls(&profile) {
             warnings
                 .push(format!("`{own}` has listeners with TLS and `{name}` has none; clients with TLS cannot connect"));
@@ -180,6 +181,20 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
     translation
 }
 
+/// Refuses two releases if the Services of one would also select the pods of the other. The operator selects pods only
+/// by a label that most charts set to `rabbitmq`.
+fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
+    for (one, other) in [(old, new), (new, old)] {
+        if one.uses_operator() && other.pod_labels()[one.release_label()] == one.release.as_str() {
+            let (name, other) = (&one.release, &other.release);
+            let text = format!("the operator's Service `{name}` would also send clients to the pods of `{other}`");
+            let hint = format!("migrate to or from a RabbitmqCluster that is not named `{name}`");
+            return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
+        }
+    }
+    Ok(())
+}
+
 fn serves_tls(profile: &Profile) -> bool {
     Listeners::from_profile(profile).have_tls()
 }
@@ -217,7 +232,7 @@ fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
 /// Refuses a chart of the same family, and a chart that is no target for a migration because it is not maintained.
 fn require_supported_change(old: &Profile, new: &Profile, chart: &str) -> Result<()> {
     let name = &old.name;
-    if chart_change::same_family(&old.chart, &new.chart) {
+    if chart_change::same_family(&old.chart, &new.chart) && old.embedded == new.embedded {
         let text = format!("`{name}` already uses a chart of this family: {}", old.chart_title());
         let hint = format!("to change its version, edit `chart` in the profile, then: mqctl upgrade {name}");
         return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
@@ -225,8 +240,9 @@ fn require_supported_change(old: &Profile, new: &Profile, chart: &str) -> Result
     if chart_change::is_maintained(&new.chart) {
         return Ok(());
     }
-    let text =
-        format!("`--to-chart {chart}`: expected builtin, cloudpirates, groundhog2k, or the location of such a chart");
+    let text = format!(
+        "`--to-chart {chart}`: expected builtin, operator, cloudpirates, groundhog2k, or the location of such a chart"
+    );
     let hint = format!("mqctl migrate {name} --to-chart builtin");
     Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into())
 }
@@ -259,7 +275,7 @@ pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profi
 /// Checks that the existing profile has the requested chart and the namespace of the draft.
 fn require_same_place(existing: &Profile, draft: &Profile) -> Result<()> {
     let path = existing.path.display();
-    let text = if existing.chart != draft.chart {
+    let text = if existing.chart != draft.chart || existing.embedded != draft.embedded {
         format!("`{path}` uses {}, not {}", existing.chart_title(), draft.chart_title())
     } else if existing.namespace != draft.namespace {
         format!("`{path}` is in namespace `{}`, not `{}`", existing.namespace, draft.namespace)

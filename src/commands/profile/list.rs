@@ -38,7 +38,7 @@ fn to_text(found: &[Row]) -> String {
 
 fn row(Row { profile, entry }: &Row) -> Vec<String> {
     let [namespace, release, chart] = match profile {
-        Ok(profile) => [profile.namespace.to_string(), profile.release.to_string(), profile.chart.reference()],
+        Ok(profile) => [profile.namespace.to_string(), profile.release.to_string(), profile.chart_reference()],
         Err(_) => ["-"; 3].map(str::to_owned),
     };
     let file = entry.path.display().to_string();
@@ -62,7 +62,7 @@ fn to_json(found: &[Row], places: &[&Path]) -> Value {
         json!({
             "name": entry.name, "path": entry.path, "place": entry.path.parent(), "hiddenBy": entry.hidden_by,
             "valid": profile.is_some(), "namespace": profile.map(|p| &p.namespace), "release": profile.map(|p| &p.release),
-            "chart": profile.map(|p| p.chart.reference()),
+            "chart": profile.map(Profile::chart_reference),
         })
     };
     let profiles: Vec<Value> = found.iter().map(one).collect();

@@ -86,6 +86,7 @@ impl SavedChart {
     fn new(profile: &Profile) -> Self {
         match (&profile.exported, profile.chart.external()) {
             (Some(copy), _) => Self {
+                name: profile.embedded.name().to_owned(),
                 version: copy.version.clone(),
                 exported_digest: Some(copy.digest.clone()),
                 defaults: copy.contents.defaults.clone(),

@@ -20,6 +20,7 @@ mod helm;
 mod image;
 mod lint;
 mod not_ready;
+mod operator;
 mod queues;
 mod rejected;
 mod release;
@@ -46,6 +47,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
     (Layer::Release, Release(release::interrupted_recovery)),
+    (Layer::Release, Release(operator::not_reconciled)),
     (Layer::Release, Release(release::not_installed)),
     (Layer::Release, Release(release::namespace)),
     (Layer::Release, Release(release::scaled_down)),
@@ -88,6 +90,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),
+    (Layer::Deletion, Release(operator::owned_claims)),
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention])),
 ];
 

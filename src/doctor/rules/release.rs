@@ -50,6 +50,10 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     if !snapshot.set.is_null() {
         return stopped(snapshot);
     }
+    // The rule for the operator says why it has not created the StatefulSet.
+    if cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| !cluster.is_paused()) {
+        return None;
+    }
     let title =
         if cluster.pods.is_empty() { "the release is not installed" } else { "the pods run without a StatefulSet" };
     let volumes: Vec<&str> = cluster.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();

@@ -27,6 +27,8 @@ pub enum DriftKind {
     #[serde(rename = "expose")]
     Exposure,
     Username,
+    /// The operator is paused, or the `RabbitmqCluster` owns volumes.
+    Operator,
     /// A field that was changed outside Helm.
     Field,
     Versions,

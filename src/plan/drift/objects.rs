@@ -21,6 +21,8 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
         headless_service(input),
         secret(input),
         exposure(input),
+        paused_operator(input, set),
+        owned_claims(input),
     ];
     single.into_iter().flatten().chain(services(input)).collect()
 }
@@ -210,6 +212,23 @@ fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
     let kind = DriftKind::PublishedAddresses;
     let difference = Difference::new(kind, format!("Service/{service}"), message, upgrade(&input.release.profile));
     Some(difference.between("all pods", "ready pods"))
+}
+
+/// Reports a paused operator. It has to be paused while brokers are stopped or held back.
+fn paused_operator(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+    let is_reported = input.state.is_operator_paused() && !set.needs_paused_operator();
+    is_reported.then(|| in_rabbitmq_cluster(input, "the operator is paused".into()))
+}
+
+fn owned_claims(input: &DriftInput<'_>) -> Option<Difference> {
+    let claims = input.state.owned_claims().join(", ");
+    (!claims.is_empty())
+        .then(|| in_rabbitmq_cluster(input, format!("deleting the RabbitmqCluster would delete {claims}")))
+}
+
+fn in_rabbitmq_cluster(input: &DriftInput<'_>, message: String) -> Difference {
+    let subject = format!("RabbitmqCluster/{}", input.release.name());
+    Difference::new(DriftKind::Operator, subject, message, upgrade(&input.release.profile))
 }
 
 fn services(input: &DriftInput<'_>) -> Vec<Difference> {

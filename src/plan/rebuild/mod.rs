@@ -8,7 +8,7 @@ mod losses;
 use std::path::PathBuf;
 
 use super::preconditions::refusal;
-use super::{Action, Plan, Step, delete, upgrade};
+use super::{Action, Plan, Step, delete, operator, upgrade};
 use crate::cluster::ClusterState;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -60,6 +60,9 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     steps.extend(old.into_iter().flat_map(|old| delete_cluster(release, old)));
     steps.extend(installation);
     let finish = Step::changes("finish the rebuild", "").run(annotate(release, &rebuild_note::finished_by(input.pid)));
+    if let Some(old) = old {
+        steps = operator::add_steps(release, old, steps);
+    }
     steps.push(finish.done("rebuild finished"));
 
     let has_messages = old.is_some_and(ClusterState::has_existing_data);

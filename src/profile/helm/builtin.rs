@@ -7,7 +7,7 @@ use crate::profile::Profile;
 use crate::tools::digest;
 use crate::tools::target::INSTANCE;
 
-/// Returns the same names and labels as `templates/_names.tpl`.
+/// Returns the same names and labels as `src/chart/builtin/templates/_workload.tpl`.
 pub(super) fn names(release: &str) -> RenderedNames {
     RenderedNames {
         stateful_set: release.to_owned(),
@@ -23,29 +23,44 @@ pub(super) fn names(release: &str) -> RenderedNames {
     }
 }
 
+/// Returns the same names and labels as `src/chart/operator/templates/_workload.tpl`.
+pub(super) fn operator_names(release: &str) -> RenderedNames {
+    const NAME: &str = "app.kubernetes.io/name";
+    RenderedNames {
+        stateful_set: format!("{release}-server"),
+        headless_service: format!("{release}-nodes"),
+        claim_template: "persistence".to_owned(),
+        volume: "/var/lib/rabbitmq/mnesia".to_owned(),
+        release_label: NAME.to_owned(),
+        pod_labels: json!({NAME: release, "app.kubernetes.io/part-of": "rabbitmq"}),
+        ..names(release)
+    }
+}
+
 /// Returns kind and name of each object, in the order in which Helm prints them.
 pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
-    let streams = profile.stream_services();
+    let (streams, has_operator) = (profile.stream_services(), profile.uses_operator());
     let mut objects = Vec::new();
     let mut add = |exists: bool, kind: &str, suffix: &str| {
         objects.extend(exists.then(|| (kind.to_owned(), format!("{}{suffix}", profile.release.as_str()))));
     };
     add(profile.enables("networkPolicy"), "NetworkPolicy", "");
     add(profile.enables("podDisruptionBudget"), "PodDisruptionBudget", "");
-    add(true, "ServiceAccount", "");
+    add(!has_operator, "ServiceAccount", "");
     add(true, "ConfigMap", "-config");
     add(profile.enables("dashboard"), "ConfigMap", "-dashboard");
     add(streams > 0, "ConfigMap", "-streams");
-    add(true, "Service", "");
-    add(true, "Service", "-headless");
+    add(!has_operator, "Service", "");
+    add(!has_operator, "Service", "-headless");
     for broker in 0..streams {
         add(true, "Service", &format!("-stream-{broker}"));
     }
-    add(true, "StatefulSet", "");
+    add(!has_operator, "StatefulSet", "");
     add(profile.enables("ingress"), "Ingress", "");
     add(profile.enables("httpRoute"), "HTTPRoute", "");
     add(profile.enables("podMonitor"), "PodMonitor", "");
     add(profile.enables("prometheusRule"), "PrometheusRule", "");
+    add(has_operator, "RabbitmqCluster", "");
     add(profile.enables("serviceMonitor"), "ServiceMonitor", "");
     objects
 }

@@ -21,7 +21,7 @@ impl LayoutComparison {
 
 /// Compares what must be the same in both charts, so that the brokers find their data: the name of the broker, the
 /// volume claim, the folder on the volume, and the user id that owns the files.
-pub fn compare_layouts(old: &Profile, chart: &ChartRef) -> Vec<LayoutComparison> {
+pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
     let layout = |profile: &Profile| {
         let names = profile.names();
         let first = |list: &[String]| list.first().cloned().unwrap_or_default();
@@ -31,19 +31,26 @@ pub fn compare_layouts(old: &Profile, chart: &ChartRef) -> Vec<LayoutComparison>
         let node = format!("rabbit@{}.{}", first(&names.pods), names.headless_service());
         [node, first(&names.claims), folder, names.user.to_string()]
     };
-    let pairs = layout(old).into_iter().zip(layout(&with_chart(old, chart)));
+    let pairs = layout(old).into_iter().zip(layout(&with_chart(old, new)));
     let labels = ["node", "volume claim", "data on the volume", "user id"];
     pairs.zip(labels).map(|((old, new), what)| LayoutComparison { what, old, new }).collect()
 }
 
-/// Returns the profile of the same release with another chart. An external chart gets `fullnameOverride`, so that its
+/// Returns the profile of the same release with the chart of `new`. An external chart gets `fullnameOverride`, so that its
 /// objects keep their present names.
-pub fn with_chart(old: &Profile, chart: &ChartRef) -> Profile {
-    let values = match chart {
+pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
+    let values = match new.chart {
         ChartRef::Builtin => Map::new(),
         ChartRef::External(_) => Map::from_iter([("fullnameOverride".to_owned(), json!(old.names().stateful_set))]),
     };
-    Profile { chart: chart.clone(), exported: None, values, shortcuts: Vec::new(), ..old.clone() }
+    Profile {
+        chart: new.chart.clone(),
+        embedded: new.embedded,
+        exported: None,
+        values,
+        shortcuts: Vec::new(),
+        ..old.clone()
+    }
 }
 
 /// Returns whether a release may migrate to this chart: it is still maintained and uses the official image.
@@ -183,7 +190,11 @@ mod tests {
 
     /// Returns the names of the properties that differ.
     fn misfits(old: &Profile, chart: &ChartRef) -> Vec<&'static str> {
-        compare_layouts(old, chart).iter().filter(|row| !row.fits()).map(|row| row.what).collect()
+        compare_layouts(old, &Profile { chart: chart.clone(), ..old.clone() })
+            .iter()
+            .filter(|row| !row.fits())
+            .map(|row| row.what)
+            .collect()
     }
 
     #[test]

@@ -7,13 +7,14 @@ pub(crate) mod overrides;
 mod values;
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 
 use super::Profile;
 use crate::chart::{
-    self, BUILTIN_VERSION, ChartRef, ExternalChart, PARALLEL, ProfileField, RenderedNames, SecretField, ValuesLayout,
-    set,
+    BUILTIN_VERSION, ChartRef, EmbeddedChart, ExternalChart, PARALLEL, ProfileField, RenderedNames, SecretField,
+    ValuesLayout, set,
 };
 use crate::error::Failure;
 use crate::tools::helm::ChartSource;
@@ -54,7 +55,7 @@ impl Profile {
             return format!("{} {}", copy.reference, copy.version);
         }
         match &self.chart {
-            ChartRef::Builtin => format!("builtin {BUILTIN_VERSION}"),
+            ChartRef::Builtin => format!("{} {BUILTIN_VERSION}", self.embedded.reference()),
             ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
         }
     }
@@ -63,8 +64,8 @@ impl Profile {
     pub(crate) fn chart_name_and_version(&self) -> (&str, &str) {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => (&chart.name, &chart.version),
-            (_, Some(copy)) => (chart::BUILTIN_NAME, &copy.version),
-            (_, None) => (chart::BUILTIN_NAME, BUILTIN_VERSION),
+            (_, Some(copy)) => (self.embedded.name(), &copy.version),
+            (_, None) => (self.embedded.name(), BUILTIN_VERSION),
         }
     }
 
@@ -76,7 +77,7 @@ impl Profile {
     /// Returns whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
-        let name = self.chart.external().map_or(chart::BUILTIN_NAME, |chart| &chart.name);
+        let name = self.chart.external().map_or(self.embedded.name(), |chart| &chart.name);
         title.strip_prefix(name).is_some_and(|rest| rest.starts_with('-'))
     }
 
@@ -85,14 +86,23 @@ impl Profile {
         self.chart == ChartRef::Builtin && self.exported.is_none()
     }
 
+    /// Returns whether the RabbitMQ Cluster Operator creates the StatefulSet.
+    pub(crate) fn uses_operator(&self) -> bool {
+        self.embedded == EmbeddedChart::Operator
+    }
+
     /// Returns the digest of the built-in chart, or of the profile's copy of it.
     pub(crate) fn chart_digest(&self) -> String {
-        self.exported.as_ref().map_or_else(chart::builtin_digest, |copy| copy.digest.clone())
+        self.exported.as_ref().map_or_else(|| self.embedded.digest(), |copy| copy.digest.clone())
     }
 
     /// Returns `chart.ref`. A relative path starts at the working folder of mqctl.
     pub(crate) fn chart_reference(&self) -> String {
-        self.exported.as_ref().map_or_else(|| self.chart.reference(), |copy| copy.reference.clone())
+        match (&self.chart, &self.exported) {
+            (ChartRef::External(chart), _) => chart.location.name(),
+            (_, Some(copy)) => copy.reference.clone(),
+            (_, None) => self.embedded.reference().to_owned(),
+        }
     }
 
     /// Returns the chart as an argument for Helm. The built-in chart is extracted into the cache folder.
@@ -102,7 +112,7 @@ impl Profile {
         }
         match &self.chart {
             ChartRef::Builtin => {
-                ChartSource { reference: chart::cache_dir(cache).display().to_string(), version: None }
+                ChartSource { reference: self.embedded.cache_dir(cache).display().to_string(), version: None }
             }
             ChartRef::External(chart) => chart.source(),
         }
@@ -168,8 +178,15 @@ impl Profile {
         self.chart.custom().is_some_and(|custom| custom.kept_by_broker.contains(&name))
     }
 
-    /// Returns the keys that a custom chart reads in mqctl's Secret, in addition to those of the known families.
+    /// Returns the keys that a custom chart or the operator reads in mqctl's Secret, in addition to those of the known families.
     pub fn secret_keys(&self) -> &[(String, SecretField)] {
+        // The operator mounts this key into conf.d. It has no password, because that format cannot hold every one.
+        static FOR_OPERATOR: LazyLock<[(String, SecretField); 1]> = LazyLock::new(|| {
+            [("default_user.conf".to_owned(), SecretField::Text("# start-gate sets the default user.\n"))]
+        });
+        if self.uses_operator() {
+            return &*FOR_OPERATOR;
+        }
         self.chart.custom().map_or(&[], |custom| &custom.names.secret_keys)
     }
 

@@ -57,7 +57,11 @@ impl Profile {
 
     /// Returns the names that the chart renders. Only those of a custom chart come from Helm.
     fn chart_names(&self) -> RenderedNames {
-        let ChartRef::External(chart) = &self.chart else { return builtin::names(self.release.as_str()) };
+        let chart = match &self.chart {
+            ChartRef::Builtin if self.uses_operator() => return builtin::operator_names(self.release.as_str()),
+            ChartRef::Builtin => return builtin::names(self.release.as_str()),
+            ChartRef::External(chart) => chart,
+        };
         let table = match &chart.dialect {
             ValuesLayout::Family(family) => family.table(),
             ValuesLayout::Custom(custom) => return custom.names.clone(),

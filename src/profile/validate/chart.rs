@@ -6,8 +6,8 @@ use super::custom_chart;
 use super::raw::RawProfile;
 use crate::chart::chart_ref::ChartRef;
 use crate::chart::{
-    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, DeclaredFamily, ExportedChart,
-    ExternalChart, LookupError, ValuesLayout, reference,
+    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, DeclaredFamily, EmbeddedChart,
+    ExportedChart, ExternalChart, LookupError, ValuesLayout, reference,
 };
 use crate::profile::errors::Diagnostics;
 use crate::tools::yaml::sanitize;
@@ -22,6 +22,7 @@ const DIALECT: [&str; 2] = ["chart", "dialect"];
 /// The fields of a profile that `chart` in its file determines.
 pub(super) struct ResolvedChart {
     pub(super) chart: ChartRef,
+    pub(super) embedded: EmbeddedChart,
     pub(super) exported: Option<ExportedChart>,
 }
 
@@ -38,12 +39,12 @@ pub(super) fn chart(
         errors.at_key(&["chart", "custom"], "only a chart of `dialect: custom` has it; set that, or delete this key");
     }
     let text = file.chart_ref.unwrap_or("builtin");
-    if text == "builtin" {
+    if let Some(embedded) = EmbeddedChart::from_reference(text) {
         if file.dialect.is_some() {
             errors.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
         }
         require_version(file, BUILTIN_VERSION, errors);
-        return Some(ResolvedChart { chart: ChartRef::Builtin, exported: None });
+        return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: None });
     }
     let location = ChartLocation::read(text).map_err(|reason| errors.at_value(&REF, reason)).ok()?;
     // A folder may contain a copy of the built-in chart, which needs no image. Only the lookup shows that.
@@ -124,7 +125,8 @@ fn resolve(
     require_version(file, &version, errors);
     if let (Some(digest), None) = (exported_digest, declared) {
         let exported = ExportedChart { reference: request.location.name(), version, digest, contents };
-        return Some(ResolvedChart { chart: ChartRef::Builtin, exported: Some(exported) });
+        let embedded = EmbeddedChart::from_name(&name).unwrap_or_default();
+        return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: Some(exported) });
     }
     let dialect = match declared {
         Some(DeclaredFamily::Family(family)) => ValuesLayout::Family(family),
@@ -137,7 +139,8 @@ fn resolve(
         errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, why);
     }
     let chart = ExternalChart { location: request.location, name, version, dialect, metadata_error, contents };
-    Some(ResolvedChart { chart: ChartRef::External(chart.with_usual_defaults()), exported: None })
+    let chart = ChartRef::External(chart.with_usual_defaults());
+    Some(ResolvedChart { chart, embedded: EmbeddedChart::default(), exported: None })
 }
 
 fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagnostics) -> Option<ChartMetadata> {

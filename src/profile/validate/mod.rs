@@ -48,7 +48,7 @@ pub(super) fn check(
     if let Err(text) = check_username(username) {
         errors.at_value(&["credentials", "username"], text);
     }
-    let ResolvedChart { chart, exported } = chart(file, path, lookup, errors)?;
+    let ResolvedChart { chart, embedded, exported } = chart(file, path, lookup, errors)?;
     image_layout::check_image(&image, &chart, errors);
     shortcuts::check_version(file, &chart, errors);
     let mut values = values::without_reserved_keys(file, &chart, errors);
@@ -86,6 +86,7 @@ pub(super) fn check(
         expose: file.expose.clone(),
         definitions: file.definitions.clone(),
         chart,
+        embedded,
         exported,
         values,
         shortcuts,

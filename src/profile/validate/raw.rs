@@ -10,7 +10,7 @@ use super::chart::known_dialects;
 use super::custom_chart::CustomKeys;
 use super::shortcuts::line_for_guess;
 use super::tls::RawTls;
-use crate::chart::builtin_contents;
+use crate::chart::{EmbeddedChart, builtin_contents};
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
 use crate::profile::{SecretSource, Timeouts};
@@ -108,7 +108,13 @@ impl<'a> RawProfile<'a> {
     pub(crate) fn read(document: &'a Document, path: &Path, errors: &mut Diagnostics) -> Self {
         let top = Section { document, at: Vec::new(), map: document.value.as_object() };
         top.refuse_unknown(&KEYS, errors);
-        let chart = top.section("chart", &CHART, errors);
+        // `chart: operator` is short for `chart: {ref: operator}`.
+        let short =
+            top.get("chart").and_then(Value::as_str).filter(|text| EmbeddedChart::from_reference(text).is_some());
+        let chart = match short {
+            Some(_) => Section { document, at: vec!["chart"], map: None },
+            None => top.section("chart", &CHART, errors),
+        };
         let image = top.section("image", &IMAGE, errors);
         let storage = top.section("storage", &STORAGE, errors);
         let credentials = top.section("credentials", &CREDENTIALS, errors);
@@ -119,7 +125,7 @@ impl<'a> RawProfile<'a> {
             namespace: top.parsed("namespace", Text::Free, str::parse, errors),
             context: top.text("context", Text::Free, errors),
             protected: top.flag("protected", errors),
-            chart_ref: chart.text("ref", Text::Free, errors),
+            chart_ref: short.or_else(|| chart.text("ref", Text::Free, errors)),
             chart_version: chart.text("version", Text::Free, errors),
             dialect: chart.text("dialect", Text::Form(&known_dialects()), errors),
             custom: chart.custom(errors),

@@ -184,9 +184,21 @@ pub fn read_values(reply: &CommandOutput) -> Result<Map<String, Value>> {
 /// more.
 pub fn upgrade_install(target: &Target, chart: &ChartSource, values: Vec<StdinPart>, limit: Duration) -> CommandSpec {
     let timeout = format!("{}s", limit.as_secs());
-    let rest = ["--values", "-", "--history-max", "10", "--timeout", &timeout];
+    let mut rest = vec!["--values", "-", "--history-max", "10", "--timeout", &timeout];
+    rest.extend(target.has_operator.then_some(CLIENT_SIDE));
     let args = [&["upgrade", "--install", &target.release], &chart_source(chart)[..], &rest].concat();
     call(target, &args).with_stdin(values).with_timeout(limit + Duration::from_secs(20))
+}
+
+/// The operator rewrites fields of a `RabbitmqCluster`, such as `1024Mi` to `1Gi`. Server-side apply would then refuse
+/// every upgrade as a conflict.
+const CLIENT_SIDE: &str = "--server-side=false";
+
+/// Returns the call for Helm 3 if that has refused `call`. It never applies on the server side, and has no flag for it.
+pub fn for_helm_3(call: &CommandSpec, reply: &CommandOutput) -> Option<CommandSpec> {
+    let mut again = call.clone();
+    again.args.retain(|arg| arg != CLIENT_SIDE);
+    (again != *call && reply.stderr.contains("unknown flag: --server-side")).then_some(again)
 }
 
 /// Renders what `upgrade_install` would send, with the versions that the cluster has, and prints the release as JSON.

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::process::{CommandOutput, CommandSpec, Program, StdinPart};
@@ -13,6 +12,7 @@ use stop_note::{STOPPED, StopNote};
 
 pub use errors::{container_error, from_error_line, from_output, last_error_line, outcome_of};
 pub use permissions::Permission;
+pub use version::{VersionInfo, Versions, version, versions};
 
 pub mod annotations;
 mod errors;
@@ -22,13 +22,19 @@ pub(crate) mod kubeconfig;
 pub mod lease;
 pub mod lease_object;
 pub mod objects;
+pub mod operator;
 pub mod permissions;
 pub mod rebuild_note;
 pub mod recovery;
 pub mod restart;
 pub mod stop_note;
+mod version;
 
 fn call(target: &Target, args: &[&str]) -> CommandSpec {
+    call_without_namespace(target, &[&["--namespace", &target.namespace], args].concat())
+}
+
+fn call_without_namespace(target: &Target, args: &[&str]) -> CommandSpec {
     let mut all: Vec<String> = Vec::new();
     if let Some(file) = &target.kubeconfig {
         all.extend(["--kubeconfig".to_owned(), file.display().to_string()]);
@@ -36,7 +42,6 @@ fn call(target: &Target, args: &[&str]) -> CommandSpec {
     if let Some(context) = &target.context {
         all.extend(["--context".to_owned(), context.clone()]);
     }
-    all.extend(["--namespace".to_owned(), target.namespace.clone()]);
     all.extend(args.iter().map(|&a| a.to_owned()));
     CommandSpec::new(Program::Kubectl, all)
 }
@@ -351,29 +356,6 @@ pub fn delete(target: &Target, names: &[String]) -> CommandSpec {
     let mut args = vec!["delete", "--ignore-not-found", "--wait=true", "--timeout", "2m"];
     args.extend(names.iter().map(String::as_str));
     call(target, &args).with_timeout(Duration::from_secs(150))
-}
-
-pub fn version() -> CommandSpec {
-    CommandSpec::new(Program::Kubectl, ["version", "--client", "--output", "json"])
-}
-
-/// Reads the versions of kubectl and, if the API server answers, of the cluster.
-pub fn versions(target: &Target) -> CommandSpec {
-    call(target, &["version", "--output", "json"])
-}
-
-/// The output of `version` and `versions`.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Versions {
-    pub client_version: Option<VersionInfo>,
-    pub server_version: Option<VersionInfo>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct VersionInfo {
-    pub git_version: String,
 }
 
 #[cfg(test)]

@@ -86,6 +86,7 @@ fn resource(word: &str) -> Option<(&'static str, &'static str)> {
         "secret" => Some(("", "secrets")),
         "persistentvolumeclaim" => Some(("", "persistentvolumeclaims")),
         "statefulset" => Some(("apps", "statefulsets")),
+        super::operator::RESOURCE => Some(("rabbitmq.com", "rabbitmqclusters")),
         _ => None,
     }
 }
@@ -105,7 +106,7 @@ pub fn required_by(call: &CommandSpec) -> Vec<Permission> {
         ["get", kinds, "--selector", ..] => permissions_for(&["list"], kinds.split(',')),
         ["wait", rest @ ..] => permissions_for(&["list", "watch"], kinds_in(rest)),
         ["delete", rest @ ..] => permissions_for(&["delete"], kinds_in(rest)),
-        ["patch" | "annotate", rest @ ..] => permissions_for(&["patch"], kinds_in(rest)),
+        ["patch" | "annotate" | "label", rest @ ..] => permissions_for(&["patch"], kinds_in(rest)),
         ["apply", ..] => {
             let manifest = serde_json::from_str(&call.stdin.to_string()).unwrap_or_default();
             permissions_for(&["create", "patch"], members(manifest).iter().map(objects::kind))
@@ -114,7 +115,7 @@ pub fn required_by(call: &CommandSpec) -> Vec<Permission> {
     }
 }
 
-fn skip_target_flags<'a>(words: &'a [&'a str]) -> &'a [&'a str] {
+pub(crate) fn skip_target_flags<'a>(words: &'a [&'a str]) -> &'a [&'a str] {
     match words {
         ["--kubeconfig" | "--context" | "--namespace", _, rest @ ..] => skip_target_flags(rest),
         own => own,

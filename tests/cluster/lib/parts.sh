@@ -13,6 +13,7 @@ elif can_download; then
 else
   RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck ripgrep)
 fi
+if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
 ON_DEMAND=(rabbitmq-steps runners) # the long tests that need them call `prepare` with their names
 declare -A KEYS=()
@@ -23,6 +24,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
     helmfile | runners) echo lib/conda-packages.sh ;;
+    operator) echo operator lib/go-build.sh image/docker-archive.py ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
     images) echo image/import-images ;;
@@ -34,6 +36,7 @@ part_needs() { # PART : the parts that it takes something out of
     rabbitmq-conda) echo debian rabbitmq-trixie ;;
     rabbitmq-steps) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
     rabbitmq-*) echo debian ;;
+    operator) echo kube ;;
     images) echo debian pause "${RABBITMQ_PARTS[@]}" ;;
   esac
 }

@@ -20,7 +20,7 @@ pub struct World {
 }
 
 /// The digest of the built-in chart, which changes with each build. It is calculated once.
-static CHART_DIGEST: LazyLock<String> = LazyLock::new(mqctl::chart::builtin_digest);
+static CHART_DIGEST: LazyLock<String> = LazyLock::new(|| mqctl::chart::EmbeddedChart::Builtin.digest());
 
 /// The default profile of the tests.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";

@@ -1,8 +1,7 @@
-{{/* The ports of the Service for clients, as YAML: `NAME: PORT`. They are read from its template, so that the
-NetworkPolicy, the routes and the test follow every plugin and TLS setting. */}}
+{{/* The ports of the Service for clients, as YAML: `NAME: PORT`. With them, the NetworkPolicy, the routes and the test
+follow every plugin and TLS setting. */}}
 {{- define "mqctl-rabbitmq.servicePorts" -}}
-{{- $service := include (print .Template.BasePath "/services.yaml") . | splitList "\n---" | first | fromYaml -}}
-{{- range $service.spec.ports }}
+{{- range include "mqctl-rabbitmq.clientPorts" . | fromYamlArray }}
 {{ .name }}: {{ .port }}
 {{- end }}
 {{- end }}
@@ -51,7 +50,8 @@ that declares an existing classic queue without a type once the default is quoru
 {{- if .Values.initialQueueType -}}
 {{- .Values.initialQueueType -}}
 {{- else -}}
-{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) -}}
+{{- $claim := printf "%s-%s-0" (include "mqctl-rabbitmq.claimTemplate" .) (include "mqctl-rabbitmq.statefulSet" .) -}}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim -}}
 {{- dig "metadata" "annotations" "mqctl/initial-queue-type" "classic" . -}}
 {{- else -}}
 {{- and (regexMatch `^[4-9]\b` .Values.image.tag) (not (contains "mqtt" (include "mqctl-rabbitmq.plugins" .))) | ternary "quorum" "classic" -}}
@@ -74,5 +74,5 @@ classic
 
 {{/* The labels of this release's metrics, for PromQL. */}}
 {{- define "mqctl-rabbitmq.metricLabels" -}}
-namespace='{{ .Release.Namespace }}',pod=~'{{ .Release.Name }}-[0-9]+'
+namespace='{{ .Release.Namespace }}',pod=~'{{ include "mqctl-rabbitmq.statefulSet" . }}-[0-9]+'
 {{- end }}

@@ -35,3 +35,24 @@ management-tls: 15671
 {{ if $tls }}web-stomp-tls: 15673{{ end }}
 {{- end }}
 {{- end }}
+
+{{/* The ports of the Service for clients. */}}
+{{- define "mqctl-rabbitmq.clientPorts" -}}
+{{- if include "mqctl-rabbitmq.plainListeners" . }}
+- {name: amqp, port: 5672, targetPort: amqp}
+{{- end }}
+{{- if include "mqctl-rabbitmq.plainManagement" . }}
+- {name: management, port: 15672, targetPort: management}
+{{- end }}
+- {name: prometheus, port: 15692, targetPort: prometheus}
+{{- $taken := list }}
+{{- range .Values.service.extraPorts }}
+{{- $taken = concat $taken (list .name (int .port)) }}
+- {name: {{ .name }}, port: {{ int .port }}, targetPort: {{ int .port }}}
+{{- end }}
+{{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
+{{- if not (or (has $name $taken) (has (int $port) $taken)) }}
+- {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $port }}}
+{{- end }}
+{{- end }}
+{{- end }}

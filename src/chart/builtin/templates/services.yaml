@@ -16,23 +16,7 @@ spec:
   selector:
     {{- include "mqctl-rabbitmq.selector" . | nindent 4 }}
   ports:
-    {{- if include "mqctl-rabbitmq.plainListeners" . }}
-    - {name: amqp, port: 5672, targetPort: amqp}
-    {{- end }}
-    {{- if include "mqctl-rabbitmq.plainManagement" . }}
-    - {name: management, port: 15672, targetPort: management}
-    {{- end }}
-    - {name: prometheus, port: 15692, targetPort: prometheus}
-    {{- $taken := list }}
-    {{- range .Values.service.extraPorts }}
-    {{- $taken = concat $taken (list .name (int .port)) }}
-    - {name: {{ .name }}, port: {{ int .port }}, targetPort: {{ int .port }}}
-    {{- end }}
-    {{- range $name, $port := include "mqctl-rabbitmq.ports" . | fromYaml }}
-    {{- if not (or (has $name $taken) (has (int $port) $taken)) }}
-    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $port }}}
-    {{- end }}
-    {{- end }}
+    {{- include "mqctl-rabbitmq.clientPorts" . | trim | nindent 4 }}
 ---
 # Names of the nodes. Published before they are ready: nodes that wait for each other must find each other.
 apiVersion: v1

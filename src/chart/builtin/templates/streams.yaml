@@ -13,7 +13,7 @@ kind: ConfigMap
 {{ include "mqctl-rabbitmq.metadata" (list $ "-streams" dict) }}
 data:
   {{- range $i, $broker := . }}
-  {{ $.Release.Name }}-{{ $i }}.config: |
+  {{ include "mqctl-rabbitmq.statefulSet" $ }}-{{ $i }}.config: |
     {{- if .host }}
     [{rabbitmq_stream, [{advertised_host, <<"{{ .host }}">>}, {advertised_tls_host, <<"{{ .host }}">>},
       {advertised_port, {{ coalesce .port $ports.stream 5552 }}}, {advertised_tls_port, {{ coalesce .tlsPort $ports.streams 5551 }}}]}].
@@ -36,7 +36,7 @@ spec:
   {{- end }}
   selector:
     {{- include "mqctl-rabbitmq.selector" $ | nindent 4 }}
-    statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-{{ $i }}
+    statefulset.kubernetes.io/pod-name: {{ include "mqctl-rabbitmq.statefulSet" $ }}-{{ $i }}
   ports:
     {{- range $name, $port := $ports }}
     {{- $key := eq $name "stream" | ternary "port" "tlsPort" }}

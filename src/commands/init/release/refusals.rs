@@ -2,19 +2,17 @@
 
 use serde_json::Value;
 
+use crate::chart::{self, EmbeddedChart};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::tools::helm::{HelmRelease, Revision};
-use crate::tools::kubectl::objects::{self, stateful_set::StatefulSet};
+use crate::tools::kubectl::objects::{self, rabbitmq_cluster, stateful_set::StatefulSet};
 use crate::tools::target::Target;
 
 fn refusal(text: &str) -> Failure {
     Failure::before_changes(ExitCode::Mismatch, text)
 }
-
-/// The custom resource that describes a cluster to RabbitMQ's cluster operator.
-const OPERATORS: &str = "RabbitmqCluster";
 
 /// Returns the error for a release that does not exist. It lists the existing ones, or names the cluster operator as
 /// the owner.
@@ -32,13 +30,14 @@ pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value
 fn owned_by_operator(set: &Value, release: &str) -> bool {
     let mut owners = set["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     let names = [release, release.strip_suffix("-server").unwrap_or(release)];
-    owners.any(|owner| owner["kind"] == OPERATORS && names.iter().any(|name| owner["name"] == *name))
+    owners.any(|owner| owner["kind"] == rabbitmq_cluster::KIND && names.iter().any(|name| owner["name"] == *name))
 }
 
 fn operator(target: &Target) -> Failure {
     let release = &target.release;
-    refusal(&format!("`{release}` is a {OPERATORS} of RabbitMQ's cluster operator, which mqctl cannot manage"))
-        .hint(target.kubectl(&format!("get rabbitmqcluster {release} --output yaml   # change it there")))
+    refusal(&format!("`{release}` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported"))
+        .hint("write a profile with `chart: operator`, and adopt the cluster: see mqctl's docs/operator.md")
+        .hint(target.kubectl(&format!("get rabbitmqcluster {release} --output yaml   # shows its settings")))
 }
 
 /// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.
@@ -68,9 +67,11 @@ pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
 /// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
 pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Value]) -> Result<StatefulSet, Failure> {
     let release = &target.release;
-    if manifest.iter().any(|object| object["kind"] == OPERATORS) {
+    let is_own = chart::split_title(&revision.chart).is_some_and(|(name, _)| name == EmbeddedChart::Operator.name());
+    if !is_own && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
         return Err(operator(target));
     }
+    let manifest = rabbitmq_cluster::with_stateful_sets(manifest);
     let sets = manifest.iter().filter(|object| objects::kind(object) == "StatefulSet");
     let mut sets: Vec<StatefulSet> = sets.map(objects::read).collect::<Result<_, _>>()?;
     sets.retain(|set| set.broker_container().is_some());

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::tools::kubectl::objects::{self, kind};
 use crate::tools::secret::in_values::{MASK, masked};
 use crate::tools::yaml;
@@ -97,10 +98,27 @@ impl ManifestDiff {
                 None => changes.push(object, ChangeKind::Created, Vec::new()),
             }
         }
+        changes.compare_operator_stateful_sets(&old, &new);
         for object in old.iter().filter(|o| !new.iter().any(|n| object_name(n) == object_name(o)) && !is_kept(o)) {
             changes.push(object, ChangeKind::Removed, Vec::new());
         }
         changes
+    }
+
+    /// Finds out whether the operator would restart the pods, and which immutable fields of its StatefulSet would change.
+    fn compare_operator_stateful_sets(&mut self, old: &[Value], new: &[Value]) {
+        let sets = |objects: &[Value]| with_stateful_sets(objects).split_off(objects.len());
+        for (before, after) in sets(old).iter().zip(&sets(new)) {
+            let mut set = Self::default();
+            set.compare(before, after);
+            // The `RabbitmqCluster` shows the other fields already.
+            for change in &mut set.objects {
+                change.fields.retain(|field| set.immutable.iter().any(|key| field.path.starts_with(key)));
+            }
+            self.objects.extend(set.objects.into_iter().filter(|change| !change.fields.is_empty()));
+            self.immutable.extend(set.immutable);
+            self.restarts_pods |= set.restarts_pods;
+        }
     }
 
     /// Compares the pod management policy with that of the live StatefulSet instead of the deployed manifest. A

@@ -21,6 +21,7 @@ pub mod container;
 mod event;
 mod namespace;
 pub mod pod;
+pub mod rabbitmq_cluster;
 pub mod secret_use;
 mod service;
 pub mod stateful_set;
@@ -39,9 +40,21 @@ pub struct Metadata {
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
     pub finalizers: Vec<String>,
+    pub owner_references: Vec<Owner>,
+}
+
+/// An object whose deletion makes Kubernetes delete the object that refers to it.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct Owner {
+    pub kind: String,
 }
 
 impl Metadata {
+    pub fn is_owned_by(&self, kind: &str) -> bool {
+        self.owner_references.iter().any(|owner| owner.kind == kind)
+    }
+
     pub fn label(&self, key: &str) -> Option<&str> {
         self.labels.get(key).map(String::as_str)
     }

@@ -1,0 +1,9 @@
+{{- include "mqctl-rabbitmq.checks" . }}
+apiVersion: v1
+kind: ConfigMap
+{{ include "mqctl-rabbitmq.metadata" (list . "-config" dict) }}
+data:
+  {{- range list "start-gate.sh" "await-dns.sh" "pre-stop.sh" "pre-stop.erl" }}
+  {{ . }}: |
+    {{- $.Files.Get (printf "files/%s" .) | trimSuffix "\n" | nindent 4 }}
+  {{- end }}
