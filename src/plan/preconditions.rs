@@ -7,6 +7,7 @@ use super::drift::{self, Difference, DriftInput, Remedy};
 use super::lint::LintWarning;
 use super::version_check::version;
 use super::{distribution, recreate_statefulset};
+use crate::chart::EmbeddedChart;
 use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet, operator};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -246,6 +247,11 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
 fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
     let release = change.state.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
     let text = format!("the release `{}` already exists with chart `{}`", change.release.name(), release.chart);
+    if change.release.profile.uses_operator() != release.chart.starts_with(EmbeddedChart::Operator.name()) {
+        let (name, chart) = (&change.release.profile.name, change.release.profile.chart_reference());
+        let migrate = format!("restore `chart` in the profile, then: mqctl migrate {name} --to-chart {chart}");
+        return Some(refusal(ErrorCode::ReleaseTaken, &text).hint(migrate).hint("or set another `release`"));
+    }
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",
         change.release.name(),

@@ -9,6 +9,7 @@ use super::{OldRelease, queues};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::cli::Migrate;
+use crate::cluster::queue_type::INITIAL_QUEUE_TYPE;
 use crate::context::Context;
 use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
@@ -161,7 +162,7 @@ fn draft_profile(
 /// Returns the values with which the chart of `new` serves the clients of the old release.
 pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
     let (profile, active) = (&old.release.profile, &old.inventory.plugins);
-    let mut translation = translate(profile, &new.chart, new.release.as_str());
+    let mut translation = translate(profile, new);
     let mut plugins = chart_change::needed(active);
     for plugin in chart_change::community_plugins(active) {
         if chart_change::keeps_community_plugins(profile, new) {
@@ -177,7 +178,14 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
     if !plugins.is_empty() {
         translation.values.extend(chart_change::with_plugins(&new.chart, &plugins));
     }
-    queues::add_values(&mut translation.values, new, to_quorum);
+    if profile.chart == new.chart && !to_quorum {
+        // Clients that declare queues without a type need the same default as before.
+        translation
+            .values
+            .extend(old.state.initial_queue_type().map(|kind| (INITIAL_QUEUE_TYPE.to_owned(), kind.into())));
+    } else {
+        queues::add_values(&mut translation.values, new, to_quorum);
+    }
     translation
 }
 

@@ -1,6 +1,7 @@
 //! Translates the values of a profile for another chart, and names each setting that is left behind. Pure.
 
 mod configuration;
+mod embedded;
 mod network;
 mod pod;
 mod table;
@@ -13,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::Profile;
 use crate::chart::{self, ChartFamily, ChartRef};
+use crate::tools::target::INSTANCE;
 use crate::tools::yaml;
 use table::Rule;
 
@@ -35,23 +37,28 @@ pub struct Translation {
     pub loses_tls: bool,
 }
 
-/// Translates the values of `old` for the release `release` with another chart. If that is the old release, the chart
-/// changes in place.
-pub fn translate(old: &Profile, chart: &ChartRef, release: &str) -> Translation {
-    let mut translator = Translator::new(old, release);
+/// Translates the values of `old` for the chart and the release of `new`. If that is the old release, the chart changes
+/// in place.
+pub fn translate(old: &Profile, new: &Profile) -> Translation {
+    let mut translator = Translator::new(old, new);
     let mut loses_tls = false;
     for path in table::PORTABLE.split(' ') {
         translator.apply(path, Rule::To(path));
     }
     translator.selectors();
     translator.admit_shovels();
-    if *chart == ChartRef::Builtin {
+    if new.chart == ChartRef::Builtin && old.chart == ChartRef::Builtin {
+        translator.shared_values();
+    } else if new.chart == ChartRef::Builtin {
         if let Some(family) = old.chart.family() {
             translator.family_values(family);
         }
         translator.memory_limit();
         loses_tls = !translator.keeps_tls();
         translator.write_configuration();
+    }
+    if new.uses_operator() {
+        translator.remove_what_the_operator_decides();
     }
     translator.report_rest();
     let mut fields = if old.protected { "protected: true\n" } else { "" }.to_owned();
@@ -68,6 +75,8 @@ struct Translator<'a> {
     old: &'a Profile,
     /// The name of the new release.
     release: &'a str,
+    /// The label selector for the new pods.
+    new_pods: Value,
     /// The old values that are not translated yet.
     rest: Map<String, Value>,
     values: Value,
@@ -80,16 +89,28 @@ struct Translator<'a> {
 }
 
 impl<'a> Translator<'a> {
-    fn new(old: &'a Profile, release: &'a str) -> Self {
+    fn new(old: &'a Profile, new: &'a Profile) -> Self {
         let text = Value::Object(old.values.clone()).to_string();
         let text = text.replace("{{ .Release.Name }}", old.release.as_str());
         let text = text.replace("{{ .Release.Namespace }}", old.namespace.as_str());
         let rest = serde_json::from_str(&text).unwrap_or_else(|_| old.values.clone());
         let (settings, left, notes) = Default::default();
-        let mut translator =
-            Self { old, release, rest, values: json!({}), settings, left, notes, generates_certificate: false };
-        // In a custom chart, these keys may mean something else.
-        if old.chart.custom().is_none() {
+        let labels =
+            if new.uses_operator() { new.pod_labels() } else { json!({pod::NAME: "rabbitmq", INSTANCE: new.release}) };
+        let (release, new_pods) = (new.release.as_str(), json!({"matchLabels": labels}));
+        let mut translator = Self {
+            old,
+            release,
+            new_pods,
+            rest,
+            values: json!({}),
+            settings,
+            left,
+            notes,
+            generates_certificate: false,
+        };
+        // In a custom chart, these keys may mean something else. mqctl's own charts share all of theirs.
+        if old.chart.custom().is_none() && old.chart != new.chart {
             translator.remove_unneeded();
         }
         translator

@@ -8,6 +8,8 @@ use crate::chart::ChartFamily;
 /// Parts of the annotations that bind a Service to one address or host name, which two Services cannot share.
 const ADDRESS_ANNOTATIONS: &str = "external-dns loadBalancerIPs eip-allocations -ipv4 /ips -name hostname -id";
 
+pub(super) const SHARED_HOST: &str = "two Ingresses cannot share a host; set it to true after --retire";
+
 impl Translator<'_> {
     pub(super) fn ports(&mut self, from: &str, ports: &Value) {
         for entry in items(ports) {
@@ -93,7 +95,7 @@ impl Translator<'_> {
         }
         self.add("ingress.enabled", self.is_in_place().into());
         if !self.is_in_place() {
-            self.leave("ingress.enabled", "two Ingresses cannot share a host; set it to true after --retire");
+            self.leave("ingress.enabled", SHARED_HOST);
         }
     }
 
@@ -118,6 +120,9 @@ impl Translator<'_> {
         if let Some(label) = self.client_label() {
             self.add("podLabels", label);
         }
+        if self.old.restricts_clients() {
+            self.add("podLabels", json!({"mqctl/client-of": self.old.release}));
+        }
     }
 
     /// Admits the same clients as the old release.
@@ -141,7 +146,7 @@ impl Translator<'_> {
         }
         // An empty list would admit all clients.
         if clients.is_empty() {
-            clients.push(json!({"podSelector": super::pod::own_pods(self.release)}));
+            clients.push(json!({"podSelector": self.new_pods}));
         }
         self.carry("networkPolicy", "networkPolicy.clients", clients.into());
     }

@@ -8,7 +8,7 @@ use super::{Translator, items, text};
 use crate::tools::target::INSTANCE;
 use crate::tools::units::Quantity;
 
-const NAME: &str = "app.kubernetes.io/name";
+pub(super) const NAME: &str = "app.kubernetes.io/name";
 
 /// Folders that the built-in chart mounts itself, and folders that only the image of Bitnami reads.
 const RESERVED_FOLDERS: &str = "/etc/rabbitmq /mqctl /bitnami /opt/bitnami/rabbitmq/etc /opt/bitnami/rabbitmq/plugins \
@@ -142,7 +142,7 @@ impl Translator<'_> {
         let old = self.old.pod_labels();
         for key in ["affinity", "topologySpreadConstraints"] {
             if let Some(rules) = self.values.get_mut(key) {
-                replace_selectors(rules, &old, &own_pods(self.release));
+                replace_selectors(rules, &old, &self.new_pods);
             }
         }
         if let Some(Value::Object(labels)) = self.values.get_mut("podLabels") {
@@ -160,7 +160,7 @@ impl Translator<'_> {
         }
         let required = |terms: Value| json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});
         let preferred = |key: &str, term: Value| json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, key: term}]});
-        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": own_pods(self.release)});
+        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": self.new_pods});
         let rule = if pods == "hard" { required(json!([term])) } else { preferred("podAffinityTerm", term) };
         self.add("affinity.podAntiAffinity", rule);
         let term = json!({"matchExpressions": [{"key": nodes["key"], "operator": "In", "values": nodes["values"]}]});
@@ -184,10 +184,6 @@ fn renamed(entry: &Value) -> Value {
         name.insert_str(0, "extra-");
     }
     entry
-}
-
-pub(super) fn own_pods(release: &str) -> Value {
-    json!({"matchLabels": {NAME: "rabbitmq", INSTANCE: release}})
 }
 
 /// Replaces each `labelSelector` that consists of labels of the old pods.
