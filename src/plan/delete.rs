@@ -103,7 +103,8 @@ pub(super) fn stop_one(target: &Target, ordinal: u32, waits: bool) -> Step {
 fn uninstall(target: &Target, state: &ClusterState, purge: bool) -> Step {
     let pods = state.pods.iter().map(|p| p.name.clone()).collect();
     let kept = if purge { "" } else { "; keeps volumes and Secret" };
-    Step::changes("helm uninstall", format!("deletes StatefulSet, Services, ConfigMap{kept}"))
+    let operator = if target.has_operator { "RabbitmqCluster, " } else { "" };
+    Step::changes("helm uninstall", format!("deletes {operator}StatefulSet, Services, ConfigMap{kept}"))
         .run(helm::uninstall(target))
         .wait(Condition::Deleted(pods))
         .done("release uninstalled")

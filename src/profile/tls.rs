@@ -55,14 +55,17 @@ impl Profile {
     pub(crate) fn generated_names(&self) -> Vec<String> {
         let Self { release, namespace, .. } = self;
         let (service, domain) = (self.service_host(), self.cluster_domain());
+        let headless = self.names().headless_service().to_owned();
         let mut names = vec![
             release.to_string(),
             format!("{release}.{namespace}"),
             service.clone(),
             format!("{service}.{domain}"),
-            format!("*.{release}-headless.{namespace}.svc.{domain}"),
+            format!("*.{headless}.{namespace}.svc.{domain}"),
             "localhost".to_owned(),
         ];
+        // The operator's brokers advertise this shorter name.
+        names.extend(self.uses_operator().then(|| format!("*.{headless}.{namespace}")));
         names.extend(self.expose.as_ref().and_then(|exposure| exposure.ip).map(|ip| ip.to_string()));
         let advertised = self.builtin_value(&["stream", "brokers"]).and_then(Value::as_array);
         for host in advertised.into_iter().flatten().filter_map(|broker| broker["host"].as_str()) {

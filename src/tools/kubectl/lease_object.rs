@@ -156,6 +156,7 @@ mod tests {
             context: None,
             namespace: "mq".into(),
             release: "q".into(),
+            has_operator: false,
             stateful_set: "q".into(),
             label: crate::tools::target::INSTANCE.to_owned(),
             broker_selector: String::new(),

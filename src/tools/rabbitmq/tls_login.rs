@@ -31,9 +31,10 @@ const LOGIN: &str = r#"
             30 -> ["accepted ", binary:encode_hex(crypto:hash(sha256, Certificate))];
             _ -> "failed the broker refused the password" end end,
     Options = Setting(ssl_options),
+    Mounts = ["/mqctl/tls/tls.crt", "/etc/rabbitmq-tls/tls.crt"],
     Obstacles = [Name || {Name, true} <- [
         {"ssl_options.fail_if_no_peer_cert", proplists:get_value(fail_if_no_peer_cert, Options)},
-        {"ssl_options.certfile", proplists:get_value(certfile, Options) =/= "/mqctl/tls/tls.crt"},
+        {"ssl_options.certfile", not lists:member(proplists:get_value(certfile, Options), Mounts)},
         {"proxy_protocol", Setting(proxy_protocol)},
         {"auth_mechanisms", not lists:member('PLAIN', Setting(auth_mechanisms))},
         {"auth_backends", not lists:member(rabbit_auth_backend_internal, Setting(auth_backends))}]],
