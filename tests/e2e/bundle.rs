@@ -99,7 +99,7 @@ fn break_the_image(world: &World) {
 }
 
 /// Returns the findings in a new bundle. Checks that they are those of the cluster, and that it has no canary.
-fn same_findings(world: &World) -> Value {
+pub(crate) fn same_findings(world: &World) -> Value {
     let saved = world.mqctl(&["bundle", NAME, "--file", "b.tar.gz", "-o", "json"]).expect(0).json();
     assert_eq!([&saved["warnings"], &saved["failedReads"]], [&json!([]), &json!([])], "{saved:#}");
     canaries::assert_none(&canaries::unpack(&world.work().join("b.tar.gz")));

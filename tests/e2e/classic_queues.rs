@@ -8,7 +8,6 @@ use crate::amqp::{Broker, Kind, messages, queue};
 use crate::environment::OLD;
 use crate::killed;
 use crate::objects;
-use crate::recover::PODS;
 use crate::world::World;
 
 /// The number of messages in the queue of each broker. The numbers differ.
@@ -31,15 +30,15 @@ impl Homes {
         // 4.3 spreads queues over the nodes by itself; 3.10 knows no such argument of classic queues, and needs none.
         let here = if world.profile["image"]["tag"] == OLD { None } else { Some("client-local") };
         let mut counts = BTreeMap::from([(queue(Kind::Classic), killed::MESSAGES)]);
-        for (pod, count) in PODS.into_iter().zip(MESSAGES) {
+        for (pod, count) in world.pods().into_iter().zip(MESSAGES) {
             let name = format!("e2e.of.{pod}");
             Broker::of(&world.namespace, pod, password).fill(&name, Kind::Classic, count, here);
             counts.insert(name, count);
         }
-        let list = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues name pid");
+        let list = world.namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name pid");
         let queue = |(name, messages): (String, usize)| Queue { home: home(&list, &name), name, messages };
         let homes = Self(counts.into_iter().map(queue).collect());
-        assert!(PODS.iter().all(|pod| homes.0.iter().any(|queue| queue.home == *pod)), "each has one: {list}");
+        assert!(world.pods().iter().all(|pod| homes.0.iter().any(|queue| queue.home == *pod)), "each has one: {list}");
         homes
     }
 
@@ -61,7 +60,7 @@ impl Homes {
             objects::without_queues(world, &lost.iter().map(|queue| queue.name.as_str()).collect::<Vec<_>>());
         }
         assert_eq!(counted(world), expected, "the queues of {homes:?}, and no others, have lost their messages");
-        let broker = Broker::of(&world.namespace, "mq-0", password);
+        let broker = Broker::of(&world.namespace, world.pod(0), password);
         for queue in kept {
             assert_eq!(broker.empty(&queue.name), messages(Kind::Classic, queue.messages), "{}", queue.name);
         }
@@ -93,7 +92,7 @@ pub(crate) fn stated(page: &str) -> Stated {
     let row = row.unwrap_or_else(|| panic!("nothing is recommended:\n{page}"));
     let (_, rest) = row.split_once("classic queues of ").unwrap_or_else(|| panic!("of no queues is said: {row}"));
     let words = rest.split([' ', ',']).filter(|word| !word.is_empty());
-    let homes = words.take_while(|word| PODS.contains(word)).map(str::to_owned).collect();
+    let homes = words.take_while(|word| word.starts_with("mq-")).map(str::to_owned).collect();
     Stated { homes, more: rest.contains("what only they knew") }
 }
 
@@ -101,7 +100,7 @@ pub(crate) fn stated(page: &str) -> Stated {
 #[track_caller]
 fn counted(world: &World) -> BTreeMap<String, usize> {
     let list = "rabbitmqctl -q list_queues name type messages --formatter json";
-    let said = world.namespace.shell("mq-0", list);
+    let said = world.namespace.shell(world.pod(0), list);
     let list: Vec<Value> = serde_json::from_str(&said).unwrap_or_else(|e| panic!("no list ({e}): {said}"));
     let classic = list.iter().filter(|queue| queue["type"].as_str().is_some_and(|kind| kind.contains("classic")));
     let one =

@@ -44,8 +44,8 @@ fn evidence(world: &World) -> Value {
 
 /// Makes new pods wait at the start gate, so that their volumes do not change.
 pub(crate) fn hold(world: &World) {
-    let pods = "--from-literal=pods=mq-0\nmq-1\nmq-2\n";
-    world.namespace.kubectl(&["create", "configmap", "mq-hold", pods]);
+    let pods = format!("--from-literal=pods={}\n", world.pods().join("\n"));
+    world.namespace.kubectl(&["create", "configmap", "mq-hold", &pods]);
 }
 
 /// Opens the gate of all pods and waits for a healthy cluster.
@@ -64,7 +64,7 @@ pub(crate) fn release(world: &World) {
 
 /// Kills the Erlang VMs of these brokers at once, like a power failure. The new pods wait at the start gate.
 pub(crate) fn cut(world: &World, nodes: &[u32]) {
-    let pods: Vec<String> = nodes.iter().map(|n| format!("mq-{n}")).collect();
+    let pods: Vec<String> = nodes.iter().map(|n| world.pod(*n).to_owned()).collect();
     halt(world, &pods);
     world.namespace.until("the pods are held", BOOT, |namespace| {
         let held = |pod: &Value| pod.pointer("/status/initContainerStatuses/0/state/running").is_some();

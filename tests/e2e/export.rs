@@ -61,7 +61,7 @@ fn manifests(world: &mut World) {
     assert_works(world, &export(world, "manifests", &[]));
 }
 
-fn add_user(world: &mut World) {
+pub(crate) fn add_user(world: &mut World) {
     world.namespace.kubectl(&["create", "secret", "generic", "app", "--from-literal=password=of-the-test-app-1"]);
     world.set_field(
         "/users",

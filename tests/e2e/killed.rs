@@ -123,7 +123,7 @@ fn objects(world: &World) -> Vec<String> {
 pub(crate) fn with_messages(world: &World) -> String {
     world.install();
     let password = world.credentials().agree().password().to_owned();
-    let broker = Broker::of(&world.namespace, "mq-0", &password);
+    let broker = Broker::of(&world.namespace, world.pod(0), &password);
     for kind in Kind::BOTH {
         broker.publish(kind, MESSAGES);
     }
@@ -135,7 +135,7 @@ pub(crate) fn with_messages(world: &World) -> String {
 pub(crate) fn assert_back(world: &World, password: &str) {
     finish_install(world);
     assert_eq!(world.credentials().password(), password);
-    let broker = Broker::of(&world.namespace, "mq-0", password);
+    let broker = Broker::of(&world.namespace, world.pod(0), password);
     for kind in Kind::BOTH {
         assert_eq!(broker.drain(kind), messages(kind, MESSAGES), "{kind:?}");
     }
@@ -173,7 +173,8 @@ fn in_helm(helm: Helm, tag: &'static str) -> Test {
         world.set_field("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
         kill_in_helm(&world, &INSTALL, &Point { verb: "upgrade", revision: 2, times: 1, status: "pending-upgrade" });
         finish_install(&world);
-        let annotation = world.namespace.object("pod", "mq-0").pointer("/metadata/annotations/e2e~1changed").cloned();
+        let annotation =
+            world.namespace.object("pod", world.pod(0)).pointer("/metadata/annotations/e2e~1changed").cloned();
         assert_eq!(annotation, Some("yes".into()), "what the upgrade was for");
 
         let revision = world.releases().remove(0).1.parse().expect("a number");
@@ -213,7 +214,8 @@ fn upgrade(replicas: u32, steps: &[&'static str]) {
         world.set_field("/values/podAnnotations", serde_json::json!({"e2e/round": words.trim()}));
         kill_after(&world, &["upgrade", NAME, "--yes"], words);
         world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-        let annotation = world.namespace.object("pod", "mq-0").pointer("/metadata/annotations/e2e~1round").cloned();
+        let annotation =
+            world.namespace.object("pod", world.pod(0)).pointer("/metadata/annotations/e2e~1round").cloned();
         assert_eq!(annotation, Some(words.trim().into()), "what the upgrade was for");
         world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     }

@@ -5,11 +5,12 @@ use serde_json::{Value, json};
 use crate::amqp::Kind;
 use crate::classic_queues::{Homes, Stated, stated};
 use crate::endpoints::Served;
-use crate::environment::{KHEPRI, MNESIA, OLD};
+use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::evidence::{cut, hold};
 use crate::killed::{MESSAGES, with_messages};
 use crate::objects;
-use crate::recover::{AUTO, BOOT, CONFIRMED, PODS, assert_settled, drain, migrated, test, users};
+use crate::operator;
+use crate::recover::{AUTO, BOOT, CONFIRMED, assert_settled, drain, migrated, test, users};
 use crate::runner::Test;
 use crate::world::{NAME, World};
 
@@ -43,18 +44,23 @@ pub(crate) fn tests() -> Vec<Test> {
         test("lost: two volumes, 3.10", OLD, |world| lose(world, &TWO)).long(),
         test("lost: a majority of Khepri's volumes", KHEPRI, |world| lose(world, &TWO_OF_KHEPRI)).long(),
         test("lost: one volume while other brokers run", MNESIA, beside_running_nodes).long(),
+        operator::test("lost: one volume, operator", Helm::Four, MNESIA, 3, |world| lose(world, &ONE)).long(),
+        operator::test("lost: a majority of Khepri's volumes, operator", Helm::Four, KHEPRI, 3, |world| {
+            lose(world, &TWO_OF_KHEPRI)
+        })
+        .long(),
     ]
 }
 
 /// Recreates the pod with a new volume. The pod waits at the start gate.
 pub(crate) fn lose_volume(world: &World, n: u32) {
-    let (claim, pod) = (format!("data-mq-{n}"), format!("mq-{n}"));
+    let (claim, pod) = (world.claim(n), world.pod(n));
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", &claim, "--wait=false"]);
-    world.namespace.kubectl(&["delete", "pod", &pod, "--force", "--grace-period", "0"]);
+    world.namespace.kubectl(&["delete", "pod", pod, "--force", "--grace-period", "0"]);
     world.namespace.until("its pod is held with a new volume", BOOT, |namespace| {
         let held = |pod: &Value| pod.pointer("/status/initContainerStatuses/0/state/running").is_some();
         let claim = namespace.object("persistentvolumeclaim", &claim);
-        held(&namespace.object("pod", &pod)) && claim.pointer("/metadata/deletionTimestamp").is_none()
+        held(&namespace.object("pod", pod)) && claim.pointer("/metadata/deletionTimestamp").is_none()
     });
 }
 
@@ -78,14 +84,14 @@ fn lose(world: &World, loss: &Loss) {
 fn filled(world: &World) -> (String, Homes) {
     let password = with_messages(world);
     let homes = Homes::filled(world, &password);
-    objects::make(world, "mq-0", &password);
+    objects::make(world, world.pod(0), &password);
     (password, homes)
 }
 
 fn stopped(world: &World, loss: &Loss) {
     for (n, nodes) in loss.cuts.iter().enumerate() {
         if n == 1 {
-            world.namespace.shell(&format!("mq-{}", nodes[0]), "rabbitmqctl add_user late late-password");
+            world.namespace.shell(world.pod(nodes[0]), "rabbitmqctl add_user late late-password");
         }
         cut(world, nodes);
     }
@@ -94,8 +100,8 @@ fn stopped(world: &World, loss: &Loss) {
     }
 }
 
-fn pods(ordinals: &[u32]) -> Vec<String> {
-    ordinals.iter().map(|n| format!("mq-{n}")).collect()
+fn pods(world: &World, ordinals: &[u32]) -> Vec<String> {
+    ordinals.iter().map(|n| world.pod(*n).to_owned()).collect()
 }
 
 /// Returns the announced loss. A permanent loss needs the release name as confirmation.
@@ -107,7 +113,7 @@ fn shown_beforehand(world: &World, loss: &Loss) -> Stated {
         world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"])
     };
     let stated = stated(&refused.stderr);
-    assert_eq!(stated.homes, pods(loss.volumes).into_iter().collect(), "{}", refused.summary());
+    assert_eq!(stated.homes, pods(world, loss.volumes).into_iter().collect(), "{}", refused.summary());
     assert!(stated.more || !loss.late_is_lost, "that there is more is said: {}", refused.summary());
     stated
 }
@@ -116,7 +122,7 @@ fn shown_beforehand(world: &World, loss: &Loss) -> Stated {
 /// clients again, and never alone.
 #[track_caller]
 fn recovered(world: &World, loss: &Loss) {
-    let (served, blank) = (Served::watch(world), pods(loss.volumes));
+    let (served, blank) = (Served::watch(world), pods(world, loss.volumes));
     let mut run = world.start(if loss.rung == "together" { &AUTO } else { &CONFIRMED });
     let until_then_alone = match loss.rung {
         "forget" => blank.iter().map(|pod| format!("{pod} forgotten")).collect(),
@@ -131,20 +137,20 @@ fn recovered(world: &World, loss: &Loss) {
     let known = world.namespace.shell(&first, "rabbitmqctl -q list_users");
     assert!(known.contains("clerk"), "{first} is a broker of its own behind the same Service: {known}");
     run.wait(BOOT).expect(0).assert_stderr(&[&format!("recover ({})", loss.rung), "a leader"]);
-    served.until_all(&PODS);
+    served.until_all(&world.pods());
     served.assert_others_first(&blank);
 }
 
 #[track_caller]
 pub(crate) fn assert_members_of_the_quorum_queue(world: &World) {
-    let status = world.namespace.shell("mq-0", "rabbitmq-queues quorum_status e2e.quorum --formatter json");
-    assert!(PODS.iter().all(|pod| status.contains(&format!("rabbit@{pod}."))), "{status}");
+    let status = world.namespace.shell(world.pod(0), "rabbitmq-queues quorum_status e2e.quorum --formatter json");
+    assert!(world.pods().iter().all(|pod| status.contains(&format!("rabbit@{pod}."))), "{status}");
 }
 
 /// Deletes the volume of `mq-2`. The broker tries to join for minutes on a busy machine, and then starts as a new cluster.
 pub(crate) fn replace_with_empty_broker(world: &World) {
     world.namespace.kubectl(&["delete", "persistentvolumeclaim", "data-mq-2", "--wait=false"]);
-    world.namespace.kubectl(&["delete", "pod", "mq-2", "--force", "--grace-period", "0"]);
+    world.namespace.kubectl(&["delete", "pod", world.pod(2), "--force", "--grace-period", "0"]);
     world.namespace.until("the doctor finds an empty broker", 2 * BOOT, |_| {
         let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
         found["findings"].as_array().is_some_and(|all| all.iter().any(|finding| finding["code"] == "EMPTY-BROKER"))
@@ -156,7 +162,7 @@ fn beside_running_nodes(world: &World) {
     let (password, homes) = filled(world);
     replace_with_empty_broker(world);
     let stated = stated(&world.mqctl(&AUTO).expect(64).assert_stderr(&["this deletes data"]).stderr);
-    assert_eq!(stated.homes, pods(&[2]).into_iter().collect());
+    assert_eq!(stated.homes, pods(world, &[2]).into_iter().collect());
     let ran = world.mqctl(&[&CONFIRMED[..], &["-o", "json"]].concat()).expect(0).assert_stderr(&["recover (forget)"]);
     let left = homes.messages_without("mq-2") + MESSAGES;
     assert_eq!(ran.json()["counted"]["before"]["messages"], json!(left), "{}", ran.summary());

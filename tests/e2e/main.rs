@@ -58,6 +58,7 @@ mod migrate;
 mod migrate_charts;
 mod migrate_load;
 mod objects;
+mod operator;
 mod outages;
 mod pipeline_runners;
 mod pipelines;
@@ -125,6 +126,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(users::tests());
     tests.extend(adopt::tests());
     tests.extend(refusals::tests());
+    tests.extend(operator::tests());
     tests.extend(outages::tests());
     tests.extend(unpermitted::tests());
     tests.extend(expose::tests());

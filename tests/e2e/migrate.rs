@@ -59,13 +59,14 @@ pub(crate) fn old_release(name: &str, helm: Helm, family: Family) -> World {
 pub(crate) fn install_and_fill(world: &World, count: usize) -> String {
     world.install();
     let password = world.credentials().agree().password().to_owned();
-    let broker = Broker::of(&world.namespace, "mq-0", &password);
+    let broker = Broker::of(&world.namespace, world.pod(0), &password);
     for kind in Kind::BOTH {
         broker.publish(kind, count);
     }
-    world
-        .namespace
-        .shell("mq-0", "rabbitmqctl add_user shop shop-password && rabbitmqctl set_permissions shop '.*' '.*' '.*'");
+    world.namespace.shell(
+        world.pod(0),
+        "rabbitmqctl add_user shop shop-password && rabbitmqctl set_permissions shop '.*' '.*' '.*'",
+    );
     password
 }
 
@@ -83,7 +84,7 @@ pub(crate) fn drained(world: &World, pod: &str, password: &str, count: usize) {
 /// Checks that all queues of the old cluster are empty.
 #[track_caller]
 pub(crate) fn assert_empty(world: &World) {
-    let listed = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues name messages");
+    let listed = world.namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages");
     for kind in Kind::BOTH {
         assert!(listed.lines().any(|line| line == format!("{}\t0", queue(kind))), "{listed}");
     }
@@ -170,7 +171,8 @@ fn assert_harmless(world: &World, password: &str) {
     assert!(shovels.contains("mqctl-migrate-e2e.quorum") && shovels.contains("amqp://mqctl-migrate:"), "{shovels}");
     let encoded = password.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
     assert!(![password, &encoded].iter().any(|secret| shovels.contains(*secret)), "the password is in the parameters");
-    let may = world.namespace.shell("mq-0", "rabbitmqctl -q list_user_permissions mqctl-migrate --no-table-headers");
+    let may =
+        world.namespace.shell(world.pod(0), "rabbitmqctl -q list_user_permissions mqctl-migrate --no-table-headers");
     assert_eq!(may.split_whitespace().collect::<Vec<_>>(), ["/", ".*"], "{may}");
     let users = world.namespace.shell("mq-next-0", "rabbitmqctl -q list_users");
     assert!(!users.contains("mqctl-migrate"), "it is not moved: {users}");
@@ -178,7 +180,7 @@ fn assert_harmless(world: &World, password: &str) {
 
 /// While a client is connected to the old cluster, the shovels continue and transfer its messages.
 fn held_by_a_client(world: &World, password: &str) {
-    let broker = Broker::of(&world.namespace, "mq-1", password);
+    let broker = Broker::of(&world.namespace, world.pod(1), password);
     broker.held_while(|| {
         world.mqctl(&MOVE).expect(75).assert_stderr(&[
             "1 client is still connected",
@@ -194,7 +196,7 @@ fn held_by_a_client(world: &World, password: &str) {
     drop(broker);
     world.namespace.until("the client is forgotten", FORGOTTEN, |namespace| {
         namespace
-            .shell("mq-0", "rabbitmqctl -q list_connections client_properties --no-table-headers")
+            .shell(world.pod(0), "rabbitmqctl -q list_connections client_properties --no-table-headers")
             .lines()
             .all(|l| l.contains("mqctl-migrate"))
     });
@@ -214,7 +216,7 @@ fn held_by_a_client(world: &World, password: &str) {
 #[track_caller]
 pub(crate) fn retired(world: &World) {
     world.mqctl(&RETIRE).expect(0);
-    assert!(world.namespace.object("statefulset", NAME).is_null());
+    assert!(world.namespace.object("statefulset", world.stateful_set()).is_null());
     for n in 0..3 {
         assert!(!world.namespace.object("persistentvolumeclaim", &format!("data-mq-{n}")).is_null());
     }
@@ -247,7 +249,7 @@ fn killed() {
     let password = install_and_fill(&world, HALF);
     world
         .namespace
-        .shell("mq-0", r#"rabbitmqctl set_policy mirror ^e2e '{"ha-mode":"all","ha-sync-mode":"automatic"}'"#);
+        .shell(world.pod(0), r#"rabbitmqctl set_policy mirror ^e2e '{"ha-mode":"all","ha-sync-mode":"automatic"}'"#);
     let convert = [&MOVE[..], &["--queues", "quorum", "--image-tag", MNESIA]].concat();
     for n in 0..STEPS.len() {
         kill_after_next(&world, &convert, &STEPS[n..]);

@@ -73,7 +73,7 @@ pub(crate) fn without_queues(world: &World, names: &[&str]) {
 pub(crate) fn gone(world: &World) -> Vec<String> {
     let before = world.objects.borrow();
     let before = before.as_ref().expect("a test keeps them before it stops the nodes");
-    before.difference(&exported(world, "mq-0", "")).cloned().collect()
+    before.difference(&exported(world, world.pod(0), "")).cloned().collect()
 }
 
 /// Checks that all saved objects exist, if any were saved.

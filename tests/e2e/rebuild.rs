@@ -9,6 +9,7 @@ use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::family::Family;
 use crate::killed::{MESSAGES, kill_after, with_messages};
 use crate::objects;
+use crate::operator;
 use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
@@ -16,7 +17,10 @@ const REBUILD: [&str; 4] = ["rebuild", NAME, "--confirm", NAME];
 
 pub(crate) fn tests() -> Vec<Test> {
     vec![
-        Test::new("rebuild: killed after each step", killed).long(),
+        Test::new("rebuild: killed after each step", || killed(&World::new("rebuild: killed", Helm::Four, MNESIA, 1)))
+            .long(),
+        operator::test("rebuild: operator, killed after each step", Helm::Four, KHEPRI, 1, |world| killed(world))
+            .long(),
         Test::new("rebuild: three running brokers", running).long(),
         Test::new("rebuild: no broker runs, external chart", broken).long(),
     ]
@@ -25,7 +29,7 @@ pub(crate) fn tests() -> Vec<Test> {
 /// Installs a release with messages and definitions of each kind, and returns its password.
 fn fill(world: &World) -> String {
     let password = with_messages(world);
-    objects::make(world, "mq-0", &password);
+    objects::make(world, world.pod(0), &password);
     password
 }
 
@@ -48,7 +52,7 @@ fn assert_rebuilt(world: &World, password: &str, old_volumes: &[String]) {
     assert_eq!(objects::gone(world).into_iter().filter(|object| !is_own(object)).collect::<Vec<_>>(), [""; 0]);
     let status = world.assert_healthy();
     assert!(status["lastBackup"]["ageSeconds"].is_u64() && status["rebuildInterrupted"] == false, "{status:#}");
-    let broker = Broker::of(&world.namespace, "mq-0", password);
+    let broker = Broker::of(&world.namespace, world.pod(0), password);
     for kind in Kind::BOTH {
         assert_eq!(broker.drain(kind), [""; 0], "{kind:?}");
     }
@@ -56,33 +60,32 @@ fn assert_rebuilt(world: &World, password: &str, old_volumes: &[String]) {
 }
 
 /// Each run is killed one step later than the previous one.
-fn killed() {
-    let world = World::new("rebuild: killed", Helm::Four, MNESIA, 1);
-    let password = fill(&world);
-    let old = volumes(&world);
+fn killed(world: &World) {
+    let password = fill(world);
+    let old = volumes(world);
     for words in ["definitions saved", "rebuild noted", "brokers deleted"] {
-        kill_after(&world, &REBUILD, words);
+        kill_after(world, &REBUILD, words);
     }
-    let saved = backups(&world);
+    let saved = backups(world);
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl rebuild mq"]);
     for words in ["release uninstalled", "(1Gi) deleted", "notes reset", "helm release installed", "1 broker ready"] {
-        kill_after(&world, &REBUILD, words);
+        kill_after(world, &REBUILD, words);
     }
-    let new = volumes(&world);
+    let new = volumes(world);
     // The login only reads, and a run that finds a healthy broker skips it.
     for words in ["s imported ", "compared with the backup"] {
-        kill_after(&world, &REBUILD, words);
+        kill_after(world, &REBUILD, words);
     }
     // The last step may have been quicker than the signal.
     if world.mqctl(&["status", NAME, "-o", "json"]).json()["rebuildInterrupted"] == true {
-        kill_after(&world, &REBUILD, "rebuild finished");
+        kill_after(world, &REBUILD, "rebuild finished");
     }
     if !world.namespace.names("leases").is_empty() {
         let last = world.mqctl(&REBUILD).expect(0);
         assert!(last.stdout.contains("rebuild is complete"), "{}", last.summary());
     }
-    assert_eq!((volumes(&world), backups(&world)), (new, saved), "the new cluster was neither deleted nor exported");
-    assert_rebuilt(&world, &password, &old);
+    assert_eq!((volumes(world), backups(world)), (new, saved), "the new cluster was neither deleted nor exported");
+    assert_rebuilt(world, &password, &old);
 }
 
 fn running() {
@@ -98,7 +101,7 @@ fn running() {
     let rebuilt = world.mqctl(&REBUILD).expect(0);
     figure(format!("rebuild of 3 brokers: {:.0} s", rebuilt.took.as_secs_f64()));
     assert_rebuilt(&world, &password, &old);
-    let members = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues name members");
+    let members = world.namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name members");
     assert!(members.contains("mq-1") && members.contains("mq-2"), "{members}");
     let saved = backups(&world);
     world.purge();
@@ -115,8 +118,8 @@ fn broken() {
     let damage =
         "schema=$(rabbitmqctl -q eval 'io:format(\"~s~n\", [mnesia:system_info(directory)]).' | head -n 1)/schema.DAT
         rabbitmqctl -q stop_app && test -f \"$schema\" && echo damaged >\"$schema\"";
-    world.namespace.shell("mq-0", damage);
-    world.namespace.kubectl(&["delete", "pod", "mq-0", "--grace-period", "1"]);
+    world.namespace.shell(world.pod(0), damage);
+    world.namespace.kubectl(&["delete", "pod", world.pod(0), "--grace-period", "1"]);
     world.namespace.until("the broker crashes", Duration::from_secs(240), |namespace| {
         namespace.pods().iter().any(|(_, _, restarts)| *restarts > 0)
     });

@@ -10,6 +10,7 @@ use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::evidence::{cut, hold, release};
 use crate::killed::{MESSAGES, with_messages};
 use crate::objects;
+use crate::operator;
 use crate::recover_killed::deadlocked;
 use crate::runner::Test;
 use crate::world::{NAME, World};
@@ -34,6 +35,12 @@ pub(crate) fn tests() -> Vec<Test> {
         test("recover: evidence names the data at risk", MNESIA, trap_without).long(),
         test("force-boot: live", MNESIA, |world| forced(world, "live")),
         test("force-boot: statefulset", MNESIA, |world| forced(world, "statefulset")).long(),
+        operator::test("recover: first pod is not the newest, operator", Helm::Four, MNESIA, 3, |world| trap(world))
+            .long(),
+        operator::test("force-boot: statefulset, operator", Helm::Four, MNESIA, 3, |world| {
+            forced(world, "statefulset")
+        })
+        .long(),
         test("force-boot: file, 3.10", OLD, |world| forced(world, "file")).long(),
     ]
 }
@@ -68,7 +75,7 @@ pub(crate) fn in_order_of(world: &World, name: &str) -> Value {
 
 /// Checks that no pod and no controller for pods exists, and opens the start gate.
 pub(crate) fn no_pod_is_left(world: &World) {
-    world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);
+    world.namespace.kubectl(&["delete", "statefulset", world.stateful_set(), "--cascade=orphan"]);
     world.namespace.kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], &PODS[..]].concat());
     world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
 }
@@ -86,18 +93,19 @@ pub(crate) fn assert_settled(world: &World) {
     world.assert_healthy();
     objects::assert_there(world);
     assert!(world.namespace.object("configmap", "mq-hold").is_null(), "nobody is held back");
-    let set = world.namespace.object("statefulset", NAME);
+    let set = world.namespace.object("statefulset", world.stateful_set());
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel");
     assert!(set["metadata"]["annotations"]["mqctl/recovery"].is_null() && set["spec"]["ordinals"].is_null(), "{set:#}");
     let evidence = world.namespace.object("configmap", "mq-mqctl-evidence");
     assert!(evidence["data"]["recovery.json"].is_null(), "{evidence:#}");
+    operator::assert_in_charge(world);
     // helm meets no foreign field, and has nothing to do.
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
 }
 
 #[track_caller]
 pub(crate) fn drain(world: &World, password: &str, kinds: &[Kind]) {
-    let broker = Broker::of(&world.namespace, "mq-0", password);
+    let broker = Broker::of(&world.namespace, world.pod(0), password);
     for &kind in kinds {
         assert_eq!(broker.drain(kind), messages(kind, MESSAGES), "{kind:?}");
     }
@@ -109,7 +117,7 @@ pub(crate) fn ready(pod: &Value) -> bool {
 
 fn deadlock(world: &World) {
     let password = with_messages(world);
-    objects::make(world, "mq-0", &password);
+    objects::make(world, world.pod(0), &password);
     deadlocked(world, &[&[0, 1, 2]]);
     assert_cause(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
     world.mqctl(&AUTO).expect(0).assert_stderr(&["recover (together)"]);
@@ -122,20 +130,20 @@ pub(crate) fn prepared(world: &World) -> String {
     world.install();
     let password = world.credentials().agree().password().to_owned();
     hold(world);
-    world.namespace.kubectl(&["delete", "pod", "mq-0"]);
-    let broker = Broker::of(&world.namespace, "mq-2", &password);
+    world.namespace.kubectl(&["delete", "pod", world.pod(0)]);
+    let broker = Broker::of(&world.namespace, world.pod(2), &password);
     for kind in Kind::BOTH {
         broker.publish(kind, MESSAGES);
     }
-    world.namespace.shell("mq-2", "rabbitmqctl add_user late late-password");
-    objects::make(world, "mq-2", &password);
+    world.namespace.shell(world.pod(2), "rabbitmqctl add_user late late-password");
+    objects::make(world, world.pod(2), &password);
     std::thread::sleep(FLUSHED);
     cut(world, &[1, 2]);
     password
 }
 
 pub(crate) fn users(world: &World) -> String {
-    world.namespace.shell("mq-0", "rabbitmqctl list_users --formatter json")
+    world.namespace.shell(world.pod(0), "rabbitmqctl list_users --formatter json")
 }
 
 fn trap(world: &World) {
@@ -161,7 +169,8 @@ fn no_trap(world: &World) {
 /// Waits until the broker has used several retries. Each one changes its files.
 fn waits_for_minutes(world: &World) {
     world.namespace.until("mq-0 has waited for two minutes", BOOT, |namespace| {
-        let log = namespace.command(&["logs", "mq-0", "--container", "rabbitmq"]).output().expect("kubectl starts");
+        let log =
+            namespace.command(&["logs", world.pod(0), "--container", "rabbitmq"]).output().expect("kubectl starts");
         String::from_utf8_lossy(&log.stdout).contains("Waiting for Mnesia tables for 30000 ms, 5 retries left")
     });
 }
@@ -197,7 +206,7 @@ fn trap_without(world: &World) {
     assert_eq!(found["evidence"]["togetherIsSafe"], false, "{found:#}");
     release(world);
     assert!(!users(world).contains("late"), "the late user is gone");
-    let queues = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues name messages");
+    let queues = world.namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages");
     assert!(!queues.contains("e2e."), "the late queues are gone, with their messages: {queues}");
     let gone = objects::gone(world);
     for kind in ["users", "vhosts", "permissions", "policies", "exchanges", "queues", "bindings"] {
@@ -208,16 +217,20 @@ fn trap_without(world: &World) {
 fn forced(world: &World, via: &str) {
     let password = prepared(world);
     // With consent it would start the newest brokers first, which loses nothing.
-    world.mqctl(&["force-boot", NAME]).expect(78).assert_stderr(&["mq-1 and mq-2 tie"]);
-    let args = ["force-boot", NAME, "--node", "mq-2", "--via", via, "--confirm", NAME, "-v"];
+    world.mqctl(&["force-boot", NAME]).expect(78).assert_stderr(&[&format!(
+        "{} and {} tie",
+        world.pod(1),
+        world.pod(2)
+    )]);
+    let args = ["force-boot", NAME, "--node", world.pod(2), "--via", via, "--confirm", NAME, "-v"];
     world.mqctl(&args).expect(0);
-    for pod in PODS {
+    for pod in world.pods() {
         let left = world.namespace.shell(pod, "find /var/lib/rabbitmq/mnesia -name force_load");
         assert_eq!(left.trim(), "", "no switch is left on {pod}");
         let copy = world.namespace.shell(pod, "ls -d /var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@*/schema.DAT");
         assert!(copy.contains(pod), "two tie, so its folder was copied: {copy}");
     }
-    let set = world.namespace.object("statefulset", NAME);
+    let set = world.namespace.object("statefulset", world.stateful_set());
     assert_eq!(set["spec"]["updateStrategy"]["type"], "RollingUpdate");
     assert!(users(world).contains("late"), "the user that mq-0 did not know");
     assert_back(world, &password);

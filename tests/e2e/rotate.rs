@@ -3,6 +3,7 @@
 use crate::amqp::{Broker, Kind, messages};
 use crate::environment::{Helm, KHEPRI, OLD};
 use crate::killed::{kill_after, with_messages};
+use crate::operator;
 use crate::runner::Test;
 use crate::world::{NAME, World};
 
@@ -15,6 +16,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test(Helm::Four, KHEPRI, 1),
         test(Helm::Four, KHEPRI, 3).long(),
         test(Helm::Three, OLD, 3).long(),
+        operator::test("rotate: operator", Helm::Three, KHEPRI, 3, |world| rotated(world)).long(),
         Test::new("killed: rotation of the password", || killed(&PASSWORD, &PASSWORD_STEPS)).long(),
         Test::new("killed: rotation of the cookie", || killed(&COOKIE, &COOKIE_STEPS)).long(),
     ]
@@ -50,19 +52,20 @@ pub(crate) fn accepted(world: &World, password: &str) -> String {
     let check = format!(
         "rabbitmqctl -q eval 'element(1, rabbit_access_control:check_user_pass_login(<<\"user\">>, <<\"{password}\">>)) =:= ok.'"
     );
-    world.namespace.shell("mq-0", &check).trim().to_owned()
+    world.namespace.shell(world.pod(0), &check).trim().to_owned()
 }
 
 #[track_caller]
 fn assert_settled(world: &World) {
     world.assert_healthy();
+    operator::assert_in_charge(world);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 
 #[track_caller]
 fn assert_every_message_is_there(world: &World, password: &str) {
-    let broker = Broker::of(&world.namespace, "mq-0", password);
+    let broker = Broker::of(&world.namespace, world.pod(0), password);
     for kind in Kind::BOTH {
         assert_eq!(broker.drain(kind), messages(kind, MESSAGES), "{kind:?}");
     }

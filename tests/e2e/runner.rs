@@ -20,12 +20,19 @@ pub(crate) struct Test {
     alone: bool,
     /// Runs only on a cluster of `tests/cluster/up` with this `--ip-family`.
     ip_family: Option<&'static str>,
+    /// Runs only if `tests/cluster/env` has set this variable.
+    needs: Option<&'static str>,
     body: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Test {
     pub(crate) fn new(name: impl Into<String>, body: impl Fn() + Send + Sync + 'static) -> Self {
-        Self { name: name.into(), long: false, alone: false, ip_family: None, body: Box::new(body) }
+        Self { name: name.into(), long: false, alone: false, ip_family: None, needs: None, body: Box::new(body) }
+    }
+
+    /// Leaves the test out, and says so, if this environment variable is not set.
+    pub(crate) fn needs(self, variable: &'static str) -> Self {
+        Self { needs: Some(variable), ..self }
     }
 
     pub(crate) fn long(mut self) -> Self {
@@ -87,6 +94,11 @@ pub(crate) fn main(tests: Vec<Test>) -> ExitCode {
             test.ip_family.unwrap_or_default(),
             test.name
         );
+    }
+    let lacks = |test: &Test| test.needs.filter(|variable| std::env::var_os(variable).is_none());
+    let (chosen, impossible): (Vec<Test>, Vec<Test>) = chosen.into_iter().partition(|test| lacks(test).is_none());
+    for test in impossible {
+        println!("left out, as it needs {}: {}", test.needs.unwrap_or_default(), test.name);
     }
     assert!(!chosen.is_empty(), "none of these tests can run on this cluster");
     environment::check();

@@ -10,6 +10,7 @@ use crate::amqp::{Broker, Kind, messages};
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::family::Family;
 use crate::killed::{MESSAGES, kill_after};
+use crate::operator;
 use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
@@ -37,27 +38,29 @@ pub(crate) fn tests() -> Vec<Test> {
         test("scale and restart: 4.0", Helm::Three, MNESIA, None),
         test("scale and restart: 3.10", Helm::Four, OLD, None),
         test("scale and restart: bitnami", Helm::Four, MNESIA, Some(Family::Bitnami)),
+        operator::test("scale and restart: operator", Helm::Four, KHEPRI, 3, down_up_and_restart).long(),
     ]
 }
 
 fn down_up_and_restart(world: &mut World) {
     let password = with_queues(world);
     let pods = world.namespace.pods();
-    world.mqctl(&RESTART).expect(78).assert_stderr(&["without `mq-2`: `quorum-of-1`, `stream-of-1`"]);
+    world.mqctl(&RESTART).expect(78).assert_stderr(&["-2`: `quorum-of-1`, `stream-of-1`"]);
     world.mqctl(&["scale", NAME, "1", "--yes"]).expect(64).assert_stderr(&["`classic-on-2` (20 messages)"]);
     assert_eq!(world.namespace.pods(), pods, "a refusal stops no broker");
 
     let volumes = world.namespace.list("persistentvolumeclaims");
-    let down =
-        ["definitions saved", "members are on", "mq-2 forgotten", "mq-2 stopped", "mq-1 forgotten", "mq-1 stopped"];
+    let down = ["definitions saved", "members are on", "-2 forgotten", "-2 stopped", "-1 forgotten", "-1 stopped"];
     scale(world, 1, &[&["mq.yaml written"], &down[..], &["helm release upgraded"]].concat());
     scale(world, 3, &["mq.yaml written", "helm release upgraded", "3 brokers ready"]);
     let uids = |claims: &[Value]| claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>();
     assert_eq!(uids(&world.namespace.list("persistentvolumeclaims")), uids(&volumes));
-    world.namespace.shell("mq-2", "find /var/lib/rabbitmq /bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
+    world
+        .namespace
+        .shell(world.pod(2), "find /var/lib/rabbitmq /bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
 
     restart(world);
-    let broker = Broker::of(&world.namespace, "mq-2", &password);
+    let broker = Broker::of(&world.namespace, world.pod(2), &password);
     for (queue, kind) in [("quorum-of-1", Kind::Quorum), ("quorum-of-3", Kind::Quorum), ("classic-on-0", Kind::Classic)]
     {
         assert_eq!(broker.empty(queue), messages(kind, MESSAGES), "{queue}");
@@ -71,7 +74,7 @@ fn down_up_and_restart(world: &mut World) {
 fn with_queues(world: &World) -> String {
     world.install();
     let password = world.credentials().agree().password().to_owned();
-    let broker = Broker::of(&world.namespace, "mq-2", &password);
+    let broker = Broker::of(&world.namespace, world.pod(2), &password);
     for (queue, kind, members) in REPLICATED {
         let size = if kind == "quorum" { "x-quorum-initial-group-size" } else { "x-initial-cluster-size" };
         let mut arguments = FieldTable::default();
@@ -86,7 +89,7 @@ fn with_queues(world: &World) -> String {
     // 3.10 accepts no locator for a classic queue, and places it on the client's broker.
     let locator = (world.profile["image"]["tag"] != OLD).then_some("client-local");
     broker.fill("classic-on-2", Kind::Classic, MESSAGES, locator);
-    Broker::of(&world.namespace, "mq-0", &password).fill("classic-on-0", Kind::Classic, MESSAGES, locator);
+    Broker::of(&world.namespace, world.pod(0), &password).fill("classic-on-0", Kind::Classic, MESSAGES, locator);
     password
 }
 
@@ -104,12 +107,13 @@ fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert!(world.mqctl(&args).expect(0).stdout.contains("nothing to change"));
     assert_queues(world, brokers);
+    operator::assert_in_charge(world);
 }
 
 /// Waits until each replicated queue has all its messages, and this number of members.
 fn assert_queues(world: &World, members: usize) {
     world.namespace.until("all members and messages", Duration::from_secs(120), |namespace| {
-        let listed = namespace.shell("mq-0", "rabbitmqctl -q list_queues name messages members");
+        let listed = namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages members");
         REPLICATED.iter().all(|(queue, ..)| {
             let row = listed.lines().find(|row| row.starts_with(&format!("{queue}\t{MESSAGES}\t")));
             row.is_some_and(|row| row.matches("rabbit@").count() == members)
@@ -119,19 +123,19 @@ fn assert_queues(world: &World, members: usize) {
 
 fn restart(world: &World) {
     let uid = |pod: &str| world.namespace.object("pod", pod)["metadata"]["uid"].clone();
-    let mut uids = ["mq-0", "mq-1", "mq-2"].map(uid);
+    let mut uids = world.pods().map(uid);
     kill_after(world, &RESTART, "restart recorded");
     let begun = std::time::Instant::now();
     for ordinal in [2, 1, 0] {
-        let pod = format!("mq-{ordinal}");
+        let pod = world.pods()[ordinal];
         kill_after(world, &RESTART, &format!("{pod} restarted"));
-        assert_ne!(uid(&pod), uids[ordinal], "{pod} has restarted");
-        uids[ordinal] = uid(&pod);
-        assert_eq!(["mq-0", "mq-1", "mq-2"].map(uid), uids, "no other broker has restarted");
+        assert_ne!(uid(pod), uids[ordinal], "{pod} has restarted");
+        uids[ordinal] = uid(pod);
+        assert_eq!(world.pods().map(uid), uids, "no other broker has restarted");
     }
     figure(format!("restart of 3 brokers: {} s", begun.elapsed().as_secs()));
     world.mqctl(&RESTART).expect(0);
-    assert_eq!(["mq-0", "mq-1", "mq-2"].map(uid), uids, "the last run only completes the restart");
+    assert_eq!(world.pods().map(uid), uids, "the last run only completes the restart");
     world.assert_healthy();
     assert_queues(world, 3);
 }

@@ -4,6 +4,7 @@ use crate::amqp::Kind;
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::family::Family;
 use crate::killed::{kill_after, with_messages};
+use crate::operator;
 use crate::recover::{PODS, drain};
 use crate::runner::Test;
 use crate::world::{NAME, World};
@@ -22,6 +23,7 @@ pub(crate) fn tests() -> Vec<Test> {
             night(&world, "OrderedReady");
         })
         .long(),
+        operator::test("stop and start: operator", Helm::Four, OLD, 3, |world| night(world, "Parallel")).long(),
         Test::new("stop and start: killed after each step", killed_after_each_step).long(),
     ]
 }
@@ -30,10 +32,10 @@ pub(crate) fn tests() -> Vec<Test> {
 fn night(world: &World, policy: &str) {
     const KEPT: &str = "services,configmaps,secrets,persistentvolumeclaims,statefulsets";
     let password = with_messages(world);
-    assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], policy);
+    assert_eq!(world.namespace.object("statefulset", world.stateful_set())["spec"]["podManagementPolicy"], policy);
     let (kept, releases) = (world.namespace.names(KEPT), world.releases());
 
-    kill_after(world, &STOP, "mq-2 stopped");
+    kill_after(world, &STOP, "-2 stopped");
     shows(world, &["status", NAME], 1, &["only in part", "mqctl start mq"]);
     world.mqctl(&STOP).expect(0);
     assert_eq!(world.namespace.names("pods"), [""; 0]);
@@ -47,6 +49,7 @@ fn night(world: &World, policy: &str) {
     world.mqctl(&START).expect(0);
     shows(world, &["start", NAME], 0, &["nothing to change"]);
     assert_eq!(world.namespace.pods().len(), PODS.len());
+    operator::assert_in_charge(world);
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(world, &password, &Kind::BOTH);

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
+use crate::operator;
 use crate::program::REPOSITORY;
 use crate::recover::{self, AUTO, BOOT};
 use crate::runner::Test;
@@ -22,6 +23,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("chart: TLS with Secrets as from cert-manager", Helm::Four, OLD, 1, own_secret),
         test("chart: TLS between brokers is turned off and on", Helm::Four, KHEPRI, 3, switched),
         test("chart: TLS between brokers in a recovery", Helm::Three, MNESIA, 3, recovered),
+        operator::test("operator: TLS only, generated and renewed", Helm::Four, KHEPRI, 1, generated).long(),
     ]
 }
 
@@ -76,7 +78,7 @@ fn own_secret(world: &mut World) {
     write_secret(world, valid, "own.crt middle.crt", "--from-file ca.crt=root.crt");
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&[LOGIN]);
     assert_only_tls(world);
-    let replication = world.namespace.shell("mq-0", "rabbitmqctl eval 'application:get_all_env(osiris).'");
+    let replication = world.namespace.shell(world.pod(0), "rabbitmqctl eval 'application:get_all_env(osiris).'");
     assert!(replication.contains("{replication_transport,ssl}") && replication.contains("match_fun"), "{replication}");
 }
 
@@ -91,11 +93,11 @@ fn switched(world: &mut World) {
         assert_eq!(encrypted_peers(world), if is_on { "2" } else { "0" });
     }
     let without_certificate = "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
-    let refused = world.namespace.shell("mq-0", without_certificate);
+    let refused = world.namespace.shell(world.pod(0), without_certificate);
     assert!(refused.contains("alert handshake failure"), "{refused}");
-    world.namespace.shell("mq-2", "sh /mqctl/scripts/pre-stop.sh 60");
+    world.namespace.shell(world.pod(2), "sh /mqctl/scripts/pre-stop.sh 60");
     world.namespace.until("the hook has reached the broker", BOOT, |namespace| {
-        namespace.kubectl(&["logs", "mq-2", "--container", "rabbitmq"]).contains("pre-stop: ")
+        namespace.kubectl(&["logs", world.pod(2), "--container", "rabbitmq"]).contains("pre-stop: ")
     });
     assert_eq!(findings(world), [""; 0]);
     recover::assert_back(world, &password);
@@ -142,17 +144,17 @@ fn findings(world: &World) -> Vec<String> {
 fn serves_the_secret(world: &World) -> bool {
     let script = "for port in 5671 15671 8883 61614 5551 15676 15673; do
         openssl s_client -connect localhost:$port </dev/null 2>/dev/null | openssl x509 -outform der | sha256sum; done | uniq";
-    let shown = world.namespace.shell("mq-0", script);
+    let shown = world.namespace.shell(world.pod(0), script);
     certificates(world)["certificate"]["fingerprint"] == format!("sha256:{}", shown.trim_end_matches([' ', '-', '\n']))
 }
 
 fn encrypted_peers(world: &World) -> String {
     let code = "length([N || N <- nodes(), {ok, {net_address, _, _, tls, _}} <- [net_kernel:node_info(N, address)]]).";
-    world.namespace.shell("mq-0", &format!("rabbitmqctl eval '{code}'")).trim().to_owned()
+    world.namespace.shell(world.pod(0), &format!("rabbitmqctl eval '{code}'")).trim().to_owned()
 }
 
 fn assert_only_tls(world: &World) {
-    let sockets = world.namespace.shell("mq-0", "cat /proc/net/tcp* | grep ' 0A '");
+    let sockets = world.namespace.shell(world.pod(0), "cat /proc/net/tcp* | grep ' 0A '");
     let service = world.namespace.object("service", NAME)["spec"]["ports"].to_string();
     for port in [5671, 5672, 15672, 1883, 61613, 5552, 15675, 15674] {
         assert_eq!(sockets.contains(&format!(":{port:04X} ")), port == 5671, "{port}: {sockets}");

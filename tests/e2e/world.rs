@@ -134,6 +134,30 @@ impl World {
         ran
     }
 
+    /// Returns the name of the StatefulSet. The test charts get the name of the release for it.
+    pub(crate) fn stateful_set(&self) -> &'static str {
+        if self.profile["chart"] == "operator" { "mq-server" } else { NAME }
+    }
+
+    /// Returns the names of the first three pods.
+    pub(crate) fn pods(&self) -> [&'static str; 3] {
+        if self.stateful_set() == NAME {
+            ["mq-0", "mq-1", "mq-2"]
+        } else {
+            ["mq-server-0", "mq-server-1", "mq-server-2"]
+        }
+    }
+
+    pub(crate) fn pod(&self, ordinal: u32) -> &'static str {
+        self.pods()[ordinal as usize]
+    }
+
+    /// Returns the name of a broker's volume claim.
+    pub(crate) fn claim(&self, ordinal: u32) -> String {
+        let template = if self.stateful_set() == NAME { "data" } else { "persistence" };
+        format!("{template}-{}", self.pod(ordinal))
+    }
+
     /// Returns whether the brokers use Khepri after the install.
     pub(crate) fn is_on_khepri(&self) -> bool {
         self.migrates || self.profile["image"]["tag"] == KHEPRI

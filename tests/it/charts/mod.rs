@@ -7,6 +7,7 @@ mod export;
 pub mod external;
 mod families;
 mod gitops;
+pub mod operator;
 mod pitfalls;
 mod references;
 mod rendered_names;

@@ -37,6 +37,7 @@ fn lists_all_codes() {
     RECORD-API        the Helm release record uses a removed Kubernetes API
     HELM-PASSWORDS    the chart does not find the existing password or Erlang cookie
     OWNERSHIP         an object of the chart exists already, but does not belong to this Helm release
+    OPERATOR          the RabbitMQ Cluster Operator is missing, paused, or does not apply a change
     NOT-READY         the brokers were not ready in time
     IMG               the image cannot be pulled
     UNSCHEDULABLE     the scheduler finds no node for a pod
@@ -250,6 +251,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             fresh.object("service.prodmq", &objects::named("Service", "prodmq"));
             return Some(fresh.run(&INSTALL));
         }
+        ErrorCode::Operator => return Some(crate::charts::operator::without_operator().run(&INSTALL)),
         ErrorCode::RecordApi => return Some(helm_records::broken("deployed").run(&INSTALL)),
         ErrorCode::NotReady => return Some(with_last_pod(&fresh, &objects::running(false))),
         ErrorCode::Img => return Some(with_last_pod(&fresh, &objects::without_image())),

@@ -82,7 +82,7 @@ fn needs_three_processes_and_one_per_pod() {
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
     stdout | 
     stdout | client and helm        √ 5 checks
-    stdout | release                √ 7 checks
+    stdout | release                √ 8 checks
     stdout | admission              √ 1 check
     stdout | scheduling, volumes    √ 4 checks
     stdout | image                  √ 2 checks
@@ -91,7 +91,7 @@ fn needs_three_processes_and_one_per_pod() {
     stdout | cluster                √ 2 checks
     stdout | broker                 √ 4 checks
     stdout | access                 √ 4 checks
-    stdout | deletion               √ 3 checks
+    stdout | deletion               √ 4 checks
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
@@ -144,7 +144,7 @@ fn shows_the_cause_and_its_consequences() {
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
     client and helm        √ 5 checks
-    release                √ 7 checks
+    release                √ 8 checks
     admission              √ 1 check
     scheduling, volumes    √ 4 checks
     image
@@ -159,7 +159,7 @@ fn shows_the_cause_and_its_consequences() {
     cluster                √ 2 checks
     broker                 - 1 consequence, listed above
     access                 √ 4 checks
-    deletion               √ 3 checks
+    deletion               √ 4 checks
     "#);
 }
 
@@ -189,7 +189,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
     client and helm        √ 5 checks
-    release                √ 7 checks
+    release                √ 8 checks
     admission              √ 1 check
     scheduling, volumes    √ 4 checks
     image                  √ 2 checks
@@ -203,7 +203,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     cluster                √ 2 checks
     broker                 √ 4 checks
     access                 √ 4 checks
-    deletion               √ 3 checks
+    deletion               √ 4 checks
     ");
 }
 

@@ -142,6 +142,7 @@ impl Scenario {
 
     pub fn page(&self) -> String {
         let target = Target {
+            has_operator: false,
             kubeconfig: None,
             context: Some("test".into()),
             namespace: "rabbitmq".into(),

@@ -86,7 +86,8 @@ fn all_example_profiles_load() {
 /// Finds commands in `- run: mqctl …` and in `run: |` blocks.
 fn commands_of_pipeline(text: &str) -> Vec<String> {
     let bare = |line: &str| line.trim_start().trim_start_matches("- ").trim_start_matches("run: ").to_owned();
-    commands(&text.lines().map(bare).collect::<Vec<_>>().join("\n"))
+    let text = text.lines().map(bare).collect::<Vec<_>>().join("\n");
+    commands(&text.replace("\"$verb\"", "upgrade").replace(" $UPGRADE_FLAGS", " --enable-feature-flags"))
 }
 
 /// Parses a row such as `| 65 | bad profile … |`. The code may have backticks.

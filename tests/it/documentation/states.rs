@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::tour;
 use crate::charts::external::CHARTS;
+use crate::charts::operator;
 use crate::harness::objects::{self, PASSWORD, PODS};
 use crate::harness::plain_helm::{plain, stable};
 use crate::harness::world::World;
@@ -26,6 +27,8 @@ pub fn given(state: &str) -> World {
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),
+        "a cluster without the operator" => operator::without_operator(),
+        "a release of the operator" => operator::running(),
         _ => panic!("unknown state `{state}`"),
     }
 }

@@ -352,7 +352,7 @@ respond() {
         kubectl-annotate) annotate "$@" ;;
         kubectl-delete) delete "$@" ;;
         kubectl-exec) run_inside "$@" ;;
-        kubectl-wait) ;;
+        kubectl-wait | kubectl-label) ;;
         kubectl-patch)
             case $2 in
                 lease) renew_lease "$@" ;;

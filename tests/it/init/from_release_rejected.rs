@@ -57,14 +57,15 @@ fn rejects_a_cluster_of_the_operator() {
     );
     world.remove(FILE);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
-    error: `prodmq` is a RabbitmqCluster of RabbitMQ's cluster operator, which mqctl cannot manage; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq get rabbitmqcluster prodmq --output yaml   # change it there
+    error: `prodmq` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported; nothing was changed
+    hint: write a profile with `chart: operator`, and adopt the cluster: see mqctl's docs/operator.md
+    hint: kubectl --context test --namespace rabbitmq get rabbitmqcluster prodmq --output yaml   # shows its settings
     ");
     // The same by a chart of somebody's.
     let world = bare(&stable());
     answers(&world, &stable(), &history(&[("deployed", "my-queue-1.0.0")]));
     world.write("cluster/manifest", "---\nkind: RabbitmqCluster\nmetadata: {name: prodmq}\n");
-    assert!(refused(&world, &STABLE, 78).contains("is a RabbitmqCluster of RabbitMQ's cluster operator"));
+    assert!(refused(&world, &STABLE, 78).contains("is a RabbitmqCluster that mqctl has not created"));
 }
 
 #[test]

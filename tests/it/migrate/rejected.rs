@@ -160,12 +160,12 @@ fn rejects_impossible_migrations() {
     hint: to change its version, edit `chart` in the profile, then: mqctl upgrade prodmq
     ");
     assert_snapshot!(refused(64, &["--to-chart", "./charts/stable-like"]), @"
-    error: `--to-chart ./charts/stable-like`: expected builtin, cloudpirates, groundhog2k, or the location of such a chart; nothing was changed
+    error: `--to-chart ./charts/stable-like`: expected builtin, operator, cloudpirates, groundhog2k, or the location of such a chart; nothing was changed
     hint: mqctl migrate prodmq --to-chart builtin
     ");
-    assert_snapshot!(refused(64, &["--to-chart", "operator"]), @"
-    error: cannot create a profile for chart `operator`; nothing was changed
-      `chart.ref`: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `operator`
+    assert_snapshot!(refused(64, &["--to-chart", "rabbit"]), @"
+    error: cannot create a profile for chart `rabbit`; nothing was changed
+      `chart.ref`: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbit`
     hint: mqctl migrate --help   # lists the possible charts
     ");
     assert_snapshot!(refused(64, &["--to-chart", "cloudpirates"]), @"

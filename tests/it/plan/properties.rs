@@ -108,6 +108,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 fn target() -> Target {
     Target {
+        has_operator: false,
         kubeconfig: None,
         context: Some("test".into()),
         namespace: "mq".into(),

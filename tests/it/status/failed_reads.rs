@@ -171,7 +171,7 @@ fn counts_only_completed_checks() {
           fix:   mqctl start prodmq
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
-    deletion               √ 3 checks
+    deletion               √ 4 checks
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
@@ -183,11 +183,11 @@ fn counts_only_completed_checks() {
     assert_snapshot!(unread.stdout, @"
     test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
 
-    release                √ 7 checks
+    release                √ 8 checks
     admission              √ 1 check
     scheduling, volumes    √ 4 checks
     image                  √ 2 checks
-    deletion               √ 3 checks
+    deletion               √ 4 checks
     unknown: client and helm (`helm list` failed)
     unknown: container start, boot, cluster, broker, access (`kubectl exec prodmq-1` failed)
     not read: helm list, kubectl exec prodmq-1: timed out

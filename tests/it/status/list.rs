@@ -47,7 +47,7 @@ fn lists_all_releases_with_three_reads() {
     namespace   release   chart             version   ready     managed
     rabbitmq    prodmq    rabbitmq-16.0.1   4.3.6     2/3       yes
     shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       after import
-    team        bus       rabbitmq-16.0.1   ?         2/3       no: operator
+    team        bus       rabbitmq-16.0.1   ?         2/3       no: not adopted
     team        plain     -                 ?         stopped   no: not Helm
 
     `ready` counts ready pods. It does not show alarms or a split cluster.

@@ -1,0 +1,273 @@
+//! `chart: operator` with the real RabbitMQ Cluster Operator. Other modules run their scenarios with it through `test`.
+
+use std::process::Command;
+use std::sync::Mutex;
+
+use serde_json::{Value, json};
+
+use crate::amqp::{Broker, Kind};
+use crate::bundle::same_findings;
+use crate::environment::{Helm, KHEPRI, MNESIA};
+use crate::export::add_user;
+use crate::family::Family;
+use crate::killed::{MESSAGES, kill_after, with_messages};
+use crate::migrate::{NEW, drained};
+use crate::migrate_load::{Move, under_load};
+use crate::recover::{BOOT, drain};
+use crate::runner::Test;
+use crate::world::{NAME, World};
+
+/// The variable that names the folder with the operator's image and manifest.
+const FOLDER: &str = "MQCTL_E2E_OPERATOR";
+
+const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
+
+pub(crate) fn tests() -> Vec<Test> {
+    let mut tests = vec![
+        test("operator: install, upgrade, delete, install", Helm::Four, KHEPRI, 1, life),
+        test("operator: three brokers with helm 3", Helm::Three, MNESIA, 3, life).long(),
+        test("operator: adopts an existing RabbitmqCluster", Helm::Four, KHEPRI, 1, adopted).long(),
+        test("operator: definitions, users, volume, version", Helm::Four, MNESIA, 1, changed).long(),
+        test("operator: paused, and not running", Helm::Four, KHEPRI, 1, absent).long().alone(),
+        test("migrate: builtin to operator and back", Helm::Four, KHEPRI, 1, there_and_back).long(),
+    ];
+    for family in [Family::Stable, Family::Bitnami, Family::CloudPirates, Family::Groundhog2k, Family::Custom] {
+        let name = format!("migrate: {} to operator", family.word());
+        tests.push(test(&name, Helm::Four, MNESIA, 1, move |world| migrated(world, family)).long());
+    }
+    tests
+}
+
+/// Returns a test whose profile has `chart: operator`.
+pub(crate) fn test(
+    name: &str,
+    helm: Helm,
+    tag: &'static str,
+    replicas: u32,
+    body: impl Fn(&mut World) + Send + Sync + 'static,
+) -> Test {
+    let title = name.to_owned();
+    let test = Test::new(name, move || {
+        let mut world = World::new(&title, helm, tag, replicas);
+        world.set_field("/chart", json!("operator"));
+        install_operator(&world);
+        body(&mut world);
+    });
+    test.needs(FOLDER)
+}
+
+/// Lets mqctl install the operator if this is the first test that needs it.
+fn install_operator(world: &World) {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    if !world.namespace.object("customresourcedefinition", "rabbitmqclusters.rabbitmq.com").is_null() {
+        return;
+    }
+    let variable = |name| std::env::var(name).expect(name);
+    let folder = variable(FOLDER);
+    for node in 1..=world.namespace.list("nodes").len() {
+        let mut import = Command::new(variable("MQCTL_E2E_NODE"));
+        import.args([variable("MQCTL_E2E_NAME"), node.to_string()]);
+        World::run(import.args(["ctr", "-n", "k8s.io", "images", "import", &format!("{folder}/image.tar")])).expect(0);
+    }
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl install mq --install-operator"]);
+    let flag = format!("--install-operator={folder}/cluster-operator.yml");
+    world.mqctl(&["install", NAME, &flag]).expect(64);
+    world.assert_nothing_changed();
+    // Without the chart, the test still begins with an empty namespace once that is deleted.
+    world.mqctl(&["install", NAME, &flag, "--yes", "--without-chart"]).expect(0).assert_stderr(&["operator started"]);
+    world.namespace.kubectl(&["delete", "namespace", &world.namespace.0]);
+    std::fs::remove_file(world.secrets_file()).expect("the secrets file");
+}
+
+/// Checks that the operator is not paused and that it owns no volume. Does nothing for other charts.
+#[track_caller]
+pub(crate) fn assert_in_charge(world: &World) {
+    if world.profile["chart"] != "operator" {
+        return;
+    }
+    let labels = &world.namespace.object("rabbitmqcluster", NAME)["metadata"]["labels"];
+    assert!(labels["rabbitmq.com/pauseReconciliation"].is_null(), "{labels}");
+    for claim in world.namespace.list("persistentvolumeclaims") {
+        assert!(claim["metadata"]["ownerReferences"].is_null(), "{claim:#}");
+    }
+}
+
+#[track_caller]
+fn assert_settled(world: &World) {
+    world.assert_healthy();
+    assert_in_charge(world);
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    assert_eq!(codes(world), [""; 0]);
+}
+
+/// Returns the codes of the doctor's findings about the operator and the volumes.
+fn codes(world: &World) -> Vec<String> {
+    let page = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
+    let codes = page["findings"].as_array().expect("findings").iter().filter_map(|finding| finding["code"].as_str());
+    codes.filter(|code| ["OPERATOR", "RETENTION"].contains(code)).map(str::to_owned).collect()
+}
+
+fn life(world: &mut World) {
+    // The operator rewrites both numbers, which must not count as a change.
+    world.set_field("/values/resources", json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}));
+    kill_after(world, &["install", NAME, "--yes"], "helm release installed");
+    let password = with_messages(world);
+    let credentials = world.credentials().agree();
+    assert_settled(world);
+    let exposed = world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"]).expect(0).json();
+    assert_eq!(exposed["exposed"]["answers"], true, "{exposed:#}");
+    world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
+
+    world.set_field("/configuration", json!("consumer_timeout = 123456"));
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["definitions saved"]);
+    for pod in world.namespace.pods() {
+        let timeout =
+            world.namespace.shell(&pod.0, "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
+        assert_eq!(timeout.trim(), "{ok,123456}", "{} has restarted when the upgrade ends", pod.0);
+    }
+
+    world.delete();
+    assert_eq!(world.namespace.names("rabbitmqclusters,statefulsets,pods"), [""; 0]);
+    world.install();
+    assert_eq!(world.credentials().agree(), credentials);
+    assert_settled(world);
+    drain(world, &password, &Kind::BOTH);
+    world.purge();
+    assert_eq!(world.namespace.names("rabbitmqclusters,persistentvolumeclaims"), [""; 0]);
+}
+
+fn changed(world: &mut World) {
+    let queue = json!({"vhost": "/", "name": "declared", "durable": true, "auto_delete": false, "arguments": {}});
+    std::fs::write(world.work().join("profiles/d.json"), json!({"queues": [queue]}).to_string()).expect("a file");
+    world.set_field("/definitions", json!("d.json"));
+    let password = with_messages(world);
+    add_user(world);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["users written: app"]);
+    world.mqctl(&["definitions", "export", NAME, "--file", "saved.json"]).expect(0);
+    assert!(std::fs::read_to_string(world.work().join("saved.json")).expect("a file").contains("declared"));
+
+    world.set_field("/storage/size", json!("2Gi"));
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
+    let recreate = ["upgrade", NAME, "--recreate-statefulset", "--yes"];
+    kill_after(world, &recreate, "deleted without its pods");
+    world.mqctl(&recreate).expect(0);
+    let claim = world.namespace.object("persistentvolumeclaim", &world.claim(0));
+    assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
+    assert_settled(world);
+
+    let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes"];
+    kill_after(world, &upgrade, "helm release upgraded");
+    world.mqctl(&upgrade).expect(0).assert_stderr(&["feature flags of 4.2 enabled"]);
+    assert!(world.mqctl(&["status", NAME]).expect(0).stdout.contains("RabbitMQ 4.3.6 (Khepri)"));
+    assert_settled(world);
+    assert_eq!(same_findings(world)["verdict"], "healthy");
+    drain(world, &password, &Kind::BOTH);
+}
+
+/// The operator has generated the user, the password and the cookie, and would delete them with the cluster.
+fn adopted(world: &mut World) {
+    let image = format!("{}:{KHEPRI}", crate::environment::image());
+    let spec = json!({
+        "image": image, "persistence": {"storage": "1Gi"}, "delayStartSeconds": 5,
+        "resources": {"requests": {"cpu": "50m", "memory": "512Mi"}, "limits": {"memory": "512Mi"}},
+        "rabbitmq": {"additionalConfig": "disk_free_limit.absolute = 50MB"},
+    });
+    world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
+    let cluster = json!({"apiVersion": "rabbitmq.com/v1beta1", "kind": "RabbitmqCluster", "metadata": {"name": NAME}, "spec": spec});
+    world.namespace.apply(&[cluster]);
+    world.namespace.until("the broker is ready", BOOT, |namespace| {
+        namespace.object("statefulset", "mq-server")["status"]["readyReplicas"] == 1
+    });
+    let [user, password] = ["username", "password"].map(|key| {
+        let template = format!("go-template={{{{.data.{key} | base64decode}}}}");
+        world.namespace.kubectl(&["get", "secret", "mq-default-user", "--output", &template])
+    });
+    let broker = |world: &World| Broker::of(&world.namespace, world.pod(0), &password).with_user(&user);
+    broker(world).publish(Kind::Classic, MESSAGES);
+
+    world.set_field("/credentials", json!({"username": user}));
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl credentials adopt mq"]);
+    world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
+    world.mqctl(&["install", NAME, "--yes", "--adopt-objects"]).expect(0);
+    assert_settled(world);
+    // Not by mqctl: the volumes and the credentials survive anyone's deletion.
+    world.helm(&["uninstall", NAME, "--wait"]).expect(0);
+    world.namespace.until("the pod is gone", BOOT, |namespace| namespace.names("pods,rabbitmqclusters").is_empty());
+    world.install();
+    assert_eq!(broker(world).drain(Kind::Classic).len(), MESSAGES);
+}
+
+/// Scales the operator to zero, so no other test may run meanwhile.
+fn absent(world: &mut World) {
+    struct Stopped;
+    fn scale(replicas: &str) {
+        let scale = ["-n", "rabbitmq-system", "scale", "deployment/rabbitmq-cluster-operator", "--replicas", replicas];
+        World::run(Command::new("kubectl").args(scale)).expect(0);
+    }
+    impl Drop for Stopped {
+        fn drop(&mut self) {
+            scale("1");
+        }
+    }
+    world.install();
+    world.namespace.kubectl(&["label", "rabbitmqcluster", NAME, "rabbitmq.com/pauseReconciliation=true"]);
+    assert_eq!(codes(world), ["OPERATOR"]);
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["operator resumed"]);
+    assert_settled(world);
+
+    scale("0");
+    let stopped = Stopped;
+    let is_gone = |pod: &Value| pod["metadata"]["namespace"] != "rabbitmq-system";
+    world.namespace.until("the operator is gone", BOOT, |namespace| {
+        let pods: Value = serde_json::from_str(&namespace.kubectl(&["get", "pods", "-A", "-o", "json"])).expect("JSON");
+        pods["items"].as_array().expect("a list").iter().all(is_gone)
+    });
+    world.mqctl(&["stop", NAME, "--yes"]).expect(0);
+    world.mqctl(&["start", NAME, "--yes"]).expect(0);
+    world.set_field("/configuration", json!("consumer_timeout = 123456"));
+    let late = world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "10s"]).expect(75);
+    late.assert_stderr(&["the operator did not apply the RabbitmqCluster"]);
+    assert_eq!(codes(world), ["OPERATOR"]);
+    drop(stopped);
+    world.mqctl(&UPGRADE).expect(0);
+    assert_settled(world);
+}
+
+fn there_and_back(world: &mut World) {
+    world.set_field("/chart", json!("builtin"));
+    world.set_field("/configuration", json!("consumer_timeout = 123456"));
+    world.set_field("/values/defaultQueueType", json!("classic"));
+    let password = with_messages(world);
+    world.mqctl(&["migrate", NAME, "--to-chart", "operator", "--yes"]).expect(0);
+    world.mqctl(&["migrate", NAME, "--retire", "--yes"]).expect(0);
+    drained(world, "mq-next-server-0", &password, MESSAGES);
+
+    let command = ["migrate", NEW, "--to-chart", "builtin", "--as", "last", "--yes"];
+    under_load(
+        world,
+        &password,
+        &Move { command: &command, old_pod: "mq-next-server-0", new_pod: "last-0", kind: Kind::Classic },
+    );
+    let timeout = world.namespace.shell("last-0", "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
+    assert_eq!(timeout.trim(), "{ok,123456}", "the setting has come along twice");
+    world.mqctl(&["migrate", NEW, "--retire", "--yes"]).expect(0);
+    assert_eq!(world.namespace.names("rabbitmqclusters"), [""; 0]);
+    assert!(!world.namespace.object("persistentvolumeclaim", "persistence-mq-next-server-0").is_null());
+}
+
+/// Migrates to the operator, and back if the old chart is still maintained.
+fn migrated(world: &mut World, family: Family) {
+    family.set_chart(world);
+    let password = with_messages(world);
+    world.mqctl(&["migrate", NAME, "--to-chart", "operator", "--yes"]).expect(0);
+    world.mqctl(&["migrate", NAME, "--retire", "--yes"]).expect(0);
+    world.mqctl(&["plan", NEW, "--detailed-exitcode"]).expect(0);
+    let mut pod = "mq-next-server-0";
+    if matches!(family, Family::CloudPirates | Family::Groundhog2k) {
+        world.mqctl(&["migrate", NEW, "--to-chart", &family.chart(world), "--as", "last", "--yes"]).expect(0);
+        pod = "last-rabbitmq-0";
+    }
+    drained(world, pod, &password, MESSAGES);
+}

@@ -1,0 +1,204 @@
+//! `chart: operator`: the steps that plans get for the operator, refusals, and findings.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::world::{PROFILE, World};
+
+const CLUSTER: &str = "rabbitmqclusters.rabbitmq.com.prodmq";
+const CLAIM: &str = "persistence-prodmq-server-1";
+
+/// Returns an empty cluster that does not know the kind `RabbitmqCluster`.
+pub fn without_operator() -> World {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
+    let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
+    world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
+    world
+}
+
+/// Returns a healthy release whose objects have the names that the operator gives them.
+pub fn running() -> World {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
+    let digest = world.digest();
+    let names = [
+        ("data-prodmq", "persistence-prodmq"),
+        ("prodmq-0", "prodmq-server-0"),
+        ("prodmq-1", "prodmq-server-1"),
+        ("prodmq-2", "prodmq-server-2"),
+        ("prodmq-headless", "prodmq-nodes"),
+        ("statefulset.prodmq", "statefulset.prodmq-server"),
+        ("mqctl-rabbitmq-", "mqctl-rabbitmqcluster-"),
+        ("REVISION", "1"),
+    ];
+    let rename = |text: String| names.iter().fold(text, |text, (old, new)| text.replace(old, new));
+    for (file, bytes) in world.files_below("chart") {
+        world.remove(&file);
+        world.write(&rename(file.replace("chart/", "cluster/")), &rename(String::from_utf8(bytes).unwrap()));
+    }
+    let mut set = objects::stateful_set(3, &digest);
+    (set["metadata"]["name"], set["spec"]["podManagementPolicy"]) = ("prodmq-server".into(), "Parallel".into());
+    world.object("statefulset.prodmq-server", &set);
+    let mut secret = objects::secret(COOKIE, PASSWORD);
+    secret["data"]["default_user.conf"] = "".into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+    world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
+    world.object(CLUSTER, &cluster(&world));
+    world
+}
+
+fn cluster(world: &World) -> Value {
+    let set = json!({"metadata": {"annotations": {"mqctl/values": world.digest()}}});
+    json!({"kind": "RabbitmqCluster", "metadata": {"name": "prodmq"}, "spec": {"replicas": 3, "override": {"statefulSet": set}}})
+}
+
+fn changed(change: impl Fn(&mut Value)) -> World {
+    let world = running();
+    let mut cluster = cluster(&world);
+    change(&mut cluster);
+    world.object(CLUSTER, &cluster);
+    world
+}
+
+fn paused() -> World {
+    changed(|cluster| cluster["metadata"]["labels"] = json!({"rabbitmq.com/pauseReconciliation": "true"}))
+}
+
+fn with_owned_claim() -> World {
+    let (world, mut claim) = (running(), objects::claim(CLAIM));
+    claim["metadata"]["ownerReferences"] = json!([{"kind": "RabbitmqCluster", "name": "prodmq"}]);
+    world.object(&format!("persistentvolumeclaim.{CLAIM}"), &claim);
+    world
+}
+
+/// Returns the titles of the steps of a plan.
+#[track_caller]
+fn steps(world: &World, args: &[&str]) -> String {
+    let plan = world.run(&[args, &["prodmq", "--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
+    let titles = plan["steps"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap());
+    titles.collect::<Vec<_>>().join("; ")
+}
+
+/// Returns the doctor's findings about the operator and the volumes.
+fn findings(world: &World) -> String {
+    let page = world.run(&["doctor", "prodmq", "-o", "json"]).json();
+    let is_own = |finding: &&Value| finding["code"] == "OPERATOR" || finding["code"] == "RETENTION";
+    let line = |finding: &Value| format!("{} {} {}\n", finding["message"], finding["proof"], finding["fix"]);
+    page["findings"].as_array().unwrap().iter().filter(is_own).map(line).collect()
+}
+
+#[test]
+fn installs_the_operator_only_with_its_own_flag() {
+    let world = without_operator();
+    let refused = world.run(&["install", "prodmq", "--yes"]);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.output(), @"
+    $ mqctl install prodmq --yes   [exit 78]
+    error: the RabbitMQ Cluster Operator is not installed in this cluster; nothing was changed
+    hint: mqctl install prodmq --install-operator   # installs it for all namespaces
+    see: mqctl explain OPERATOR
+    ");
+    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @"
+    $ mqctl install prodmq --install-operator --dry-run   [exit 0]
+    test / rabbitmq / prodmq     install the RabbitMQ Cluster Operator
+
+      1  changes   kubectl apply        https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
+      2  reads     the operator starts  up to 10m
+
+    warning: the operator works in all namespaces, may read their Secrets, and stays after `delete`
+    ");
+}
+
+#[test]
+fn completes_an_interrupted_installation_of_the_operator() {
+    let world = running();
+    assert_eq!(steps(&world, &["install", "--install-operator"]), "kubectl apply; the operator starts");
+    world.object("deployment.operator", &objects::named("Deployment", "operator"));
+    assert_eq!(steps(&world, &["install", "--install-operator"]), "");
+}
+
+#[test]
+fn keeps_the_operator_paused_while_brokers_are_stopped() {
+    assert_snapshot!(steps(&running(), &["stop"]), @"record the stop; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0");
+}
+
+#[test]
+fn resumes_the_operator_after_a_full_shutdown() {
+    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Secret prodmq-mqctl-credentials; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0; prodmq.secrets.yaml; Secret prodmq-mqctl-credentials; start all brokers; login as user; resume the operator");
+}
+
+#[test]
+fn resumes_an_operator_that_a_killed_command_has_paused() {
+    assert_snapshot!(steps(&paused(), &["start"]), @"3 brokers booted; login as user; resume the operator");
+    assert_snapshot!(steps(&paused(), &["upgrade"]), @"helm upgrade; resume the operator; 3 brokers booted; login as user");
+}
+
+#[test]
+fn never_uninstalls_while_the_cluster_owns_a_volume() {
+    let world = with_owned_claim();
+    world.fail_times("kubectl * patch persistentvolumeclaim *", 1, "Error from server (InternalError)");
+    let failed = world.run(&["delete", "prodmq", "--yes"]).assert_exit(1);
+    assert!(!failed.changing_verbs().contains(&"uninstall"), "{failed}");
+    let deleted = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(deleted.changing_verbs(), ["patch", "uninstall", "delete"], "{deleted}");
+}
+
+#[test]
+fn passes_the_flag_of_helm_4_only_to_helm_4() {
+    let world = with_owned_claim();
+    world.respond("helm upgrade * --server-side=false *", 1, "", "Error: unknown flag: --server-side");
+    world.respond("helm upgrade * --history-max *", 0, "", "");
+    let upgraded = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(upgraded.changing_verbs(), ["upgrade", "upgrade", "patch"], "{upgraded}");
+}
+
+#[test]
+fn refuses_to_install_over_a_cluster_that_is_being_deleted() {
+    let world = changed(|cluster| cluster["metadata"]["deletionTimestamp"] = "2026-11-22T09:00:00Z".into());
+    let refused = world.run(&["install", "prodmq", "--yes"]);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.output(), @"
+    $ mqctl install prodmq --yes   [exit 75]
+    error: RabbitmqCluster `prodmq` is being deleted, and waits for the operator; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator   # then the same command again
+    see: mqctl explain OPERATOR
+    ");
+}
+
+#[test]
+fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
+    let refused = world.run(&["upgrade", "prodmq", "--yes"]);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.output(), @"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: the release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
+    hint: restore `chart` in the profile, then: mqctl migrate prodmq --to-chart operator
+    hint: or set another `release`
+    see: mqctl explain RELEASE-TAKEN
+    ");
+}
+
+#[test]
+fn doctor_says_why_the_stateful_set_does_not_follow() {
+    let message = "Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes";
+    let refusal = json!({"conditions": [{"type": "ReconcileSuccess", "status": "False", "message": message}]});
+    let worlds = [
+        running(),
+        paused(),
+        changed(|cluster| cluster["status"] = refusal.clone()),
+        changed(|cluster| cluster["spec"]["replicas"] = 5.into()),
+        changed(|cluster| cluster["metadata"]["deletionTimestamp"] = "2026-11-22T09:00:00Z".into()),
+        with_owned_claim(),
+    ];
+    assert_snapshot!(worlds.each_ref().map(findings).concat(), @r#"
+    "the operator is paused" ["label rabbitmq.com/pauseReconciliation=true"] "mqctl upgrade prodmq"
+    "the operator cannot apply the RabbitmqCluster" ["Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes"] "mqctl plan prodmq"
+    "the operator has not applied the RabbitmqCluster" ["the StatefulSet is missing, or has other replicas or values"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
+    "the deletion of the RabbitmqCluster waits for the operator" ["it was deleted at 2026-11-22T09:00:00Z"] "kubectl --context test --namespace rabbitmq get pods --all-namespaces --selector app.kubernetes.io/name=rabbitmq-cluster-operator"
+    "deleting the RabbitmqCluster would delete volumes" ["it owns persistence-prodmq-server-1"] "mqctl upgrade prodmq"
+    "#);
+}
