@@ -32,7 +32,7 @@ pub enum EmbeddedChart {
     /// Creates the StatefulSet and the Services itself.
     #[default]
     Builtin,
-    /// Creates a `RabbitmqCluster`, from which the operator creates them.
+    /// Creates a RabbitmqCluster, from which the operator creates them.
     Operator,
 }
 

@@ -18,7 +18,7 @@ impl StatefulSet {
 }
 
 impl ClusterState {
-    /// Returns whether the `RabbitmqCluster` exists. A query by label misses one that Helm has not adopted yet.
+    /// Returns whether the RabbitmqCluster exists. A query by label misses one that Helm has not adopted yet.
     pub(crate) fn has_rabbitmq_cluster(&self) -> bool {
         let owner =
             |set: &StatefulSet| set.manifest["metadata"]["ownerReferences"][0]["kind"] == rabbitmq_cluster::KIND;
@@ -29,21 +29,21 @@ impl ClusterState {
         self.rabbitmq_cluster.as_ref().is_some_and(RabbitmqCluster::is_paused)
     }
 
-    /// Returns whether the StatefulSet has the replicas and the digest of the values that the `RabbitmqCluster` has.
+    /// Returns whether the StatefulSet has the replicas and the digest of the values that the RabbitmqCluster has.
     pub(crate) fn is_reconciled(&self) -> bool {
         let Some((cluster, set)) = self.rabbitmq_cluster.as_ref().zip(self.stateful_set.as_ref()) else { return false };
         cluster.replicas() == u64::from(set.replicas)
             && cluster.stateful_set_annotation(VALUES_DIGEST) == set.values_digest.as_deref()
     }
 
-    /// Returns the volume claims that Kubernetes would delete together with the `RabbitmqCluster`.
+    /// Returns the volume claims that Kubernetes would delete together with the RabbitmqCluster.
     pub(crate) fn owned_claims(&self) -> Vec<&str> {
         let claims = self.claims.iter().map(|claim| &claim.metadata);
         claims.filter(|claim| claim.is_owned_by(rabbitmq_cluster::KIND)).map(|claim| claim.name.as_str()).collect()
     }
 }
 
-/// Returns the error for a cluster that does not know the kind `RabbitmqCluster`.
+/// Returns the error for a cluster that does not know the kind RabbitmqCluster.
 pub(super) fn not_installed(profile: &Profile) -> Failure {
     Failure::before_changes(ExitCode::Mismatch, "the RabbitMQ Cluster Operator is not installed in this cluster")
         .hint(format!("mqctl install {} --install-operator   # installs it for all namespaces", profile.name))

@@ -1,4 +1,4 @@
-//! Waits for the RabbitMQ Cluster Operator, and keeps the volumes from being deleted with the `RabbitmqCluster`.
+//! Waits for the RabbitMQ Cluster Operator, and keeps the volumes from being deleted with the RabbitmqCluster.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::tools::units::format_duration;
 /// An operator that runs needs a second. One that has just restarted first waits up to 15 seconds for its Lease.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Waits until the StatefulSet follows the `RabbitmqCluster`, and the volume claims exist. Until then, the old pods
+/// Waits until the StatefulSet follows the RabbitmqCluster, and the volume claims exist. Until then, the old pods
 /// would count as the new ones.
 ///
 /// # Errors
@@ -42,7 +42,7 @@ pub(super) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     Err(timed_out(text).hint(show_pods(target)).code(ErrorCode::Operator).into())
 }
 
-/// Removes the `RabbitmqCluster` from the owners of all volume claims of the release.
+/// Removes the RabbitmqCluster from the owners of all volume claims of the release.
 ///
 /// # Errors
 /// The claims cannot be read or changed. The plan must end then, because its next step may delete their owner.

@@ -1,7 +1,7 @@
 //! The steps that a plan needs if the RabbitMQ Cluster Operator runs the release. Pure.
 //!
 //! The other planners change the StatefulSet directly to stop brokers in order, to remove them, or to hold them back.
-//! The operator would undo that, so it is paused meanwhile. It also makes the `RabbitmqCluster` the owner of every new
+//! The operator would undo that, so it is paused meanwhile. It also makes the RabbitmqCluster the owner of every new
 //! volume claim, so that Kubernetes would delete the data with it. Source: rabbitmq/cluster-operator 2.20.0,
 //! `internal/controller` and `internal/resource/statefulset.go`.
 
@@ -96,12 +96,12 @@ pub(super) fn add_steps(release: &Release, state: &ClusterState, steps: Vec<Step
 struct OperatorSteps<'a> {
     target: &'a Target,
     steps: Vec<Step>,
-    /// Whether the `RabbitmqCluster` exists.
+    /// Whether the RabbitmqCluster exists.
     exists: bool,
     is_paused: bool,
     /// Whether the steps leave brokers running. A resumed operator would start stopped ones.
     must_resume: bool,
-    /// Whether the `RabbitmqCluster` owns volume claims, or will own those that are missing now.
+    /// Whether the RabbitmqCluster owns volume claims, or will own those that are missing now.
     has_owned_claims: bool,
 }
 
@@ -167,7 +167,7 @@ impl OperatorSteps<'_> {
     }
 }
 
-/// Returns the wait until the operator has let the `RabbitmqCluster` go, and its StatefulSet is gone. Helm does not wait.
+/// Returns the wait until the operator has let the RabbitmqCluster go, and its StatefulSet is gone. Helm does not wait.
 fn uninstalled(target: &Target) -> Action {
     Action::Run(kubectl::delete(target, &[operator::object(target), format!("statefulset/{}", target.stateful_set)]))
 }

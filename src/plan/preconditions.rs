@@ -289,7 +289,7 @@ fn forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(*code, &format!("`{subject}`: {message}")).hint(fix))
 }
 
-/// Refuses to change a `RabbitmqCluster` that is being deleted, because the change would be deleted with it.
+/// Refuses to change a RabbitmqCluster that is being deleted, because the change would be deleted with it.
 fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
     change.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
     let text = format!("RabbitmqCluster `{}` is being deleted, and waits for the operator", change.release.name());

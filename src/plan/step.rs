@@ -78,9 +78,9 @@ pub enum Action {
     },
     /// Extracts one of mqctl's own charts into this folder, where Helm reads it.
     ExtractChart(EmbeddedChart, PathBuf),
-    /// Removes the `RabbitmqCluster` from the owners of the volume claims that exist by then.
+    /// Removes the RabbitmqCluster from the owners of the volume claims that exist by then.
     DisownClaims,
-    /// Waits until the operator has applied the `RabbitmqCluster` to the StatefulSet.
+    /// Waits until the operator has applied the RabbitmqCluster to the StatefulSet.
     WaitForOperator,
     Run(CommandSpec),
     /// Runs a command and saves its output in a file that only the user can read.

@@ -32,7 +32,7 @@ pub struct Target {
     /// The name of the broker container. It depends on the chart.
     #[serde(skip)]
     pub container: String,
-    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet, from a `RabbitmqCluster` with the release's name.
+    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet, from a RabbitmqCluster with the release's name.
     #[serde(skip)]
     pub has_operator: bool,
 }

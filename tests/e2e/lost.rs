@@ -46,7 +46,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("lost: one volume while other brokers run", MNESIA, beside_running_nodes).long(),
         operator::test("lost: one volume, operator", Helm::Four, MNESIA, 3, |world| lose(world, &ONE)).long(),
         operator::test("lost: a majority of Khepri's volumes, operator", Helm::Four, KHEPRI, 3, |world| {
-            lose(world, &TWO_OF_KHEPRI)
+            lose(world, &TWO_OF_KHEPRI);
         })
         .long(),
     ]

@@ -38,7 +38,7 @@ pub(crate) fn tests() -> Vec<Test> {
         operator::test("recover: first pod is not the newest, operator", Helm::Four, MNESIA, 3, |world| trap(world))
             .long(),
         operator::test("force-boot: statefulset, operator", Helm::Four, MNESIA, 3, |world| {
-            forced(world, "statefulset")
+            forced(world, "statefulset");
         })
         .long(),
         test("force-boot: file, 3.10", OLD, |world| forced(world, "file")).long(),

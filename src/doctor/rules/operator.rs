@@ -6,7 +6,7 @@ use crate::doctor::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::tools::kubectl::objects::rabbitmq_cluster::PAUSE_LABEL;
 
-/// Symptom: the StatefulSet is missing or does not change, or the `RabbitmqCluster` does not go away.
+/// Symptom: the StatefulSet is missing or does not change, or the RabbitmqCluster does not go away.
 /// Cause: the operator is paused, does not run, or refuses the change, as it does with fewer replicas.
 /// Source: rabbitmq/cluster-operator 2.20.0, `internal/controller`.
 pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
@@ -33,7 +33,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 /// Symptom: none yet.
-/// Cause: the operator makes the `RabbitmqCluster` the owner of each new volume claim.
+/// Cause: the operator makes the RabbitmqCluster the owner of each new volume claim.
 /// Source: rabbitmq/cluster-operator 2.20.0, `internal/resource/statefulset.go`.
 pub(super) fn owned_claims(snapshot: &Snapshot) -> Option<Finding> {
     let claims = snapshot.cluster.owned_claims();

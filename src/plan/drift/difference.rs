@@ -27,7 +27,7 @@ pub enum DriftKind {
     #[serde(rename = "expose")]
     Exposure,
     Username,
-    /// The operator is paused, or the `RabbitmqCluster` owns volumes.
+    /// The operator is paused, or the RabbitmqCluster owns volumes.
     Operator,
     /// A field that was changed outside Helm.
     Field,

@@ -6,7 +6,7 @@ mod drafts;
 mod mistaken;
 mod values;
 
-use crate::chart::{ChartRef, LookupError};
+use crate::chart::{ChartRef, EmbeddedChart, LookupError};
 use crate::profile::exposure::Exposure;
 use serde_json::Map;
 use serde_json::Value;
@@ -70,6 +70,7 @@ fn two_lines_are_a_valid_profile() {
             context: None,
             protected: false,
             chart: ChartRef::Builtin,
+            embedded: EmbeddedChart::Builtin,
             exported: None,
             image: Image { repository: "rabbitmq".to_owned(), tag: "4.3.6-management".to_owned() },
             replicas: 3,

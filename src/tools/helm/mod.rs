@@ -190,7 +190,7 @@ pub fn upgrade_install(target: &Target, chart: &ChartSource, values: Vec<StdinPa
     call(target, &args).with_stdin(values).with_timeout(limit + Duration::from_secs(20))
 }
 
-/// The operator rewrites fields of a `RabbitmqCluster`, such as `1024Mi` to `1Gi`. Server-side apply would then refuse
+/// The operator rewrites fields of a RabbitmqCluster, such as `1024Mi` to `1Gi`. Server-side apply would then refuse
 /// every upgrade as a conflict.
 const CLIENT_SIDE: &str = "--server-side=false";
 

@@ -1,4 +1,4 @@
-//! Kubectl commands for the RabbitMQ Cluster Operator and for the `RabbitmqCluster` of a release.
+//! Kubectl commands for the RabbitMQ Cluster Operator and for the RabbitmqCluster of a release.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ pub const MANIFEST: &str =
 /// The label of the operator's Deployment.
 pub const SELECTOR: &str = "app.kubernetes.io/name=rabbitmq-cluster-operator";
 
-/// The field manager under which the operator writes a `RabbitmqCluster` back in its own notation.
+/// The field manager under which the operator writes a RabbitmqCluster back in its own notation.
 pub const FIELD_MANAGER: &str = "manager";
 
-/// Returns the release's `RabbitmqCluster` as `RESOURCE/NAME`.
+/// Returns the release's RabbitmqCluster as `RESOURCE/NAME`.
 pub fn object(target: &Target) -> String {
     format!("{RESOURCE}/{}", target.release)
 }

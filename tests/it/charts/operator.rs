@@ -9,7 +9,7 @@ use crate::harness::world::{PROFILE, World};
 const CLUSTER: &str = "rabbitmqclusters.rabbitmq.com.prodmq";
 const CLAIM: &str = "persistence-prodmq-server-1";
 
-/// Returns an empty cluster that does not know the kind `RabbitmqCluster`.
+/// Returns an empty cluster that does not know the kind RabbitmqCluster.
 pub fn without_operator() -> World {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));

@@ -1,4 +1,4 @@
-//! A `RabbitmqCluster` of the RabbitMQ Cluster Operator. Source: rabbitmq/cluster-operator 2.20.0, `api/v1beta1` and
+//! A RabbitmqCluster of the RabbitMQ Cluster Operator. Source: rabbitmq/cluster-operator 2.20.0, `api/v1beta1` and
 //! `internal/controller`.
 
 use serde::Deserialize;
@@ -54,8 +54,8 @@ impl RabbitmqCluster {
     }
 }
 
-/// Adds the StatefulSet that the operator creates for each `RabbitmqCluster` among rendered objects, so that checks of
-/// StatefulSets apply to it too. It has only the fields that the `RabbitmqCluster` decides. Never apply it.
+/// Adds the StatefulSet that the operator creates for each RabbitmqCluster among rendered objects, so that checks of
+/// StatefulSets apply to it too. It has only the fields that the RabbitmqCluster decides. Never apply it.
 pub fn with_stateful_sets(objects: &[Value]) -> Vec<Value> {
     let sets = objects.iter().filter(|object| kind(object) == KIND).map(stateful_set);
     objects.iter().cloned().chain(sets).collect()
