@@ -34,6 +34,7 @@ jobs:
       - name: Plan
         id: plan
         env:
+          COMMIT: ${{ github.event.pull_request.head.sha }}
           KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG_TEXT }}
           RABBITMQ_PASSWORD: ${{ secrets.RABBITMQ_PASSWORD }}
           RABBITMQ_COOKIE: ${{ secrets.RABBITMQ_COOKIE }}
@@ -51,7 +52,7 @@ jobs:
           esac
           # No text can end an indented code block. A comment has at most 65536 characters.
           {
-            printf '### mqctl plan prodmq: %s\n\nCommit %s\n\n' "$result" "$GITHUB_SHA"
+            printf '### mqctl plan prodmq: %s\n\nCommit %s\n\n' "$result" "$COMMIT"
             awk '(size += length + 5) > 60000 { print "\nThe log of the job has the rest."; exit }
               { gsub(/\r/, ""); print "    " $0 }' "$RUNNER_TEMP/plan.txt"
           } > "$RUNNER_TEMP/plan.md"
@@ -95,8 +96,9 @@ jobs:
         run: |
           export KUBECONFIG="$RUNNER_TEMP/kubeconfig"
           (umask 077 && printf '%s' "$KUBECONFIG_TEXT" > "$KUBECONFIG")
+          # There is no plan while brokers restart after a killed job. `upgrade` waits for them.
           # shellcheck disable=SC2086
-          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS)
+          plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"verb":"upgrade"}'
           verb=$(printf '%s' "$plan" | jq --raw-output .verb)
           [ "$verb" = upgrade ] || UPGRADE_FLAGS=''
           # shellcheck disable=SC2086

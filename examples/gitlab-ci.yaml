@@ -57,7 +57,8 @@ upgrade:
   resource_group: prodmq   # one run at a time; a newer commit waits
   interruptible: false
   script:
-    - plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS)
+    # There is no plan while brokers restart after a killed job. `upgrade` waits for them.
+    - plan=$(mqctl plan prodmq --output json $UPGRADE_FLAGS) || plan='{"verb":"upgrade"}'
     - verb=$(printf '%s' "$plan" | jq --raw-output .verb)   # `install` for the first time, then `upgrade`
     - if [ "$verb" != upgrade ]; then UPGRADE_FLAGS=''; fi
     - mqctl "$verb" prodmq --yes --timeout 15m $UPGRADE_FLAGS
