@@ -27,7 +27,9 @@ use crate::tools::{helm, kubectl};
 pub(crate) fn target_tag(profile: &Profile, state: &ClusterState, to: &str) -> Result<String, Failure> {
     let usage =
         || Failure::before_changes(ExitCode::Usage, format!("`{to}` is not a version of RabbitMQ, such as 4.2"));
-    let series = Series::parse(to).ok_or_else(usage)?;
+    let version = to.split(['-', '@']).next().unwrap_or_default();
+    let is_plain = |series: &Series| version.starts_with(&series.to_string()) && version.split('.').count() <= 3;
+    let series = Series::parse(to).filter(is_plain).ok_or_else(usage)?;
     require_path(state, series)?;
     let image = &profile.image;
     let tag = if to == series.to_string() {

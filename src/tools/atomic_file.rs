@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, anyhow};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readers {
     OwnerOnly,
-    /// Everyone whom the umask of the user permits.
+    /// Everyone whom the umask of the user permits, and who could read the file that is replaced.
     Umask,
 }
 
@@ -25,7 +25,8 @@ pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
 
 /// Writes a file like `write`, but with any content.
 pub(crate) fn write_bytes(path: &Path, bytes: &[u8], readers: Readers) -> Result<()> {
-    let mode = if readers == Readers::OwnerOnly { 0o600 } else { 0o666 };
+    let existing = || fs_err::metadata(path).map_or(0o666, |file| file.mode() & 0o777);
+    let mode = if readers == Readers::OwnerOnly { 0o600 } else { existing() };
     write_beside(&resolve_links(path), bytes, mode).with_context(|| format!("cannot write `{}`", path.display()))
 }
 
@@ -123,6 +124,15 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt as _, symlink};
 
     use super::*;
+
+    #[test]
+    fn gives_a_replaced_file_no_further_readers() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("q.yaml");
+        write(&file, "old", Readers::OwnerOnly).unwrap();
+        write(&file, "new", Readers::Umask).unwrap();
+        assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
+    }
 
     #[test]
     fn writes_through_a_symbolic_link() {

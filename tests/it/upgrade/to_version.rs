@@ -104,6 +104,9 @@ fn stops_at_the_first_failed_step_and_resumes_there() {
 #[test]
 fn refuses_impossible_versions_without_writing_the_profile() {
     let world = running("3.11.5");
+    for malformed in ["4.2.5.1", "04.2"] {
+        assert!(refused(&upgrade(&world, malformed, &[]), 64).contains("is not a version"));
+    }
     let mut all =
         vec![refused(&upgrade(&world, "latest", &[]), 64), refused(&upgrade(&world, "3.11.28-alpine", &[]), 65)];
     all.extend(["3.10", "4.9", "4.3"].map(|to| refused(&upgrade(&world, to, &[]), 78)));
