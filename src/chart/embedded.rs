@@ -55,6 +55,14 @@ impl EmbeddedChart {
         }
     }
 
+    /// Returns the command that writes this chart to the folder `charts/rabbitmq`.
+    pub(crate) const fn export_command(self) -> &'static str {
+        match self {
+            Self::Builtin => "mqctl chart export charts/rabbitmq",
+            Self::Operator => "mqctl chart export charts/rabbitmq --operator",
+        }
+    }
+
     pub(crate) fn from_reference(reference: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|chart| chart.reference() == reference)
     }

@@ -152,7 +152,11 @@ pub struct ClusterState {
     pub rabbitmq_cluster: Option<objects::rabbitmq_cluster::RabbitmqCluster>,
     pub pods: Vec<Pod>,
     pub claims: Vec<VolumeClaim>,
+    /// The claims that the release had with another chart. Only a new installation looks for them.
+    pub former_claims: Vec<String>,
     pub services: Vec<String>,
+    /// One of the `services` that no RabbitmqCluster owns.
+    pub service_without_operator: Option<String>,
     /// The ports of the Service for clients inside the cluster.
     pub client_ports: Vec<objects::ServicePort>,
     /// The Service with the name of mqctl's external Service, even if another program created it.
@@ -242,6 +246,9 @@ impl ClusterState {
             "Service" => {
                 let service: Service = objects::read(object)?;
                 self.hides_not_ready_pods |= is(names.headless_service()) && service.hides_not_ready_pods();
+                if !service.metadata.is_owned_by(objects::rabbitmq_cluster::KIND) {
+                    self.service_without_operator = Some(name.to_owned());
+                }
                 if is(names.client_service()) {
                     self.client_ports.clone_from(&service.spec.ports);
                 }

@@ -167,6 +167,20 @@ pub(crate) fn fetch_recovery_note(
     Ok(())
 }
 
+/// Fetches the volume claims that another chart has left, if the release had brokers and the profile names none of its
+/// volumes. A user without the permission to list claims sees none.
+///
+/// # Errors
+/// An unreachable cluster.
+pub(crate) fn fetch_former_claims(tools: &CommandRunner, target: &Target, state: &mut ClusterState) -> Result<()> {
+    let is_deleted = state.release.is_none() && state.stateful_set.is_none();
+    if is_deleted && state.claims.is_empty() && state.secret_annotations.booted.is_some() {
+        let claims = if_permitted(fetch(tools, &kubectl::list_all(target, "persistentvolumeclaims")).map(Some))?;
+        state.former_claims = super::volume_claim::of_release(&claims.unwrap_or_default(), &target.release);
+    }
+    Ok(())
+}
+
 /// Fetches all objects with the release's label, also volumes of brokers beyond the profile's `replicas`.
 ///
 /// # Errors
@@ -212,9 +226,13 @@ pub(crate) fn fetch_object<T: DeserializeOwned>(
     target: &Target,
     name: String,
 ) -> Result<Option<T>> {
-    let reply = tools.run(&kubectl::get(target, &[name]), &SecretStore::default())?;
+    Ok(fetch(tools, &kubectl::get(target, &[name]))?.pop())
+}
+
+fn fetch<T: DeserializeOwned>(tools: &CommandRunner, get: &CommandSpec) -> Result<Vec<T>> {
+    let reply = tools.run(get, &SecretStore::default())?;
     if reply.success() {
-        Ok(objects::read_all(&reply)?.pop())
+        Ok(objects::read_all(&reply)?)
     } else {
         Err(kubectl::from_output("kubectl get", &reply).into())
     }

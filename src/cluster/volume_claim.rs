@@ -1,7 +1,23 @@
 //! The volume claims of a release, and the Kubernetes nodes on which helper pods can mount the volumes.
 
-use super::ClusterState;
+use super::{ClusterState, VolumeClaim};
 use crate::chart::ResourceNames;
+use crate::tools::kubectl::objects::labels_with_value;
+
+/// Returns the names of the claims that any chart of RabbitMQ, or the operator, has labelled for this release.
+pub(super) fn of_release(claims: &[VolumeClaim], release: &str) -> Vec<String> {
+    let is_of_release = |claim: &&VolumeClaim| {
+        let labels = &claim.metadata.labels;
+        let has_operator = claim.metadata.label("app.kubernetes.io/part-of") == Some("rabbitmq");
+        let is_release_label = |key: &&str| match *key {
+            "app.kubernetes.io/name" => has_operator,
+            key => ["app.kubernetes.io/instance", "release"].contains(&key),
+        };
+        labels.values().any(|value| value.contains("rabbitmq"))
+            && labels_with_value(labels, release).iter().any(is_release_label)
+    };
+    claims.iter().filter(is_of_release).map(|claim| claim.metadata.name.clone()).collect()
+}
 
 impl ClusterState {
     /// Keeps only the claims of broker pods. They were created from the chart's usual volume claim template, or from

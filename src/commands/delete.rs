@@ -39,6 +39,7 @@ pub(super) fn plan(context: &Context, release: &Release, args: &Delete) -> Resul
     let query = StateQuery::new(release, &rights);
     let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     require_permissions(&state, target)?;
+    delete::require_own_release(profile, &state)?;
     let records = match &state.release {
         Some(_) => helm_records::fetch(&context.tools, release)?,
         None => helm_records::HelmRecords::default(),

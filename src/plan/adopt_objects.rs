@@ -1,6 +1,6 @@
 //! Adopts existing objects that the chart would create and that do not belong to the release yet. Pure.
 
-use super::{Plan, Step};
+use super::{Action, Plan, Step};
 use crate::cluster::ClusterState;
 use crate::cluster::ownership::{ConflictingObject, Conflicts, Owner};
 use crate::error::Failure;
@@ -51,10 +51,15 @@ pub(crate) fn plan(release: &Release, state: &ClusterState, verb: &'static str, 
     let objects = super::count(conflicts.all.len(), "object");
     let notes = conflicts.all.iter().map(|one| format!("{} {}", one.object, owner(one))).collect();
     let call = kubectl::reclaim_fields(&release.target, vec![StdinPart::Text(conflicts.desired.clone())]);
-    let step = Step::changes(format!("adopt {objects}"), "replaces their content by that of the chart")
-        .notes(notes)
-        .run(call)
-        .done(format!("{objects} adopted"));
+    let mut step = Step::changes(format!("adopt {objects}"), "replaces their content by that of the chart");
+    let mut warnings = Vec::new();
+    if state.has_rabbitmq_cluster() && state.release.is_none() {
+        step = step.action(Action::DisownClaims);
+        let settings = release.target.kubectl(&format!("get rabbitmqcluster {} --output yaml", release.name()));
+        warnings
+            .push(format!("the brokers restart, and lose the settings and plugins that the profile lacks: {settings}"));
+    }
+    let step = step.notes(notes).run(call).done(format!("{objects} adopted"));
     let summary = "adopt existing objects; the change itself is planned after that".to_owned();
-    Plan { summary, ..Plan::new(verb, release, state, vec![step]) }
+    Plan { summary, warnings, ..Plan::new(verb, release, state, vec![step]) }
 }

@@ -3,14 +3,38 @@
 
 use std::time::Duration;
 
+use super::preconditions::refusal;
 use super::{Condition, Plan, Step, expose};
 use crate::cluster::ClusterState;
-use crate::profile::{Release, tls};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::profile::{Profile, Release, tls};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::target::Target;
 use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
+
+/// Refuses to delete a release of another chart: mqctl would neither stop its brokers in order nor protect its volumes.
+/// Also refuses to stop the brokers of a RabbitmqCluster that Helm cannot delete afterwards.
+pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    let has_brokers = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    match &state.release {
+        Some(other) if !other.chart.is_empty() && !profile.uses_chart(&other.chart) => {
+            let text =
+                format!("the release `{}` has chart `{}`, which is not the profile's", profile.release, other.chart);
+            Err(refusal(ErrorCode::ReleaseTaken, &text).hint("name that chart in the profile: `chart.ref`"))
+        }
+        None if has_brokers && state.has_rabbitmq_cluster() => Err(not_adopted(profile)),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn not_adopted(profile: &Profile) -> Failure {
+    let Profile { name, release, .. } = profile;
+    let text = format!("the StatefulSet of `{release}` belongs to no Helm release, so Helm cannot delete it");
+    refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {name} --adopt-objects"))
+}
 
 /// Plans a deletion. `state` contains all pods and volume claims of the release, including those beyond the
 /// profile's replicas.

@@ -60,7 +60,10 @@ impl Effect {
             (Program::Helm, ["upgrade", ..]) => Some(Self::Deploys),
             (Program::Helm, ["uninstall", ..]) => Some(Self::Uninstalls),
             (_, ["scale", .., "0"]) => Some(Self::StopsLastBroker),
-            (_, ["scale" | "delete", "statefulset", ..]) => Some(Self::ChangesStatefulSet),
+            (_, ["scale" | "delete" | "patch", "statefulset", ..]) => Some(Self::ChangesStatefulSet),
+            (_, ["apply", ..]) if call.stdin.to_string().contains(r#""kind":"StatefulSet""#) => {
+                Some(Self::ChangesStatefulSet)
+            }
             (_, ["delete", "persistentvolumeclaim", ..]) => Some(Self::DeletesClaim),
             _ => None,
         }
@@ -79,9 +82,14 @@ pub(super) fn add_steps(release: &Release, state: &ClusterState, steps: Vec<Step
         exists: state.has_rabbitmq_cluster(),
         is_paused: state.is_operator_paused(),
         must_resume: false,
-        has_owned_claims: !state.owned_claims().is_empty()
-            || names.claims.iter().any(|name| state.claims.iter().all(|claim| claim.metadata.name != *name)),
+        has_owned_claims: !state.owned_claims().is_empty(),
     };
+    // Helm may replace the RabbitmqCluster, or fail before a later step.
+    let mut effects = steps.iter().flat_map(|step| &step.actions).filter_map(Effect::of);
+    if plan.has_owned_claims && effects.any(|effect| effect == Effect::Deploys) {
+        plan.protect_volumes();
+    }
+    plan.has_owned_claims |= names.claims.iter().any(|name| state.claims.iter().all(|one| one.metadata.name != *name));
     for step in steps.into_iter().filter(|step| ![PAUSE, RESUME, PROTECT_VOLUMES].contains(&step.title.as_str())) {
         plan.add(step);
     }

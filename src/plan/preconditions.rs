@@ -32,6 +32,8 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         storage_class(change),
         volumes(change),
         other_chart(change),
+        former_volumes(change),
+        service_taken(change),
         back_to_ordered(change).filter(|_| change.release.profile.has_pod_management_policy()),
         // The broker creates its first user on blank volumes only.
         needs_profile_change(ErrorCode::Username, drift::username(&input)),
@@ -221,10 +223,11 @@ fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(ErrorCode::StorageClass, &text).hint(hint))
 }
 
-/// Refuses another size or StorageClass for volumes that a deletion has kept. An installation uses them again and
-/// changes neither.
+/// Refuses another size or StorageClass for the volumes that a deletion has kept, or those of a RabbitmqCluster that is
+/// adopted. An installation uses them again and changes neither.
 fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
-    if change.state.stateful_set.is_some() {
+    let is_adoption = change.state.has_rabbitmq_cluster() && change.state.release.is_none();
+    if change.state.stateful_set.is_some() && !is_adoption {
         return None;
     }
     let input = compared(change);
@@ -258,6 +261,24 @@ fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
         change.release.target.namespace
     );
     Some(refusal(ErrorCode::ReleaseTaken, &text).hint("set another `release` in the profile").hint(import))
+}
+
+/// Refuses to start empty brokers beside the data that a deletion has kept.
+fn former_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let (claim, name) = (change.state.former_claims.first()?, &change.release.profile.name);
+    let text = format!("the brokers would start empty: their data is in `{claim}`, and this chart uses other volumes");
+    let restore = format!("restore `chart` and `values` in the profile, then: mqctl install {name}");
+    let next =
+        format!("after that, `mqctl migrate {name}` moves the data, and `mqctl delete {name} --purge` deletes it");
+    Some(refusal(ErrorCode::Volumes, &text).hint(restore).hint(next))
+}
+
+/// Refuses a RabbitmqCluster whose Service the operator could not create. Helm checks only its own objects.
+fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let is_new = change.release.profile.uses_operator() && !change.state.has_rabbitmq_cluster();
+    let service = change.state.service_without_operator.as_ref().filter(|_| is_new)?;
+    let text = format!("`Service/{service}` already exists, and the operator needs that name");
+    Some(refusal(ErrorCode::Ownership, &text).hint("set another `release` in the profile"))
 }
 
 /// Refuses a password that the chart would change on its way to the broker. This is only for new installations: an

@@ -67,10 +67,16 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// Plans a start, with as many replicas as before the stop.
 ///
 /// # Errors
-/// There is no StatefulSet, or a recovery is not finished.
+/// There is no StatefulSet, a recovery is not finished, or the operator has stopped the brokers.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     let StopInput { state, timeout, .. } = *input;
     let set = require_installed(input.release, state)?;
+    if set.stopped.is_none() && state.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0) {
+        // The operator has then written a configuration with which no broker boots.
+        let text = format!("the RabbitmqCluster `{}` has zero replicas", input.release.name());
+        let hint = format!("mqctl upgrade {}   # restores the replicas of the profile", input.release.profile.name);
+        return Err(refusal(ErrorCode::Operator, &text).hint(hint));
+    }
     let replicas = replicas(input, set);
     // The profile may have another number of replicas by now. An upgrade applies that.
     let release = &Release::new(Profile { replicas, ..input.release.profile.clone() }, input.release.target.clone());

@@ -127,8 +127,10 @@ fn life(world: &mut World) {
         assert_eq!(timeout.trim(), "{ok,123456}", "{} has restarted when the upgrade ends", pod.0);
     }
 
+    refuse_with_builtin_chart(world, "delete", "which is not the profile's");
     world.delete();
     assert_eq!(world.namespace.names("rabbitmqclusters,statefulsets,pods"), [""; 0]);
+    refuse_with_builtin_chart(world, "install", "their data is in `persistence-mq-server-0`");
     world.install();
     assert_eq!(world.credentials().agree(), credentials);
     assert_settled(world);
@@ -137,7 +139,23 @@ fn life(world: &mut World) {
     assert_eq!(world.namespace.names("rabbitmqclusters,persistentvolumeclaims"), [""; 0]);
 }
 
+fn refuse_with_builtin_chart(world: &mut World, command: &str, words: &str) {
+    world.set_field("/chart", json!("builtin"));
+    world.mqctl(&[command, NAME, "--yes"]).expect(78).assert_stderr(&[words, "nothing was changed"]);
+    world.set_field("/chart", json!("operator"));
+}
+
 fn changed(world: &mut World) {
+    for (fields, words) in [
+        (json!({"metadata": {"namespace": "other"}}), "namespace"),
+        (json!({"metadata": {"labels": {"rabbitmq.com/pauseReconciliation": "true"}}}), "pauses and resumes"),
+        (json!({"spec": {"rabbitmq": {"additionalConfig": "heartbeat = 5"}}}), "spec.rabbitmq.additionalConfig"),
+        (json!({"spec": {"override": {"statefulSet": {"spec": {"replicas": 0}}}}}), "statefulSet.spec.replicas"),
+    ] {
+        world.set_field("/values/rabbitmqCluster", fields);
+        world.mqctl(&["install", NAME, "--yes"]).expect(65).assert_stderr(&[words]);
+    }
+    world.set_field("/values/rabbitmqCluster", json!({"spec": {"skipPostDeploySteps": true}}));
     let queue = json!({"vhost": "/", "name": "declared", "durable": true, "auto_delete": false, "arguments": {}});
     std::fs::write(world.work().join("profiles/d.json"), json!({"queues": [queue]}).to_string()).expect("a file");
     world.set_field("/definitions", json!("d.json"));
@@ -190,7 +208,14 @@ fn adopted(world: &mut World) {
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl credentials adopt mq"]);
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
-    world.mqctl(&["install", NAME, "--yes", "--adopt-objects"]).expect(0);
+    world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
+    let adopt = ["install", NAME, "--yes", "--adopt-objects"];
+    world.set_field("/storage/size", json!("500Mi"));
+    world.mqctl(&adopt).expect(78).assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
+    world.set_field("/storage/size", json!("1Gi"));
+    kill_after(world, &adopt, "1 object adopted");
+    assert_in_charge(world);
+    world.mqctl(&adopt).expect(0);
     assert_settled(world);
     // Not by mqctl: the volumes and the credentials survive anyone's deletion.
     world.helm(&["uninstall", NAME, "--wait"]).expect(0);
@@ -216,6 +241,11 @@ fn absent(world: &mut World) {
     assert_eq!(codes(world), ["OPERATOR"]);
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["operator resumed"]);
     assert_settled(world);
+
+    world.namespace.kubectl(&["patch", "rabbitmqcluster", NAME, "--type", "merge", "-p", r#"{"spec":{"replicas":0}}"#]);
+    world.namespace.until("the pod is gone", BOOT, |namespace| namespace.names("pods").is_empty());
+    world.mqctl(&["start", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl upgrade mq"]);
+    world.mqctl(&UPGRADE).expect(0);
 
     scale("0");
     let stopped = Stopped;

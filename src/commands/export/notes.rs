@@ -109,7 +109,7 @@ impl Export<'_> {
             Note::new(NoteKind::NotIncluded, "chart", "the built-in chart; use the copy of this version of mqctl");
         let is_needed =
             self.release.profile.uses_embedded_chart() && !matches!(self.destination, Destination::Manifests);
-        is_needed.then(|| note.fix("mqctl chart export charts/rabbitmq".to_owned()))
+        is_needed.then(|| note.fix(self.release.profile.embedded.export_command().to_owned()))
     }
 
     fn exposure(&self) -> Option<Note> {

@@ -126,7 +126,7 @@ fn unreachable_chart(format: ExportFormat, profile: &Profile) -> Failure {
     let pass = format!("pass {flags}, or push it to a registry and pass --helm-repository oci://HOST/PATH");
     if profile.uses_embedded_chart() {
         return usage("the built-in chart is inside mqctl, and other tools cannot read it there")
-            .hint("mqctl chart export charts/rabbitmq")
+            .hint(profile.embedded.export_command())
             .hint(format!("commit that folder and {pass}"));
     }
     usage(&format!("chart `{}` is on this computer, and the cluster cannot read it there", profile.chart_reference()))

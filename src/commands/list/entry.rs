@@ -76,9 +76,9 @@ impl Entry {
             replicas: set.spec.replicas.unwrap_or(1),
             ready_pods: set.status.ready_replicas,
             managed_by: match (profile, release) {
+                _ if has_operator => ManagedBy::Operator,
                 (Some(_), _) => ManagedBy::Profile,
                 (None, Some(_)) => ManagedBy::Helm,
-                (None, None) if has_operator => ManagedBy::Operator,
                 (None, None) => ManagedBy::Other,
             },
             ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)

@@ -163,18 +163,10 @@ pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
 
 /// Refuses to delete a release that the profile does not describe, or that Helm could not install again.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    let Profile { name, release, .. } = profile;
-    match &state.release {
-        Some(other) if !profile.uses_chart(&other.chart) => {
-            let text = format!("the release `{release}` has chart `{}`, which is not the profile's", other.chart);
-            Err(refusal(ErrorCode::ReleaseTaken, &text).hint("name that chart in the profile: `chart.ref`"))
-        }
-        None if state.stateful_set.is_some() => {
-            let text = format!("the StatefulSet of `{release}` belongs to no Helm release, so Helm cannot delete it");
-            Err(refusal(ErrorCode::NotInstalled, &text).hint(format!("mqctl install {name} --adopt-objects")))
-        }
-        _ => Ok(()),
+    if state.release.is_none() && state.stateful_set.is_some() {
+        return Err(delete::not_adopted(profile));
     }
+    delete::require_own_release(profile, state)
 }
 
 /// Refuses an installation, an upgrade or a backup during a rebuild, because the cluster may lack its definitions.

@@ -84,7 +84,11 @@ impl Recovery<'_> {
         let (pod, target) = (self.first_pod(), self.target);
         let title = format!("StatefulSet {}", self.names.stateful_set);
         let detail = format!("writes the file force_load before the next start of {pod}, once");
-        let step = Step::destroys(title, detail)
+        let mut step = Step::destroys(title, detail);
+        if self.desired.pointer("/spec/updateStrategy/rollingUpdate").is_some() {
+            step = step.run(recovery::update_on_delete(target, &self.names.stateful_set));
+        }
+        let step = step
             .run(self.apply(&self.forced()?))
             .run(recovery::delete_pods_and_wait(target, &[pod.to_owned()]))
             .done(format!("{pod} starts with a force boot"));

@@ -64,6 +64,12 @@ pub fn require_ordinals(target: &Target, set: &str, start: usize) -> CommandSpec
     call(target, &["wait", &format!("statefulset/{set}"), &condition, "--timeout", "5s"])
 }
 
+/// Sets the update strategy `OnDelete`. An apply cannot do that while another program owns a field of `rollingUpdate`.
+pub fn update_on_delete(target: &Target, set: &str) -> CommandSpec {
+    let patch = r#"{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}"#;
+    call(target, &["patch", "statefulset", set, "--type", "merge", "--patch", patch])
+}
+
 /// Makes a Mnesia broker that waits for other brokers load its own copy of the metadata, without a restart. A running
 /// broker stays unchanged. On Khepri, the command fails.
 pub fn force_load_running(target: &Target, pod: &str) -> CommandSpec {

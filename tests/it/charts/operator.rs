@@ -151,7 +151,7 @@ fn passes_the_flag_of_helm_4_only_to_helm_4() {
     world.respond("helm upgrade * --server-side=false *", 1, "", "Error: unknown flag: --server-side");
     world.respond("helm upgrade * --history-max *", 0, "", "");
     let upgraded = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(upgraded.changing_verbs(), ["upgrade", "upgrade", "patch"], "{upgraded}");
+    assert_eq!(upgraded.changing_verbs(), ["patch", "upgrade", "upgrade"], "{upgraded}");
 }
 
 #[test]
@@ -180,6 +180,69 @@ fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
     hint: or set another `release`
     see: mqctl explain RELEASE-TAKEN
     ");
+}
+
+/// Runs a command that must be refused, and returns its error.
+#[track_caller]
+fn refused(world: &World, command: &str) -> String {
+    let run = world.run(&[command, "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    run.stderr
+}
+
+#[test]
+fn deletes_no_release_of_another_chart() {
+    let world = with_owned_claim();
+    world.profile("prodmq", PROFILE);
+    assert_snapshot!(refused(&world, "delete"), @"
+    error: the release `prodmq` has chart `mqctl-rabbitmqcluster-1.1.0`, which is not the profile's; nothing was changed
+    hint: name that chart in the profile: `chart.ref`
+    see: mqctl explain RELEASE-TAKEN
+    ");
+}
+
+#[test]
+fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    let mut claim = objects::claim("data-prodmq-0");
+    claim["metadata"]["labels"] = json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
+    world.object("persistentvolumeclaim.data-prodmq-0", &claim);
+    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
+    assert_snapshot!(refused(&world, "install"), @"
+    error: the brokers would start empty: their data is in `data-prodmq-0`, and this chart uses other volumes; nothing was changed
+    hint: restore `chart` and `values` in the profile, then: mqctl install prodmq
+    hint: after that, `mqctl migrate prodmq` moves the data, and `mqctl delete prodmq --purge` deletes it
+    see: mqctl explain VOLUMES
+    ");
+}
+
+#[test]
+fn refuses_a_cluster_whose_service_exists() {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
+    world.object("service.prodmq", &objects::named("Service", "prodmq"));
+    assert_snapshot!(refused(&world, "install"), @"
+    error: `Service/prodmq` already exists, and the operator needs that name; nothing was changed
+    hint: set another `release` in the profile
+    see: mqctl explain OWNERSHIP
+    ");
+}
+
+#[test]
+fn does_not_start_a_cluster_with_zero_replicas() {
+    let world = changed(|cluster| cluster["spec"]["replicas"] = 0.into());
+    assert_snapshot!(refused(&world, "start"), @"
+    error: the RabbitmqCluster `prodmq` has zero replicas; nothing was changed
+    hint: mqctl upgrade prodmq   # restores the replicas of the profile
+    see: mqctl explain OPERATOR
+    ");
+}
+
+#[test]
+fn names_the_chart_that_an_export_needs() {
+    let run = running().run(&["export", "flux", "prodmq", "--offline"]).assert_exit(64);
+    assert!(run.stderr.contains("mqctl chart export charts/rabbitmq --operator"), "{run}");
 }
 
 #[test]

@@ -34,9 +34,21 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- if ne (toJson .Values.storage.accessModes) `["ReadWriteOnce"]` -}}
 {{- fail "storage.accessModes: the operator creates ReadWriteOnce volumes; remove this value" -}}
 {{- end -}}
-{{- range $key, $_ := (.Values.rabbitmqCluster).spec -}}
-{{- if has $key (list "replicas" "image" "persistence" "secretBackend" "tls" "resources") -}}
-{{- fail (printf "rabbitmqCluster.spec.%s comes from the other fields of the profile: remove it" $key) -}}
+{{- $cluster := .Values.rabbitmqCluster | default dict -}}
+{{- if hasKey (dig "metadata" "labels" dict $cluster) "rabbitmq.com/pauseReconciliation" -}}
+{{- fail "rabbitmqCluster.metadata.labels: mqctl pauses and resumes the operator itself; remove rabbitmq.com/pauseReconciliation" -}}
+{{- end -}}
+{{- $reserved := dict
+  "spec" (list "replicas" "image" "persistence" "secretBackend" "tls" "resources" "terminationGracePeriodSeconds")
+  "spec.rabbitmq" (list "additionalConfig" "additionalPlugins" "advancedConfig")
+  "spec.override.statefulSet.spec" (list "replicas" "selector" "serviceName" "volumeClaimTemplates" "podManagementPolicy" "updateStrategy" "persistentVolumeClaimRetentionPolicy") -}}
+{{- range $path, $keys := $reserved -}}
+{{- $fields := $cluster -}}
+{{- range splitList "." $path }}{{ $fields = get $fields . | default dict }}{{ end -}}
+{{- range $keys -}}
+{{- if hasKey $fields . -}}
+{{- fail (printf "rabbitmqCluster.%s.%s comes from the other fields of the profile, such as `replicas`, `storage`, `configuration` and `plugins`: remove it" $path .) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

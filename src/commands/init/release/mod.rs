@@ -104,10 +104,13 @@ impl ReleaseSnapshot {
         })
     }
 
-    /// Returns the command that downloads the chart of the release.
+    /// Returns the command that downloads the chart of the release, or the flag for a chart inside mqctl.
     pub(crate) fn chart_pull_command(&self) -> String {
         let (name, version) = chart::split_title(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));
-        format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}")
+        match chart::EmbeddedChart::from_name(name) {
+            Some(own) => format!("add --chart {}", own.reference()),
+            None => format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}"),
+        }
     }
 }
 
