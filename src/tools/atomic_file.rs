@@ -24,6 +24,7 @@ pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
 }
 
 /// Writes a file like `write`, but with any content.
+#[expect(clippy::disallowed_methods, reason = "door: reads the mode of the file that is replaced")]
 pub(crate) fn write_bytes(path: &Path, bytes: &[u8], readers: Readers) -> Result<()> {
     let existing = || fs_err::metadata(path).map_or(0o666, |file| file.mode() & 0o777);
     let mode = if readers == Readers::OwnerOnly { 0o600 } else { existing() };
