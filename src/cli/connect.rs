@@ -22,7 +22,7 @@ pub struct Connect {
     #[arg(long)]
     pub reveal: bool,
     /// Print the password even if stdout is not a terminal
-    #[arg(long, requires = "reveal")]
+    #[arg(long, requires = "reveal", conflicts_with = "exec")]
     pub force: bool,
     /// Open the management page and copy the password to the clipboard
     #[arg(long)]
@@ -31,6 +31,6 @@ pub struct Connect {
     #[arg(long, requires = "command", conflicts_with_all = ["reveal", "ui"])]
     pub exec: bool,
     /// The command for --exec, with its arguments
-    #[arg(last = true, value_name = "COMMAND", requires = "exec")]
+    #[arg(last = true, value_name = "COMMAND", requires = "exec", conflicts_with_all = ["reveal", "ui"])]
     pub command: Vec<String>,
 }

@@ -33,7 +33,13 @@ pub struct ExportRelease {
     #[arg(long, value_name = "URL", requires = "chart_path")]
     pub git_repository: Option<String>,
     /// Use this branch of the Git repository
-    #[arg(long, value_name = "BRANCH", default_value = "main", requires = "git_repository")]
+    #[arg(
+        long,
+        value_name = "BRANCH",
+        default_value = "main",
+        requires = "git_repository",
+        conflicts_with = "helm_repository"
+    )]
     pub git_branch: String,
     /// Name the chart's folder, in Git or relative to the helmfile
     #[arg(long, value_name = "PATH")]

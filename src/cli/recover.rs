@@ -34,10 +34,10 @@ pub struct Recover {
     #[arg(long, value_enum, value_name = "STRATEGY")]
     pub strategy: Option<StrategyChoice>,
     /// Start this pod first (default: the one that stopped last)
-    #[arg(long, value_name = "POD", requires = "strategy")]
+    #[arg(long, value_name = "POD", requires = "strategy", conflicts_with_all = ["evidence_only", "abandon"])]
     pub node: Option<String>,
     /// Print the plan as kubectl commands without running them
-    #[arg(long, requires = "strategy")]
+    #[arg(long, requires = "strategy", conflicts_with_all = ["evidence_only", "abandon"])]
     pub as_script: bool,
     /// Save and show the evidence without starting or stopping brokers
     ///

@@ -18,6 +18,12 @@ fn refused(world: &World, args: &[&str], code: i32) -> String {
 }
 
 #[test]
+fn rejects_a_chart_for_a_new_release() {
+    let init = ["init", "prodmq", "--chart", "operator", "--replicas", "1", "--yes"];
+    World::new().run(&init).assert_exit(64).assert_unchanged();
+}
+
+#[test]
 fn rejects_a_missing_release() {
     let world = plain(&stable());
     let init = ["init", "prodmq", "--from-release", "rabbit", "--chart", "./charts/stable-like", "--yes"];
