@@ -172,11 +172,18 @@ pub(crate) fn fetch_recovery_note(
 ///
 /// # Errors
 /// An unreachable cluster.
-pub(crate) fn fetch_former_claims(tools: &CommandRunner, target: &Target, state: &mut ClusterState) -> Result<()> {
+pub(crate) fn fetch_former_claims(tools: &CommandRunner, release: &Release, state: &mut ClusterState) -> Result<()> {
+    let Release { profile, target, names } = release;
     let is_deleted = state.release.is_none() && state.stateful_set.is_none();
     if is_deleted && state.claims.is_empty() && state.secret_annotations.booted.is_some() {
         let claims = if_permitted(fetch(tools, &kubectl::list_all(target, "persistentvolumeclaims")).map(Some))?;
         state.former_claims = super::volume_claim::of_release(&claims.unwrap_or_default(), &target.release);
+        // The values of an external chart may rename its volume claim template.
+        let is_own = |claim: &String| match profile.chart.external() {
+            Some(_) => claim.match_indices('-').any(|(at, _)| names.is_broker_pod(&claim[at + 1..])),
+            None => names.is_broker_volume(claim, names.claim_template()),
+        };
+        state.former_claims.retain(|claim| !is_own(claim));
     }
     Ok(())
 }

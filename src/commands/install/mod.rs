@@ -265,7 +265,7 @@ pub(super) fn read_to_change(
         lease::fetch_when_free(context, &query, fetch_state)?
     };
     fetch_recovery_note(&context.tools, &query, &mut state)?;
-    observe::fetch_former_claims(&context.tools, &release.target, &mut state)?;
+    observe::fetch_former_claims(&context.tools, release, &mut state)?;
     require_can_change(&state, &release.target)?;
     certificate::require_usable(release, &state, Timestamp(context.now().as_second()))?;
     Ok(state)

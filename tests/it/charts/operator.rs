@@ -218,6 +218,16 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
 }
 
 #[test]
+fn takes_no_volume_of_a_removed_broker_for_that_of_another_chart() {
+    let world = World::with_secrets();
+    world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
+    let mut claim = objects::claim("data-prodmq-4");
+    claim["metadata"]["labels"] = json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
+    world.object("persistentvolumeclaim.data-prodmq-4", &claim);
+    world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
+}
+
+#[test]
 fn refuses_a_cluster_whose_service_exists() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
