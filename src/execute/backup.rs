@@ -32,6 +32,7 @@ pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Doc
     }
     let warnings = reply.stdout.len() - rabbitmq::definitions_json(&reply.stdout).len();
     reply.stdout.drain(..warnings);
+    rabbitmq::definitions::require_no_crash(&reply.stdout)?;
     Document::parse(reply.stdout)
         .map_err(|_| Failure::new(ExitCode::Unreachable, format!("`{pod}` did not return its definitions")).into())
 }
@@ -42,6 +43,7 @@ pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Doc
 /// The answer is not JSON, or the file cannot be written.
 pub(crate) fn save(file: &Path, answer: &str) -> Result<()> {
     let json = rabbitmq::definitions_json(answer);
+    rabbitmq::definitions::require_no_crash(json)?;
     serde_json::from_str::<serde::de::IgnoredAny>(json)
         .map_err(|_| anyhow!("the broker did not return its definitions"))?;
     atomic_file::write(file, json, Readers::OwnerOnly)

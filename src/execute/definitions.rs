@@ -14,8 +14,7 @@ use crate::execute::execution::Execution;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::process::CommandSpec;
-use crate::tools::rabbitmq::{self, definitions::Identity};
-use crate::tools::secret::SecretStore;
+use crate::tools::rabbitmq::{self, definitions::Identity, queue_states};
 use crate::tools::units::named;
 
 /// The pause after the first attempt. Each further pause is twice as long.
@@ -101,7 +100,7 @@ fn complete(
     problem: &str,
     find: fn(&Definitions, &Document) -> Vec<String>,
 ) -> Result<()> {
-    let (target, mut left_before) = (&run.plan.target, None);
+    let (target, mut last_import) = (&run.plan.target, None);
     retry_in_plan(run, &mut || {
         loop {
             // The buffer for the export grows in steps, so the file is read when those copies are freed.
@@ -115,26 +114,27 @@ fn complete(
                 Failure::new(code, format!("{problem}: {}{reason}", named(&names)))
                     .hint("run the same command again to repeat the import")
             };
-            if left_before.take().is_some_and(|before| names.len() >= before) {
-                let (code, reason) = if are_all_running(run, pod)? {
+            if let Some((_, were_all_running)) = last_import.take().filter(|(count, _)| names.len() >= *count) {
+                let (code, reason) = if were_all_running && are_all_running(run, pod)? {
                     (ExitCode::Failed, "")
                 } else {
                     (ExitCode::TimedOut, "; not all brokers are running")
                 };
                 return Err(failure(code, reason).into());
             }
-            let count = names.len();
+            // A broker that starts during the import has not taken part in it.
+            let before = (names.len(), are_all_running(run, pod)?);
             let rest = DefinitionsFile { only: Some(Arc::new(names.into_iter().collect())), ..file.clone() };
             send(run, &rabbitmq::import(target, pod, rest.clone()), &rest, pod)?;
-            left_before = Some(count);
+            last_import = Some(before);
         }
     })
 }
 
+/// Returns whether all brokers serve clients. The status is not enough: on Mnesia, it lists a booting broker as running.
 fn are_all_running(run: &Execution<'_>, pod: &str) -> Result<bool> {
-    let calls = rabbitmq::status_commands(&run.plan.target, [pod], "", &SecretStore::default());
-    let status = rabbitmq::read(&run.run(&calls[0])?);
-    Ok(status.is_ok_and(|status| status.up.is_some() && status.up == status.members))
+    let reply = run.run(&queue_states::question(&run.plan.target, pod))?;
+    Ok(queue_states::read(&reply).is_ok_and(|cluster| cluster.running == cluster.brokers))
 }
 
 /// Checks that the broker exports none of these entries.

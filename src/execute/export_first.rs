@@ -1,9 +1,6 @@
 //! Saves the definitions before a plan destroys data.
 
-use std::collections::HashSet;
-
 use anyhow::Result;
-use serde_json::Value;
 
 use super::backup_folder::BackupFolder;
 use crate::cluster::ClusterState;
@@ -11,6 +8,7 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::{Action, Plan, upgrade};
+use crate::profile::definitions::Document;
 use crate::profile::definitions::content::{self, KINDS};
 use crate::tools::process::CommandOutput;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
@@ -40,17 +38,18 @@ impl Exporter {
         rabbitmq::definitions_json(&self.reply.stdout)
     }
 
-    /// Returns the queues that exist but are not in the export. RabbitMQ leaves out classic queues that do not run.
-    pub(crate) fn missing_queues(&self, inventory: &ClusterInventory) -> Vec<String> {
-        let export: Value = serde_json::from_str(self.json()).unwrap_or_default();
-        let name = |queue: &Value| Some(format!("{} {}", queue["vhost"].as_str()?, queue["name"].as_str()?));
-        let exported: HashSet<String> = export["queues"].as_array().into_iter().flatten().filter_map(name).collect();
-        let silent = inventory.queues.iter().filter(|queue| queue.ready.is_none()).map(Queue::shown);
-        silent.filter(|name| !exported.contains(name)).map(|name| format!("`{name}`")).collect()
+    /// Returns a warning if the export lacks queues of the inventory.
+    pub(crate) fn unexported_queues(&self, inventory: &ClusterInventory) -> Option<String> {
+        let silent: Vec<_> = inventory.queues.iter().filter(|queue| queue.ready.is_none()).map(Queue::names).collect();
+        self.parse()?.unexported_queues(&silent)
+    }
+
+    fn parse(&self) -> Option<Document> {
+        content::parse(self.json().to_owned().into()).ok().filter(|_| self.reply.success())
     }
 
     fn count(&self) -> Option<usize> {
-        let document = content::parse(self.json().to_owned().into()).ok().filter(|_| self.reply.success())?;
+        let document = self.parse()?;
         Some(KINDS.iter().map(|kind| document.count(kind.key)).sum())
     }
 }

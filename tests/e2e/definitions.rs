@@ -86,6 +86,7 @@ fn life(mut world: World) {
     write(&world, "profiles/d.json", &declared());
     write(&world, "more.json", &additions());
     world.set_field("/definitions", json!("d.json"));
+    world.set_field("/plugins", json!(["rabbitmq_federation"]));
     world.install();
     definitions(&world, &["export", NAME, "--file", "first.json"], 0);
     import_waits_for_stopped_brokers(&world);
@@ -98,6 +99,31 @@ fn life(mut world: World) {
     definitions(&world, &["export", NAME, "--file", "last.json"], 0);
     let changes = definitions(&world, &["diff", "first.json", "last.json"], 2).stdout;
     assert!(changes.starts_with("~ policy `shop short`: pattern \"^tmp\" -> \"^temp\"\n0 only in"), "{changes}");
+    sync_changes_values_in_place(&world);
+}
+
+fn sync_changes_values_in_place(world: &World) {
+    // Without a policy, no broker connects to an upstream.
+    let upstreams = [
+        (json!({"uri": "amqp://u:first@localhost", "expires": 5000}), "quorum"),
+        (json!({"uri": "amqp://u:second@localhost", "expires": 5000}), "classic"),
+        (json!({"uri": "amqp://u:second@localhost"}), "classic"),
+    ];
+    for (value, queue_type) in upstreams {
+        let file = json!({
+            "vhosts": [{"name": "links", "metadata": {"default_queue_type": queue_type}}],
+            "parameters": [{"vhost": "links", "component": "federation-upstream", "name": "far", "value": value}],
+        });
+        write(world, "profiles/d.json", &file);
+        let said = definitions(world, &["sync", NAME, "--yes"], 0).everything();
+        assert!(!said.contains("amqp://"), "{said}");
+        let export = world.namespace.shell(POD, "rabbitmqctl -q export_definitions -");
+        let export: Value = serde_json::from_str(&export).expect("JSON");
+        assert_eq!(export["parameters"], file["parameters"]);
+        let vhost = export["vhosts"].as_array().expect("a list").iter().find(|vhost| vhost["name"] == "links");
+        let expected = if world.profile["image"]["tag"] == OLD { "quorum" } else { queue_type };
+        assert_eq!(vhost.expect("the virtual host")["metadata"]["default_queue_type"], expected);
+    }
 }
 
 /// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without an error.
@@ -175,6 +201,7 @@ fn messages_need_the_name_of_the_release(world: &World) {
 
 /// On Mnesia, such a queue is neither in the list of queues nor in an export.
 fn queue_that_failed_to_recover() {
+    const UNEXPORTED: &str = "after an import: queue `shop orders`";
     let mut world = World::new("definitions stopped", Helm::Four, MNESIA, 1);
     world.set_field("/definitions", json!("d.json"));
     let file = json!({"vhosts": [{"name": "shop"}], "queues": [queue("shop", "orders", "classic")]});
@@ -187,7 +214,8 @@ fn queue_that_failed_to_recover() {
     let prune = world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
     assert!(prune.contains("virtual host `shop` stays"), "{prune}");
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
-    assert!(rebuild.contains("unknown  shop orders") && rebuild.contains("afterwards: `shop orders`"), "{rebuild}");
+    assert!(rebuild.contains("unknown  shop orders") && rebuild.contains(UNEXPORTED), "{rebuild}");
+    definitions(&world, &["export", NAME], 0).assert_stderr(&[UNEXPORTED]);
 }
 
 /// Imports the same file into two new brokers, with each of the two programs.

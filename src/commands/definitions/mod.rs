@@ -23,7 +23,9 @@ use crate::plan::{Plan, rebuild};
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
+use crate::tools::rabbitmq::queue_states::{self, QueueState};
 use crate::tools::secret::SecretStore;
+use crate::tools::target::Target;
 use crate::tools::units::named;
 
 pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<ExitCode> {
@@ -41,6 +43,10 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     }
     let pod = require_ready_pod(&release.profile, &state)?;
     let definitions = Definitions::sorted(backup::fetch(context, target, &pod.name)?);
+    let warning = check_completeness(context, target, &pod.name, &definitions.document)?;
+    if let Some(text) = &warning {
+        output::print_status(&format!("warning: {text}"));
+    }
     let is_written = !context.globals.dry_run;
     if is_written {
         backup::save(&file, &definitions.to_json_text()?)?;
@@ -49,12 +55,25 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
     output::print_result(&if context.json() {
         output::to_json_text(&json!({
             "apiVersion": "mqctl/v1", "kind": "DefinitionsExport", "target": target,
-            "file": file, "summary": summary, "written": is_written,
+            "file": file, "summary": summary, "written": is_written, "warning": warning,
         }))
     } else {
         format!("{} {file}: {summary}", if is_written { "saved" } else { "would save" })
     });
     Ok(ExitCode::Success)
+}
+
+/// Returns a warning if the export lacks queues, or may lack some.
+fn check_completeness(context: &Context, target: &Target, pod: &str, export: &Document) -> Result<Option<String>> {
+    let reply = context.tools.run(&queue_states::question(target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    Ok(match queue_states::read(&reply) {
+        Ok(cluster) => {
+            let stopped = cluster.queues.into_iter().filter(|queue| queue.state() == QueueState::Down);
+            export.unexported_queues(&stopped.map(|queue| [queue.vhost, queue.name]).collect::<Vec<_>>())
+        }
+        Err(reason) => Some(format!("mqctl cannot tell whether the export lacks queues that do not run: {reason}")),
+    })
 }
 
 /// Allows a new file, an empty file and an earlier export. A mistyped path must not replace the secrets file.

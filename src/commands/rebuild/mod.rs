@@ -24,7 +24,6 @@ use crate::tools::kubectl::rebuild_note::RebuildNote;
 use crate::tools::machine;
 use crate::tools::rabbitmq::inventory::{self, ClusterInventory};
 use crate::tools::secret::{SecretKind, SecretStore};
-use crate::tools::units::named;
 use source::SourceInput;
 
 pub(crate) fn run(args: &Rebuild, context: &Context) -> Result<ExitCode> {
@@ -88,11 +87,9 @@ fn prepare(
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
     let mut prepared = plan_installation(context, release, state, found, old.is_some())?;
     prepared.plan.warnings.extend(source.warning);
-    let missing = exporter.as_ref().zip(inventory.as_ref()).map(|(exporter, all)| exporter.missing_queues(all));
-    if let Some(queues) = missing.filter(|queues| !queues.is_empty()) {
-        let text = "RabbitMQ does not export queues that do not run; declare them and their bindings again afterwards";
-        prepared.plan.warnings.push(format!("{text}: {}", named(&queues)));
-    }
+    let unexported =
+        exporter.as_ref().zip(inventory.as_ref()).and_then(|(exporter, all)| exporter.unexported_queues(all));
+    prepared.plan.warnings.extend(unexported);
     prepared.plan = rebuild::rebuild(RebuildInput {
         release,
         old: old.as_ref(),

@@ -1,12 +1,12 @@
 //! Describes how two sets of definitions differ, without printing a password hash or a URI. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::diff::{pairs, tags};
+use super::diff::{is_same, pairs, tags};
 use super::{Definitions, KINDS, Kind};
 use crate::tools::rabbitmq::definitions::Identity;
 use crate::tools::secret::detector::contains_secret;
@@ -95,12 +95,26 @@ fn changed_fields(kind: &Kind, old: &Value, new: &Value) -> Vec<String> {
     let (old, new) = (normalized(kind, old), normalized(kind, new));
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let describe = |key: &String| {
+        if key == "value" {
+            return changed_keys(old.get(key), new.get(key))
+                .map_or_else(|| key.clone(), |keys| format!("value of {keys}"));
+        }
         let shown = |entry: &Map<String, Value>| entry.get(key).map_or_else(|| "none".to_owned(), Value::to_string);
         let (old, new) = (shown(&old), shown(&new));
-        let is_secret = key == "value" || key.starts_with("password") || contains_secret(&old) || contains_secret(&new);
+        let is_secret = key.starts_with("password") || contains_secret(&old) || contains_secret(&new);
         if is_secret { key.clone() } else { format!("{key} {old} -> {new}") }
     };
     keys.into_iter().filter(|key| old.get(*key) != new.get(*key)).map(describe).collect()
+}
+
+/// Returns the keys in which the values of a parameter differ. Returns `None` if they are not objects.
+fn changed_keys(old: Option<&Value>, new: Option<&Value>) -> Option<String> {
+    let [old, new] = [old, new].map(|value| value.map_or(Some(BTreeMap::new()), pairs));
+    let (old, new) = (old?, new?);
+    let keys: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
+    let differs = |key: &&str| !new.get(key).zip(old.get(key)).is_some_and(|(new, old)| is_same(new, old));
+    Some(keys.into_iter().filter(differs).collect::<Vec<_>>().join(", "))
+        .filter(|keys| !keys.is_empty() && !contains_secret(keys))
 }
 
 /// Returns the fields of an entry in a form that does not depend on the version of RabbitMQ that exported it.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use semver::Version;
-use serde_json::Value;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::error::Failure;
@@ -16,6 +16,7 @@ use crate::profile::definitions::queue_types::QueueTypes;
 use crate::profile::definitions::{DefinitionsDiff, Document, LeftOut, diff, left_out};
 use crate::terminal::output;
 use crate::tools::process::{CommandOutput, StdinSource};
+use crate::tools::units::named;
 use crate::tools::{input_file, rabbitmq};
 
 /// The definitions file that a profile names, and which of its entries mqctl imports.
@@ -259,6 +260,19 @@ impl Definitions {
             missing.extend(required.map(|entry| kind.describe(&entry)).filter(|name| existing.find(name).is_empty()));
         }
         missing
+    }
+}
+
+impl Document {
+    /// Returns a warning if this export lacks some of these queues, each given as virtual host and name. RabbitMQ leaves
+    /// out classic queues that do not run.
+    pub(crate) fn unexported_queues(&self, queues: &[[String; 2]]) -> Option<String> {
+        let kind = KINDS.iter().find(|kind| kind.key == "queues").filter(|_| !queues.is_empty())?;
+        let exported = self.index(kind);
+        let names = queues.iter().map(|[vhost, name]| kind.describe(&json!({"vhost": vhost, "name": name})));
+        let missing: Vec<String> = names.filter(|name| exported.find(name).is_empty()).collect();
+        let text = "RabbitMQ does not export queues that do not run; declare them and their bindings again";
+        (!missing.is_empty()).then(|| format!("{text} after an import: {}", named(&missing)))
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::changes::{Change, ChangeKind};
 use super::left_out::{is_built_in, restricts};
 use super::{Definitions, Document, KINDS, Kind};
+use crate::tools::rabbitmq::versions::Series;
 use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::tools::units::named;
 
@@ -30,6 +31,8 @@ impl DefinitionsDiff {
     /// `rabbitmq::DEFINED` contains only some.
     pub(crate) fn for_restore(content: &Definitions, exported: &Document) -> Self {
         let mut diff = Self::default();
+        // An import into 3.10 does not change the default queue type of an existing virtual host.
+        let can_change_vhosts = exported.version().and_then(Series::parse) >= Series::parse("4.0");
         for kind in KINDS.iter().filter(|kind| exported.has_list(kind.key)) {
             let existing = exported.index(kind);
             for entry in content.document.entries(kind.key).filter(|entry| !is_implicit(kind, entry)) {
@@ -38,6 +41,7 @@ impl DefinitionsDiff {
                 // The bindings of a headers exchange differ only in their arguments.
                 match others.iter().find(|other| kind.key != "bindings" || has_same_properties(&entry, other)) {
                     None => diff.added.push(name),
+                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => {}
                     Some(other) if differs(kind, &entry, other) => diff.add_change(content, kind, &entry, other),
                     Some(_) => {}
                 }
@@ -137,7 +141,8 @@ fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
         "policies" => &["pattern", "apply-to", "priority", "definition"],
         "users" => return user_differs(desired, existing) || plain_password_differs(desired, existing),
         "queues" | "exchanges" => return !has_same_properties(desired, existing),
-        "parameters" | "global_parameters" => return value_differs(&desired["value"], &existing["value"]),
+        "parameters" | "global_parameters" => &["value"],
+        "vhosts" => return default_queue_type_differs(desired, existing),
         _ => &[],
     };
     fields.iter().any(|field| !desired[*field].is_null() && !is_same(&desired[*field], &existing[*field]))
@@ -180,17 +185,27 @@ pub(super) fn tags(user: &Value) -> BTreeSet<&str> {
     list.chain(text).map(str::trim).filter(|tag| !tag.is_empty()).collect()
 }
 
-/// Compares the values of a parameter without their URIs, because brokers export a URI with a password in another form.
-fn value_differs(desired: &Value, existing: &Value) -> bool {
-    let (Some(desired), Some(existing)) = (pairs(desired), pairs(existing)) else { return desired != existing };
-    let differs = |(key, value): (&&str, &&Value)| !existing.get(*key).is_some_and(|existing| is_same(value, existing));
-    desired.iter().filter(|(key, _)| !key.contains("uri")).any(differs)
+/// Returns whether the file names another default queue type for a virtual host. Nothing else is compared, because
+/// 4.3.6 resets that type if it imports an existing virtual host without one.
+fn default_queue_type_differs(desired: &Value, existing: &Value) -> bool {
+    const KEY: &str = "default_queue_type";
+    // 4.0 exports the type that a virtual host inherits from the broker outside of the metadata.
+    let existing = existing["metadata"][KEY].as_str().or(existing[KEY].as_str());
+    desired["metadata"][KEY].as_str().is_some_and(|desired| existing != Some(desired))
 }
 
-fn is_same(one: &Value, other: &Value) -> bool {
-    let (Some(ones), Some(others)) = (pairs(one), pairs(other)) else { return one == other };
+pub(super) fn is_same(one: &Value, other: &Value) -> bool {
+    let (Some(ones), Some(others)) = (pairs(one), pairs(other)) else {
+        return one == other || is_exported_as(one, other);
+    };
     let has = |(key, value): (&&str, &&Value)| others.get(*key).is_some_and(|other| is_same(value, other));
     ones.len() == others.len() && ones.iter().all(has)
+}
+
+/// Returns whether RabbitMQ exports the value as this text: `[104, 105]` as "hi" on 4.3.6, `null` as "null" on 3.10.8.
+fn is_exported_as(value: &Value, exported: &Value) -> bool {
+    let Some(text) = exported.as_str() else { return false };
+    *value == text.chars().map(u32::from).collect::<Value>() || (value.is_null() && text == "null")
 }
 
 /// Returns an object as a map. RabbitMQ stores an object as a list of pairs, and its CLI exports that list before
@@ -224,21 +239,55 @@ mod tests {
                 "parameters": [{"vhost": "/", "component": "shovel", "name": "s", "value": {"src-uri": read, "ack": limit}}],
             })
         };
-        let diff = |desired: &Value, existing: &Value| {
-            let map = desired.as_object().unwrap().clone();
-            DefinitionsDiff::for_restore(&Definitions::select(map, "user", false), &existing.into()).lines()
-        };
         let one = entry(1, "", &json!([]), "AA==");
-        assert_eq!(diff(&one, &one), [""; 0]);
-        assert_eq!(diff(&entry(1, "", &json!(""), ""), &one), [""; 0], "no hash is no other password");
+        assert_eq!(changes(&one, &one), [""; 0]);
+        assert_eq!(changes(&entry(1, "", &json!(""), ""), &one), [""; 0], "no hash is no other password");
         let changed = [
             r#"~ user `shop`: tags none -> ["monitoring"]"#,
             r#"~ permission `/ shop`: read "" -> "x""#,
-            "~ parameter `/ shovel s`: value",
+            "~ parameter `/ shovel s`: value of ack, src-uri",
             r#"~ policy `/ limit`: definition {"max-length":1} -> {"max-length":2}"#,
         ];
-        assert_eq!(diff(&entry(2, "x", &json!("monitoring"), "AA=="), &one), changed);
-        assert_eq!(diff(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &one), ["+ virtual host `new`"]);
+        assert_eq!(changes(&entry(2, "x", &json!("monitoring"), "AA=="), &one), changed);
+        assert_eq!(changes(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &one), ["+ virtual host `new`"]);
+    }
+
+    fn changes(desired: &Value, existing: &Value) -> Vec<String> {
+        let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
+        DefinitionsDiff::for_restore(&content, &existing.into()).lines()
+    }
+
+    #[test]
+    fn finds_a_changed_uri_and_a_removed_key_without_printing_them() {
+        let upstream = |value: Value| json!({"parameters": [{"vhost": "/", "component": "federation-upstream", "name": "f", "value": value}]});
+        let existing = upstream(json!({"uri": "amqp://u:old@a", "expires": 5}));
+        for (desired, key) in
+            [(json!({"uri": "amqp://u:new@a", "expires": 5}), "uri"), (json!({"uri": "amqp://u:old@a"}), "expires")]
+        {
+            assert_eq!(
+                changes(&upstream(desired), &existing),
+                ["~ parameter `/ federation-upstream f`: value of ".to_owned() + key]
+            );
+        }
+    }
+
+    #[test]
+    fn compares_a_default_queue_type_only_if_an_import_can_change_it() {
+        let desired = |metadata: Value| json!({"vhosts": [{"name": "a", "metadata": metadata}]});
+        let existing = |version: &str| json!({"rabbit_version": version, "vhosts": [{"name": "a", "default_queue_type": "quorum", "metadata": {}}]});
+        let classic = desired(json!({"default_queue_type": "classic"}));
+        assert_eq!(changes(&classic, &existing("4.0.5")).len(), 1);
+        assert_eq!(changes(&classic, &existing("3.10.8")), [""; 0]);
+        assert_eq!(changes(&desired(json!({"default_queue_type": "quorum"})), &existing("4.0.5")), [""; 0]);
+        assert_eq!(changes(&desired(json!({"description": "shop"})), &existing("4.0.5")), [""; 0]);
+    }
+
+    #[test]
+    fn accepts_values_that_rabbitmq_exports_as_text() {
+        let parameter = |value: Value| json!({"global_parameters": [{"name": "g", "value": value}]});
+        let existing = parameter(json!({"list": "hi", "none": "null"}));
+        assert_eq!(changes(&parameter(json!({"list": [104, 105], "none": null})), &existing), [""; 0]);
+        assert_eq!(changes(&parameter(json!({"list": [104], "none": null})), &existing).len(), 1);
     }
 
     /// Without this, mqctl would plan the same import again and again.
@@ -252,12 +301,12 @@ mod tests {
             })
         };
         let desired = parameters(&json!({"O=client": "/"}), &json!({"max-length": 10}));
-        let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
-        let lines = |global: &Value, limits: &Value| {
-            DefinitionsDiff::for_restore(&content, &(&parameters(global, limits)).into()).lines()
-        };
+        let lines = |global: &Value, limits: &Value| changes(&desired, &parameters(global, limits));
         assert_eq!(lines(&json!([["O=client", "/"]]), &json!([["max-length", 10]])), [""; 0]);
-        let changed = ["~ global parameter `mqtt_default_vhosts`: value", "~ parameter `/ operator_policy p`: value"];
+        let changed = [
+            "~ global parameter `mqtt_default_vhosts`: value of O=client",
+            "~ parameter `/ operator_policy p`: value of definition",
+        ];
         assert_eq!(lines(&json!([]), &json!([["max-length", 11]])), changed);
     }
 }

@@ -65,7 +65,12 @@ impl DefinitionsFile {
             return Failure::new(ExitCode::TimedOut, format!("RabbitMQ did not import `{file}`: {why}"))
                 .hint("run the same command again when all brokers are running");
         }
-        let why = if contains_secret(&why) { "the reason contains a secret; see the broker's log" } else { &why };
+        let why = match &why {
+            // In a malformed URI, mqctl cannot find the password.
+            why if why.contains("not a valid URI") => "a URI is not valid; encode special characters, such as # as %23",
+            why if contains_secret(why) => "the reason contains a secret; see the broker's log",
+            why => why,
+        };
         let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
         let entry = definitions::refused_entry(reply).and_then(|(key, n)| self.read().ok()?.describe(&key, n));
         let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
-use super::{marked_line, one_line};
+use super::{marked_line, one_line, with_all_queues};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::tools::kubectl;
@@ -102,7 +102,6 @@ pub(crate) fn refused_entry(reply: &CommandOutput) -> Option<(String, usize)> {
 
 /// Defines `Count`, which asks the queue itself. The statistics of a quorum queue are some seconds old, but only they
 /// include unacknowledged messages. `rabbit_amqqueue:stat` would report a quorum queue without a leader as empty.
-/// `AllQueues` includes classic queues that do not run, which `rabbit_amqqueue:list` and an export leave out.
 const COUNT: &str = r"
     Count = fun(Queue) -> try
         {ok, Ready, Consumers} = case amqqueue:get_type(Queue) of
@@ -111,8 +110,6 @@ const COUNT: &str = r"
         Totals = [Total || {messages, Total} <- rabbit_amqqueue:info(Queue, [messages]), is_integer(Total)],
         [lists:max([Ready | Totals]), Consumers] catch _:_ -> null end end,
     Entries = rabbit_json:decode(Json),
-    AllQueues = fun() -> Durable = try rabbit_db_queue:get_all_durable() catch error:undef -> ets:tab2list(rabbit_durable_queue) end,
-        maps:values(maps:from_list([{amqqueue:get_name(Q), Q} || Q <- Durable ++ rabbit_amqqueue:list()])) end,
 ";
 
 /// The answer is base64, because versions of the CLI differ in how they print text beyond ASCII.
@@ -126,7 +123,12 @@ const CONTENTS: &str = r#"
 
 /// Asks for the content of these queues, and of all queues in these virtual hosts.
 pub(crate) fn count_messages(target: &Target, pod: &str, entries: &[Identity]) -> io::Result<CommandSpec> {
-    Ok(evaluate(target, pod, StdinPart::Text(pack(&json!(entries))?.to_string()), &format!("{COUNT} {CONTENTS}")))
+    Ok(evaluate(
+        target,
+        pod,
+        StdinPart::Text(pack(&json!(entries))?.to_string()),
+        &with_all_queues(&[COUNT, CONTENTS].concat()),
+    ))
 }
 
 /// Reads the answer to `count_messages`.
@@ -181,7 +183,16 @@ pub(crate) fn delete(
         value
     };
     let packed = pack(&entries.iter().map(with_use).collect::<Value>())?;
-    Ok(evaluate(target, pod, StdinPart::Text(packed.to_string()), &format!("{COUNT} {DELETE}")))
+    Ok(evaluate(target, pod, StdinPart::Text(packed.to_string()), &with_all_queues(&[COUNT, DELETE].concat())))
+}
+
+/// Fails if the answer to an export is a crash that will happen again. Seen on 3.10.8, whose CLI then exits with 0.
+pub(crate) fn require_no_crash(answer: &str) -> Result<(), Failure> {
+    if !(answer.starts_with("{:badrpc") && answer.contains(":runtime_parameter_definition")) {
+        return Ok(());
+    }
+    let text = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
+    Err(Failure::new(ExitCode::Failed, text).hint("rabbitmqctl list_parameters   # in a pod; then clear_parameter"))
 }
 
 /// Returns whether the time limit or a signal has ended the CLI, for example because its container stopped.

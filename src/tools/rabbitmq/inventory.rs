@@ -5,8 +5,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-use super::one_line;
 use super::shovels::{PREFIX, USER};
+use super::{one_line, with_all_queues};
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
@@ -16,7 +16,6 @@ use crate::tools::target::Target;
 /// The leader of a quorum queue reports the message counts, because what other brokers know is seconds old. Classic
 /// queues report their own counts. The clients include connections of all protocols to all brokers, but not the shovels
 /// of a migration, and no connections inside a broker. If one broker does not answer, the list of clients is unknown.
-/// Only the durable records contain the classic queues that do not run.
 const SCRIPT: &str = r#"
     T = fun(F) -> try F() catch _:_ -> null end end,
     E = fun(F, G) -> case T(F) of null -> T(G); V -> V end end,
@@ -35,8 +34,7 @@ const SCRIPT: &str = r#"
     Queue = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q),
     {R, U} = case Held(Q) of {A, C} when is_integer(A), is_integer(C) -> {A, C}; _ -> {null, null} end,
     #{vhost => B(V), name => B(N), type => Type(Q), ready => R, unacked => U} end,
-    Durable = E(fun() -> rabbit_db_queue:get_all_durable() end, fun() -> ets:tab2list(rabbit_durable_queue) end),
-    All = lists:ukeysort(2, rabbit_amqqueue:list() ++ Durable),
+    All = AllQueues(),
     Passing = [R || Q <- All, not Stays(Q), {R, _} <- [Held(Q)], is_integer(R)],
     Nodes = E(fun() -> rabbit_nodes:list_running() end, fun() -> rabbit_nodes:all_running() end),
     Tables = [T(fun() -> rpc:call(N, ets, tab2list, [connection_created], 5000) end) || N <- Nodes],
@@ -112,7 +110,7 @@ pub struct ClusterInventory {
 
 /// Asks one broker for the inventory of its cluster.
 pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    let code = SCRIPT.replace("SHOVEL_PREFIX", PREFIX).replace("SHOVEL_USER", USER);
+    let code = with_all_queues(SCRIPT).replace("SHOVEL_PREFIX", PREFIX).replace("SHOVEL_USER", USER);
     kubectl::eval_erlang_with_timeout(LIMIT, target, pod, vec![one_line(&code)])
 }
 
@@ -132,7 +130,12 @@ fn shown(word: &str) -> String {
 impl Queue {
     /// Returns the virtual host and the name, for people.
     pub fn shown(&self) -> String {
-        format!("{} {}", shown(&self.vhost), shown(&self.name))
+        self.names().join(" ")
+    }
+
+    /// Returns the virtual host and the name, decoded.
+    pub fn names(&self) -> [String; 2] {
+        [shown(&self.vhost), shown(&self.name)]
     }
 
     pub fn is_stream(&self) -> bool {

@@ -99,6 +99,12 @@ fn one_line(code: &str) -> StdinPart {
     StdinPart::Text(code.trim().lines().map(str::trim).collect::<Vec<_>>().join(" "))
 }
 
+/// Returns the script after the definition of `AllQueues`, in one line and without comments.
+fn with_all_queues(script: &str) -> String {
+    let lines = include_str!("all_queues.erl").lines().chain(script.lines()).map(str::trim);
+    lines.filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
+}
+
 /// Returns the expression that asks a broker for its status. The answer follows the word `mark`. `more` contains
 /// optional fields, such as `DEFINED`. `with_login` also tests the password, which must be known.
 pub fn status_script(mark: &str, more: &str, username: &str, with_login: bool) -> Vec<StdinPart> {

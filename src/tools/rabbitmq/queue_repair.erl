@@ -53,7 +53,7 @@ Start = fun(Q) -> case Type(Q) of
   stream -> [catch ra:restart_server(coordination, {rabbit_stream_coordinator, B}) || B <- [node() | nodes()]] end end,
 
 Restart = fun() ->
-  Classic = [Q || Q <- Durable ++ rabbit_amqqueue:list(), amqqueue:get_type(Q) =:= rabbit_classic_queue, amqqueue:qnode(Q) =:= node()],
+  Classic = [Q || Q <- AllQueues(), amqqueue:get_type(Q) =:= rabbit_classic_queue, amqqueue:qnode(Q) =:= node()],
   % RabbitMQ 3.10 does not boot with a queue whose files are damaged.
   lists:all(IsAlive, Classic) orelse exit(<<"a classic queue of the broker is down, and may keep it from booting">>),
   IsStored = fun(Q) -> [{_, All}, {_, Persistent}] = rabbit_amqqueue:info(Fresh(Q), [messages, messages_persistent]), All =:= Persistent end,

@@ -1,6 +1,6 @@
 % Reads the members of queues from the processes on all brokers, with a few calls for each broker and none for a queue.
 % `Which` is `all`, or `impaired` for the queues that lack a leader or a member.
-% The doctor passes this text and `queue_records.erl` in single quotes of a shell, so they must contain none.
+% The doctor passes this text and its beginning in single quotes of a shell, so they must contain none.
 Brokers = Either(fun() -> rabbit_nodes:list_members() end, fun() -> rabbit_nodes:all() end),
 Connected = [B || B <- Brokers, lists:member(B, [node() | nodes()])],
 Serves = lists:zip(Connected, erpc:multicall(Connected, rabbit, is_running, [], 3000)),

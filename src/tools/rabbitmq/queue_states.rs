@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
-use super::{one_line, pod_of};
+use super::{one_line, pod_of, with_all_queues};
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
@@ -125,8 +125,7 @@ impl ClusterQueues {
 
 /// Returns the script after the expressions that list the queues, in one line and without comments.
 pub(super) fn with_records(script: &str) -> String {
-    let lines = include_str!("queue_records.erl").lines().chain(script.lines()).map(str::trim);
-    lines.filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
+    with_all_queues(&[include_str!("queue_records.erl"), script].concat())
 }
 
 /// Returns an expression whose value is `ClusterQueues`. `which` is `all` or `impaired`.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{HASH, imported};
 use crate::harness::world::World;
+use crate::lifecycle::restart::{QUEUES, answer, queue};
 
 const EXPORT: [&str; 5] = ["definitions", "export", "prodmq", "--file", "b.json"];
 const IMPORT: [&str; 6] = ["definitions", "import", "prodmq", "--file", "b.json", "--yes"];
@@ -64,6 +65,46 @@ fn export_is_private_sorted_and_complete_or_absent() {
     world.truncate_output("*export_definitions*");
     assert!(world.run(&EXPORT).assert_exit(69).wrote.is_empty());
     assert_eq!(saved(), first);
+}
+
+#[test]
+fn export_names_the_queues_that_it_lacks() {
+    let world = with_brokers(&backup());
+    let queues = [queue("orders", "classic", &[2], &[]), queue("mails", "classic", &[2], &[])];
+    world.respond(QUEUES, 0, &answer(&[0, 1], &queues), "");
+    assert_snapshot!(world.run(&EXPORT).assert_exit(0).stderr, @"warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ mails`");
+
+    let world = with_brokers(&backup());
+    world.respond(QUEUES, 1, "", "Error: timeout");
+    assert_snapshot!(world.run(&[&EXPORT[..], &["-o", "json"]].concat()).assert_exit(0).json()["warning"], @r#""mqctl cannot tell whether the export lacks queues that do not run: timeout""#);
+}
+
+#[test]
+fn import_tries_again_if_a_broker_has_started_meanwhile() {
+    let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
+    world.respond("kubectl * exec * <*import_raw*", 0, "ok", "");
+    world.respond_once(QUEUES, &answer(&[0], &[]));
+    let run = world.run(&IMPORT).assert_exit(1);
+    assert!(run.stderr.contains("trying again") && run.stderr.contains("not all brokers are running"), "{run}");
+}
+
+#[test]
+fn does_not_repeat_an_export_that_crashes() {
+    let world = with_brokers(&backup());
+    let crash = "{:badrpc, {:EXIT, {:badarg, [{:rabbit_definitions, :runtime_parameter_definition, 1, []}]}}}";
+    world.respond("kubectl * exec * export_definitions *", 0, crash, "");
+    let run = world.run(&IMPORT).assert_exit(1);
+    assert!(run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("trying again"), "{run}");
+}
+
+#[test]
+fn import_hides_a_malformed_uri() {
+    let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
+    let reason =
+        "Error:\nValidation failed \"amqp://u:1234 CANARY@far\" not a valid URI\ncommand terminated with exit code 70";
+    world.respond("kubectl * exec * <*import_raw*", 70, "", reason);
+    let run = world.run(&IMPORT).assert_exit(1);
+    assert!(run.stderr.contains("a URI is not valid") && !run.stderr.contains("CANARY"), "{run}");
 }
 
 #[test]

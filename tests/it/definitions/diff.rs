@@ -43,7 +43,7 @@ fn compare(old: &Value, new: &Value, flags: &[&str], code: i32) -> String {
 fn compares_two_files_without_a_cluster_and_hides_secrets() {
     assert_snapshot!(compare(&old(), &new(), &[], 2), @r#"
     ~ user `shop`: password_hash
-    ~ parameter `/ shovel s`: value
+    ~ parameter `/ shovel s`: value of src-uri
     ~ policy `/ limit`: definition {"max-length":10} -> {"max-length":20}
     ~ queue `/ orders`: type "quorum" -> "classic"
     + binding `/ amq.headers queue orders `: arguments {"region":"west"}
@@ -79,7 +79,7 @@ fn compares_a_file_with_the_brokers() {
     let run = world.run(&diff).assert_exit(2);
     run.assert_unchanged();
     assert!(
-        run.stdout.ends_with("1 only in b.json (+), 3 different (~), 1 only in test/rabbitmq/prodmq (-)\n"),
+        run.stdout.ends_with("1 only in b.json (+), 4 different (~), 1 only in test/rabbitmq/prodmq (-)\n"),
         "{run}"
     );
     assert!(world.run(&diff[..3]).assert_exit(65).stderr.contains("has no `definitions`"));

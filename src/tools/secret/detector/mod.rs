@@ -157,13 +157,23 @@ fn has_login(scheme: &str, rest: &str) -> bool {
     // A password may contain an apostrophe. Before a comma, it ends a quoted URL.
     let address = rest.split(|c| c != '\'' && ends_url(c)).next().unwrap_or_default();
     let address = address.split("',").next().unwrap_or_default();
-    let Some((login, _)) = address.rsplit_once('@') else { return false };
+    let Some((login, _)) = address.rsplit_once('@') else { return has_space_in_password(scheme, address, rest) };
     let Some((_, password)) = login.split_once(':') else {
         return scheme.ends_with("http") | scheme.ends_with("https") && login.len() >= 16 && !login.contains('/');
     };
     let port = password.split('/').next().unwrap_or_default();
     let is_port = password.contains('/') && port.chars().all(|c| c.is_ascii_digit());
     !is_port && !is_harmless(password)
+}
+
+/// Returns whether an AMQP URI continues after a space in its password. `address` is the part before that space.
+fn has_space_in_password(scheme: &str, address: &str, rest: &str) -> bool {
+    let is_port = |text: &str| text.split(['/', '?', ',']).next().is_some_and(|port| port.parse::<u16>().is_ok());
+    let is_password = |text: &str| !is_port(text) && !is_harmless(text);
+    (scheme.ends_with("amqp") || scheme.ends_with("amqps"))
+        && !address.starts_with('[')
+        && address.split_once(':').is_some_and(|(_, text)| is_password(text))
+        && rest.split(['"', '\n']).next().is_some_and(|uri| uri.contains('@'))
 }
 
 fn ends_url(c: char) -> bool {
