@@ -9,7 +9,7 @@ use anyhow::Result;
 use include_dir::{Dir, File, include_dir};
 
 use super::default_values::Contents;
-use super::external::first_document;
+use super::external::{first_document, split_title};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::tools::digest;
@@ -69,6 +69,11 @@ impl EmbeddedChart {
 
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|chart| chart.name() == name)
+    }
+
+    /// Recognizes the chart by a title as Helm reports it, such as `mqctl-rabbitmq-1.1.0`.
+    pub(crate) fn from_title(title: &str) -> Option<Self> {
+        Self::from_name(split_title(title)?.0)
     }
 
     /// Returns the chart's files, sorted by path.

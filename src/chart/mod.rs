@@ -38,3 +38,11 @@ mod rendered_names;
 pub(crate) mod settings;
 mod values_schema;
 pub(crate) mod version;
+
+/// Returns what to write into a profile for a release of this chart. `title` is the chart as Helm reports it.
+pub(crate) fn profile_hint(title: &str) -> String {
+    match EmbeddedChart::from_title(title) {
+        Some(chart) => format!("chart: {}   # in the profile", chart.reference()),
+        None => "name that chart in the profile: `chart.ref`".to_owned(),
+    }
+}

@@ -120,7 +120,7 @@ impl ChartLocation {
     }
 }
 
-const KINDS: &str = "builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq";
+const KINDS: &str = "builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq";
 
 /// Returns the name and the version of a packed chart such as `rabbitmq-16.0.16.tgz`.
 fn packed(path: &Path) -> Option<(&str, &str)> {

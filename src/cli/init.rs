@@ -2,11 +2,6 @@
 
 use clap::Args;
 
-/// The flags that describe a new release. Clap ignores `requires` if the required flag conflicts with a given one, so
-/// `--chart` must conflict with them too.
-const NEW_RELEASE_FLAGS: [&str; 6] =
-    ["replicas", "storage_class", "size", "image_repository", "image_tag", "files_only"];
-
 /// Create a profile, interactively or from flags
 ///
 /// Writes the profile, a secrets file with a generated Erlang cookie and password, and a .gitignore rule for the
@@ -55,15 +50,14 @@ pub struct Init {
         long,
         value_name = "RELEASE",
         help_heading = "Release",
-        conflicts_with_all = NEW_RELEASE_FLAGS
+        conflicts_with_all = ["replicas", "storage_class", "size", "image_repository", "image_tag", "files_only"]
     )]
     pub from_release: Option<String>,
-    /// Use this chart for --from-release: a directory, .tgz or REPO/CHART
+    /// Use this chart, such as operator (default: builtin)
     ///
-    /// It must be the chart that installed the release, in the same version. Without a terminal, --from-release needs
-    /// it.
+    /// With --from-release, name the chart that installed the release, in the same version: a directory, .tgz or
+    /// REPO/CHART. Without a terminal, --from-release needs it.
     #[arg(long, value_name = "CHART", help_heading = "Release")]
-    #[arg(requires = "from_release", conflicts_with_all = NEW_RELEASE_FLAGS)]
     pub chart: Option<String>,
     /// Write the files but do not create the namespace
     #[arg(long)]

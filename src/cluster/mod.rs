@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::chart::{ResourceNames, SecretField};
 use crate::error::Failure;
+use crate::profile::Profile;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
 use crate::tools::kubectl::annotations::{BOOTED_TAG, Migration};
@@ -67,6 +68,13 @@ impl ClusterState {
 
     pub fn pod_spec(&self) -> Option<&PodSpec> {
         self.stateful_set.as_ref().map(StatefulSet::pod_spec)
+    }
+
+    /// Returns the chart that installed the release, if it is not the profile's chart. A Helm record that names no
+    /// chart is ignored.
+    pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
+        let chart = self.release.as_ref()?.chart.as_str();
+        (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 
     /// Returns the cluster to which the messages are being moved.

@@ -25,6 +25,22 @@ impl ClusterState {
         self.rabbitmq_cluster.is_some() || self.stateful_set.as_ref().is_some_and(owner)
     }
 
+    /// Returns whether the RabbitmqCluster exists without a Helm release.
+    pub(crate) fn needs_adoption(&self) -> bool {
+        self.has_rabbitmq_cluster() && self.release.is_none()
+    }
+
+    /// Returns whether the operator has stopped the brokers. It has then written a configuration with which none boots.
+    pub(crate) fn is_stopped_by_operator(&self) -> bool {
+        self.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0)
+            && self.stateful_set.as_ref().is_some_and(|set| set.stopped.is_none())
+    }
+
+    /// Returns the command that starts a release with zero replicas.
+    pub(crate) fn start_command(&self, profile: &Profile) -> String {
+        format!("mqctl {} {}", if self.is_stopped_by_operator() { "upgrade" } else { "start" }, profile.name)
+    }
+
     pub(crate) fn is_operator_paused(&self) -> bool {
         self.rabbitmq_cluster.as_ref().is_some_and(RabbitmqCluster::is_paused)
     }

@@ -293,7 +293,15 @@ fn forbidden(reply: &CommandOutput) -> Option<String> {
 /// `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or equal to memory limit`. If there are
 /// several reasons, kubectl lists them below, and only the first one is returned.
 pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
-    first_refusal(reply.stderr.lines())
+    first_refusal(reply.stderr.lines()).or_else(|| invalid_rabbitmq_cluster(&reply.stderr))
+}
+
+/// Returns a refusal such as `RabbitmqCluster.spec: unknown field "replica"`. Helm would drop the field silently. In other
+/// objects, such a field may come from an external chart, where the user cannot remove it.
+fn invalid_rabbitmq_cluster(stderr: &str) -> Option<String> {
+    let (path, reason) = stderr.split_once("ValidationError(RabbitmqCluster")?.1.split_once("): ")?;
+    let reason = reason.split([';', '\n']).next()?;
+    Some(format!("RabbitmqCluster{path}: {}", reason.split(" in com.rabbitmq").next()?))
 }
 
 fn first_refusal<'a>(mut lines: impl Iterator<Item = &'a str>) -> Option<String> {

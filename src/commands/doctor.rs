@@ -31,7 +31,7 @@ pub(crate) fn run(args: &Doctor, context: &Context) -> Result<ExitCode> {
         Some(file) => examine_bundle(context, file)?,
         None => examine_cluster(args, context, &filter)?,
     };
-    if snapshot.foreign_chart().is_none() {
+    if snapshot.cluster.foreign_chart(&snapshot.profile).is_none() {
         chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
     }
     let page = Page::new(&release.target, &snapshot, &filter);

@@ -91,6 +91,7 @@ impl<'a> Page<'a> {
         let Snapshot { cluster, brokers, .. } = self.snapshot;
         let reached = brokers.iter().map(BrokerSnapshot::reached).max();
         match cluster.stateful_set.as_ref().map(|set| set.replicas) {
+            None if cluster.foreign_chart(&self.snapshot.profile).is_some() => Some("the release has another chart"),
             None if cluster.pods.is_empty() => Some("the release is not installed"),
             Some(0) if cluster.pods.is_empty() => Some("the cluster is stopped: zero replicas"),
             _ if reached >= Some(layer) => None,

@@ -143,13 +143,6 @@ impl Snapshot {
         self.failed_reads.iter().map(|failed| failed.read.as_str()).filter(is_needed).collect()
     }
 
-    /// Returns the chart that installed the release, if it is not the profile's chart. A Helm record that names no
-    /// chart is ignored.
-    pub fn foreign_chart(&self) -> Option<&str> {
-        let chart = self.cluster.release.as_ref()?.chart.as_str();
-        (!chart.is_empty() && !self.profile.uses_chart(chart)).then_some(chart)
-    }
-
     /// Returns the Lease of the mqctl process that is changing the release now.
     pub fn active_lease(&self) -> Option<&Lease> {
         self.cluster.lease.as_ref().filter(|lease| !lease.is_expired)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::preconditions::refusal;
 use super::{Condition, Plan, Step, expose};
+use crate::chart::profile_hint;
 use crate::cluster::ClusterState;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -18,16 +19,12 @@ use crate::tools::{helm, kubectl};
 /// Refuses to delete a release of another chart: mqctl would neither stop its brokers in order nor protect its volumes.
 /// Also refuses to stop the brokers of a RabbitmqCluster that Helm cannot delete afterwards.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    let has_brokers = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
-    match &state.release {
-        Some(other) if !other.chart.is_empty() && !profile.uses_chart(&other.chart) => {
-            let text =
-                format!("the release `{}` has chart `{}`, which is not the profile's", profile.release, other.chart);
-            Err(refusal(ErrorCode::ReleaseTaken, &text).hint("name that chart in the profile: `chart.ref`"))
-        }
-        None if has_brokers && state.has_rabbitmq_cluster() => Err(not_adopted(profile)),
-        _ => Ok(()),
+    if let Some(chart) = state.foreign_chart(profile) {
+        let text = format!("the release `{}` has chart `{chart}`, which is not the profile's", profile.release);
+        return Err(refusal(ErrorCode::ReleaseTaken, &text).hint(profile_hint(chart)));
     }
+    let has_brokers = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    if has_brokers && state.needs_adoption() { Err(not_adopted(profile)) } else { Ok(()) }
 }
 
 pub(super) fn not_adopted(profile: &Profile) -> Failure {

@@ -77,11 +77,17 @@ pub(super) fn unseen<'a>(change: &'a ReleaseChange<'_>) -> impl Iterator<Item = 
     })
 }
 
-/// Returns the profile's warnings that the lint warnings do not repeat, and then the alarms. Every broker reports all
-/// alarms of the cluster, so each is listed once.
+/// Returns the profile's warnings that the lint warnings do not repeat, that a new version cannot be undone, and the
+/// alarms. Every broker reports all alarms of the cluster, so each is listed once.
 pub(super) fn warnings(change: &ReleaseChange<'_>) -> impl Iterator<Item = String> {
     let own = lint::remaining_warnings(&change.release.profile.warnings, change.forecast)
         .map(|w| format!("`{}`: {}", w.path, w.text));
     let alarms = change.answers().filter_map(|(_, answer)| answer.as_ref().ok()?.alarms.as_ref()).flatten();
-    own.chain(alarms.map(|term| alarm::describe(term)).collect::<BTreeSet<_>>())
+    own.chain(one_way(change)).chain(alarms.map(|term| alarm::describe(term)).collect::<BTreeSet<_>>())
+}
+
+fn one_way(change: &ReleaseChange<'_>) -> Option<String> {
+    let old =
+        change.state.volume_image().filter(|_| change.state.is_other_series(&change.release.profile.image.tag))?;
+    Some(format!("RabbitMQ does not support a downgrade, so these volumes cannot go back to {old}"))
 }

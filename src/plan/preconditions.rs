@@ -7,7 +7,7 @@ use super::drift::{self, Difference, DriftInput, Remedy};
 use super::lint::LintWarning;
 use super::version_check::version;
 use super::{distribution, recreate_statefulset};
-use crate::chart::EmbeddedChart;
+use crate::chart::{EmbeddedChart, profile_hint};
 use crate::cluster::{ClusterState, Existence, Pod, PodState, StatefulSet, operator};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -31,7 +31,7 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         not_installed(change),
         storage_class(change),
         volumes(change),
-        other_chart(change),
+        other_chart(change.release, change.state),
         former_volumes(change),
         service_taken(change),
         back_to_ordered(change).filter(|_| change.release.profile.has_pod_management_policy()),
@@ -141,7 +141,7 @@ pub(crate) fn deletes_volumes(target: &Target, set: &StatefulSet, events: &[&str
 pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
     let Some(stopped) = state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else { return Ok(()) };
     let failure = refusal(ErrorCode::ScaledToZero, &format!("`{}` is {stopped}", profile.release));
-    Err(failure.hint(start_first(profile)))
+    Err(failure.hint(start_first(profile, state)))
 }
 
 /// Refuses a command that needs a running broker if the StatefulSet has zero replicas, no matter which program scaled
@@ -155,7 +155,7 @@ pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result
         return Ok(());
     }
     let text = format!("`{}` has zero replicas, so no broker runs", profile.release);
-    let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile));
+    let scaled = || refusal(ErrorCode::ScaledToZero, &text).hint(start_first(profile, state));
     Err(unfinished_recovery(profile, state).unwrap_or_else(scaled))
 }
 
@@ -204,8 +204,8 @@ pub(crate) fn require_ready_pod<'a>(profile: &Profile, state: &'a ClusterState) 
     Err(Failure::before_changes(ExitCode::Unreachable, text).hint(format!("mqctl doctor {name}")))
 }
 
-fn start_first(profile: &Profile) -> String {
-    format!("mqctl start {}   # then the same command again", profile.name)
+fn start_first(profile: &Profile, state: &ClusterState) -> String {
+    format!("{}   # then the same command again", state.start_command(profile))
 }
 
 fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
@@ -226,8 +226,7 @@ fn storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses another size or StorageClass for the volumes that a deletion has kept, or those of a RabbitmqCluster that is
 /// adopted. An installation uses them again and changes neither.
 fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let is_adoption = change.state.has_rabbitmq_cluster() && change.state.release.is_none();
-    if change.state.stateful_set.is_some() && !is_adoption {
+    if change.state.stateful_set.is_some() && !change.state.needs_adoption() {
         return None;
     }
     let input = compared(change);
@@ -247,20 +246,22 @@ fn volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(failure.hint(format!("storage: {{size: {size}}}   # in the profile")).hint(resize.to_string()))
 }
 
-fn other_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let release = change.state.release.as_ref().filter(|r| !change.release.profile.uses_chart(&r.chart))?;
-    let text = format!("the release `{}` already exists with chart `{}`", change.release.name(), release.chart);
-    if change.release.profile.uses_operator() != release.chart.starts_with(EmbeddedChart::Operator.name()) {
-        let (name, chart) = (&change.release.profile.name, change.release.profile.chart_reference());
-        let migrate = format!("restore `chart` in the profile, then: mqctl migrate {name} --to-chart {chart}");
-        return Some(refusal(ErrorCode::ReleaseTaken, &text).hint(migrate).hint("or set another `release`"));
+/// Refuses a release that another chart has installed.
+pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Failure> {
+    let Release { profile, target, .. } = release;
+    let chart = &state.release.as_ref().filter(|existing| !profile.uses_chart(&existing.chart))?.chart;
+    let text = format!("the release `{}` already exists with chart `{chart}`", release.name());
+    let failure = refusal(ErrorCode::ReleaseTaken, &text);
+    if profile.uses_operator() || EmbeddedChart::from_title(chart).is_some() {
+        let migrate = format!("mqctl migrate {} --to-chart {}", profile.name, profile.chart_reference());
+        return Some(failure.hint(profile_hint(chart)).hint(format!("{migrate}   # after that, to change the chart")));
     }
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",
-        change.release.name(),
-        change.release.target.namespace
+        release.name(),
+        target.namespace
     );
-    Some(refusal(ErrorCode::ReleaseTaken, &text).hint("set another `release` in the profile").hint(import))
+    Some(failure.hint("set another `release` in the profile").hint(import))
 }
 
 /// Refuses to start empty brokers beside the data that a deletion has kept.
@@ -325,7 +326,8 @@ fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
     let text =
         format!("release `{}` not found in namespace `{}`", change.release.name(), change.release.target.namespace);
     let failure = Failure::before_changes(ExitCode::Mismatch, text);
-    Some(failure.hint(format!("mqctl install {}", change.release.profile.name)))
+    let flag = if change.state.needs_adoption() { " --adopt-objects" } else { "" };
+    Some(failure.hint(format!("mqctl install {}{flag}", change.release.profile.name)))
 }
 
 /// Refuses an upgrade that restarts the brokers if one of them is missing or has an alarm. A rolling restart stops one

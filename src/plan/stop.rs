@@ -71,8 +71,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     let StopInput { state, timeout, .. } = *input;
     let set = require_installed(input.release, state)?;
-    if set.stopped.is_none() && state.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0) {
-        // The operator has then written a configuration with which no broker boots.
+    if state.is_stopped_by_operator() {
         let text = format!("the RabbitmqCluster `{}` has zero replicas", input.release.name());
         let hint = format!("mqctl upgrade {}   # restores the replicas of the profile", input.release.profile.name);
         return Err(refusal(ErrorCode::Operator, &text).hint(hint));

@@ -14,6 +14,7 @@ use crate::tools::yaml;
 pub enum InitField {
     Namespace,
     Context,
+    Chart,
     Repository,
     Tag,
     Replicas,
@@ -23,9 +24,10 @@ pub enum InitField {
 }
 
 impl InitField {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Namespace,
         Self::Context,
+        Self::Chart,
         Self::Repository,
         Self::Tag,
         Self::Replicas,
@@ -40,6 +42,7 @@ impl InitField {
         match self {
             Self::Namespace => ("namespace", "--namespace", Some("rabbitmq")),
             Self::Context => ("context", "--kube-context", None),
+            Self::Chart => ("chart.ref", "--chart", Some("builtin")),
             Self::Repository => ("image.repository", "--image-repository", Some(Image::REPOSITORY)),
             Self::Tag => ("image.tag", "--image-tag", Some(Image::TAG)),
             Self::Replicas => ("replicas", "--replicas", Some("3")),
@@ -227,12 +230,12 @@ const LINES: [(&str, &str); 36] = [
     ("# context: prod-eu1", "the only kube context that mqctl may use; default: any"),
     ("# protected: false", "true: before mqctl deletes data, you type the release name at a terminal"),
     ("# chart:", "the chart that mqctl installs"),
-    ("#   ref: builtin", "builtin is the chart inside mqctl: mqctl inspect --chart"),
+    ("#   ref: builtin", "builtin is the chart inside mqctl; operator uses the Cluster Operator"),
     ("#   version: 1.0.0", "exact version"),
     ("#   dialect: bitnami", "family of the chart"),
     ("# image:", "container image of the brokers"),
     ("#   repository: rabbitmq", "without the tag; the built-in chart needs the layout of the official image"),
-    ("#   tag: 4.0.5", "the built-in chart supports RabbitMQ 3.10 to 4.3"),
+    ("#   tag: 4.0.5", "RabbitMQ 3.10 to 4.3; takes the place of `version`"),
     ("# version: 4.3.6", "RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead"),
     ("# replicas: 3", "number of brokers, 1 to 9; use an odd number"),
     ("# resources:", "CPU and memory of each broker"),

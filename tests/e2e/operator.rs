@@ -109,6 +109,9 @@ fn codes(world: &World) -> Vec<String> {
 }
 
 fn life(world: &mut World) {
+    world.set_field("/values/rabbitmqCluster", json!({"spec": {"skipPostDeployStep": true}}));
+    world.mqctl(&["install", NAME, "--yes"]).expect(65).assert_stderr(&[r#"unknown field "skipPostDeployStep""#]);
+    world.set_field("/values/rabbitmqCluster", json!({}));
     // The operator rewrites both numbers, which must not count as a change.
     world.set_field("/values/resources", json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}));
     kill_after(world, &["install", NAME, "--yes"], "helm release installed");

@@ -57,7 +57,7 @@ fn down_up_and_restart(world: &mut World) {
     assert_eq!(uids(&world.namespace.list("persistentvolumeclaims")), uids(&volumes));
     world
         .namespace
-        .shell(world.pod(2), "find /var/lib/rabbitmq /bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
+        .shell(world.pod(2), "find /var/lib/rabbitmq /opt/bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
 
     restart(world);
     let broker = Broker::of(&world.namespace, world.pod(2), &password);

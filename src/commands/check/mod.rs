@@ -13,6 +13,8 @@ use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE
 use crate::cluster::{ClusterState, Existence, preview};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::error::{self, code::ErrorCode};
+use crate::plan::preconditions;
 use crate::profile::{self, Release, draft};
 use crate::terminal::{command_name, output};
 use crate::tools::kubectl::{self, permissions};
@@ -54,6 +56,10 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
     }
     let (namespace, state) = match observe::fetch_state(&context.tools, &StateQuery::new(release, &[])) {
         Ok(state) => (check_namespace(release, &state), state),
+        Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
+            let (tools, operator) = (check_tools(&options), Outcome::from_error(Failed, &error));
+            return Ok(vec![("tools", tools), ("operator", operator), ("storage", check_storage(release, &options))]);
+        }
         Err(error) => (Outcome::from_error(Unknown, &error), ClusterState::default()),
     };
     context.stop_if_interrupted()?;
@@ -130,6 +136,9 @@ fn check_storage(release: &Release, options: &InstallOptions) -> Outcome {
 }
 
 fn check_admission(context: &Context, release: &Release, state: &ClusterState) -> Result<Outcome> {
+    if let Some(failure) = preconditions::other_chart(release, state) {
+        return Ok(Outcome::from_error(Failed, &failure.into()));
+    }
     // The dry run would collide with the existing pods.
     if state.release.is_some() || state.stateful_set.is_some() {
         return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));

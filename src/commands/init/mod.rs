@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::chart;
+use crate::chart::{self, EmbeddedChart};
 use crate::cli::Init;
 use crate::cluster::ClusterState;
 use crate::cluster::install_options::{self, InstallOptions};
@@ -86,11 +86,18 @@ fn path(args: &Init, context: &Context) -> Result<PathBuf> {
 
 /// Returns the answers from the flags. Mistakes in them are reported before the first question.
 fn answers_from_flags(args: &Init, context: &Context, path: &Path) -> Result<InitAnswers> {
+    let chart = args.chart.clone().filter(|_| args.from_release.is_none());
+    if chart.as_deref().is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none()) {
+        let text = "`--chart`: expected `builtin` or `operator`; other charts need `--from-release`";
+        let hint = "for a new release with another chart, set `chart.ref` in the profile afterwards";
+        return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
+    }
     let replicas = args.replicas.map(|count| count.to_string());
     let mut answers = InitAnswers::default();
     for (field, text) in [
         (InitField::Namespace, &context.globals.namespace),
         (InitField::Context, &args.kube_context),
+        (InitField::Chart, &chart),
         (InitField::Repository, &args.image_repository),
         (InitField::Tag, &args.image_tag),
         (InitField::Replicas, &replicas),

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use serde_json::Value;
 
+use super::network_policies;
 use crate::chart;
 use crate::cluster::preview::{UpgradePreview, preview};
 use crate::cluster::render::render_chart;
@@ -12,15 +13,13 @@ use crate::context::Context;
 use crate::credentials;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::error::exit_code::ExitCode;
 use crate::execute::backup;
 use crate::plan::release_change::{NextRevision, ReleaseChange};
 use crate::plan::{drift, install, recreate_statefulset, version_check};
 use crate::profile::definitions::Definitions;
-use crate::tools::helm::manifest_diff::{ChangeKind, object_name};
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::tools::secret::SecretKind;
-use crate::tools::{helm, kubectl, rabbitmq, yaml};
+use crate::tools::{helm, rabbitmq, yaml};
 
 /// The result of the preview.
 pub(super) struct ChangePreview {
@@ -136,7 +135,7 @@ fn next_revision(
     let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     if let Some(preview) = &preview {
-        protect_network_policies(context, change, preview)?;
+        network_policies::require_no_other(context, change, preview)?;
     }
     let cannot_grow = preview.as_ref().map(|preview| growth(context, change, preview)).transpose()?.flatten();
     let named = |(&pod, reply): (&&str, &CommandOutput)| (pod.to_owned(), rabbitmq::read(reply));
@@ -150,30 +149,6 @@ fn next_revision(
     credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
     let backup = backup::file(context, &change.release.target)?;
     Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
-}
-
-/// Refuses to add the built-in chart's default `NetworkPolicy` to a release that another policy may protect. Policies add
-/// up, so the default would admit all clients again.
-fn protect_network_policies(context: &Context, change: &ReleaseChange<'_>, preview: &UpgradePreview) -> Result<()> {
-    let profile = &change.release.profile;
-    let mut changes = preview.changes.objects.iter();
-    let adds_policy = changes.any(|one| one.what == ChangeKind::Created && one.object.starts_with("NetworkPolicy/"));
-    let is_chosen =
-        profile.restricts_clients() || chart::find_in(&profile.values, &["networkPolicy", "enabled"]).is_some();
-    if !adds_policy || !profile.uses_embedded_chart() || is_chosen {
-        return Ok(());
-    }
-    let call = kubectl::list_all(&change.release.target, "networkpolicies");
-    let reply = context.tools.run(&call, &change.credentials.secrets)?;
-    let reason = match kubectl::items(&reply).first() {
-        Some(policy) => format!("`{}` may restrict them now", object_name(policy)),
-        None if kubectl::is_whole_list(&reply) => return Ok(()),
-        None => "mqctl cannot read whether another policy restricts them now".to_owned(),
-    };
-    let text = format!("the chart's new NetworkPolicy would admit all clients, and {reason}");
-    Err(Failure::before_changes(ExitCode::Mismatch, text)
-        .hint("values: {networkPolicy: {enabled: false}}   # in the profile; `true` admits all clients")
-        .into())
 }
 
 /// Returns the API server's error if the volumes have to grow but cannot.

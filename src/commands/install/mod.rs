@@ -1,6 +1,7 @@
 //! `mqctl install NAME`
 
 pub(crate) mod change_preview;
+mod network_policies;
 pub(crate) mod prerequisites;
 
 use std::path::Path;
@@ -204,6 +205,7 @@ pub(super) fn plan_change(
     if state.stateful_set.is_some() && opens_network(profile, state, &preview.objects) {
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }
+    plan.warnings.extend(network_policies::warning(context, &change)?);
     if plan.impact() == Impact::Destructive {
         export_first::unless_down(context, &mut plan, state, format!("mqctl doctor {}", profile.name))?;
     }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::listed::Listed;
-use crate::chart::{EmbeddedChart, split_title};
+use crate::chart::EmbeddedChart;
 use crate::cluster::pod::image_parts;
 
 /// A profile on this computer, and the release that it describes.
@@ -66,7 +66,7 @@ impl Entry {
     pub(super) fn from_stateful_set(set: &Listed, profiles: &[LocalProfile]) -> Option<Self> {
         let (metadata, image) = (&set.metadata, set.spec.broker_image()?);
         // The operator copies Helm's annotations from its resource to the StatefulSet.
-        let has_operator = metadata.has_operator() && metadata.chart().and_then(embedded_chart).is_none();
+        let has_operator = metadata.has_operator() && metadata.chart().and_then(EmbeddedChart::from_title).is_none();
         let release = metadata.helm_release().filter(|_| !has_operator);
         let name =
             if has_operator { metadata.label("app.kubernetes.io/name") } else { release.or(metadata.release_label()) };
@@ -134,7 +134,7 @@ impl Entry {
         let is_taken = all.iter().any(|profile| profile.name == *release);
         let name = if is_taken { format!("{namespace}-{release}") } else { release.clone() };
         let mut import = vec!["mqctl", "init", &name, "--from-release", release, "-n", namespace];
-        if let Some(chart) = self.chart.as_deref().and_then(embedded_chart) {
+        if let Some(chart) = self.chart.as_deref().and_then(EmbeddedChart::from_title) {
             import.extend(["--chart", chart.reference()]);
         }
         (self.managed_by == ManagedBy::Helm).then(|| shell_words::join(import))
@@ -158,11 +158,6 @@ impl Entry {
         let chart = self.chart.as_deref().unwrap_or("-");
         [self.namespace.as_str(), &self.release, chart, version, &ready, managed].map(str::to_owned).to_vec()
     }
-}
-
-/// Recognizes one of mqctl's own charts by a title such as `mqctl-rabbitmq-1.1.0`.
-fn embedded_chart(title: &str) -> Option<EmbeddedChart> {
-    EmbeddedChart::from_name(split_title(title)?.0)
 }
 
 fn find_profile<'a>(profiles: &'a [LocalProfile], namespace: &str, release: &str) -> Option<&'a LocalProfile> {

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::last_backup::LastBackup;
 use super::queues::Queues;
+use crate::chart::profile_hint;
 use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
@@ -29,6 +30,8 @@ enum State {
     Stopped,
     Down,
     NotInstalled,
+    /// Another chart has installed the release, and its objects have other names.
+    OtherChart,
 }
 
 impl State {
@@ -40,6 +43,7 @@ impl State {
             Self::Stopped => "stopped",
             Self::Down => "down",
             Self::NotInstalled => "not installed",
+            Self::OtherChart => "other chart",
         }
     }
 }
@@ -67,7 +71,7 @@ impl Page<'_> {
 
     fn state(&self) -> State {
         if self.state.stateful_set.is_none() {
-            State::NotInstalled
+            if self.foreign_chart().is_some() { State::OtherChart } else { State::NotInstalled }
         } else if self.running().next().is_some() || self.ready() > 0 {
             if self.is_faulty() { State::Degraded } else { State::Running }
         } else if self.scaled_to_zero.is_some() {
@@ -77,6 +81,10 @@ impl Page<'_> {
         } else {
             State::Down
         }
+    }
+
+    fn foreign_chart(&self) -> Option<&str> {
+        self.state.foreign_chart(&self.release.profile)
     }
 
     /// Returns whether at least one fault is certain. A broker that did not answer is not a fault.
@@ -131,9 +139,13 @@ impl Page<'_> {
             verdict => verdict.word().to_owned(),
         };
         let mut lines = vec![format!("{}     {summary}     {}", self.release.target.headline(), self.about())];
+        if let Some(chart) = self.foreign_chart() {
+            lines.push(format!("the release has chart `{chart}`, which is not the profile's"));
+            lines.push(format!("hint: {}", profile_hint(chart)));
+        }
         if self.state() == State::NotInstalled {
             lines.extend(self.leftovers());
-        } else {
+        } else if self.state() != State::OtherChart {
             for section in [self.brokers(), self.facts()] {
                 lines.push(String::new());
                 lines.extend(table(&section));
@@ -267,7 +279,10 @@ impl Page<'_> {
         ];
         facts.splice(2..2, self.queues.describe_largest().map(|text| ("largest", text)));
         if let Some(scaled) = &self.scaled_to_zero {
-            facts.extend([("brokers", scaled.to_string()), ("start them", format!("mqctl start {name}"))]);
+            facts.extend([
+                ("brokers", scaled.to_string()),
+                ("start them", self.state.start_command(&self.release.profile)),
+            ]);
         } else if let Some(stopped) = self.state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) {
             facts.push(("brokers", format!("{stopped}, but only in part: mqctl stop {name}, or mqctl start {name}")));
         }

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::chart::profile_hint;
 use crate::cluster::ownership;
 use crate::doctor::finding::{Finding, Layer, pods_do};
 use crate::doctor::snapshot::Snapshot;
@@ -74,14 +75,14 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
 /// Cause: another chart installed the release of this name.
 /// Source: Helm documentation, `helm upgrade`.
 pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
-    let chart = snapshot.foreign_chart()?;
+    let chart = snapshot.cluster.foreign_chart(&snapshot.profile)?;
     let title =
         format!("chart `{chart}` installed the release, but the profile uses {}", snapshot.profile.chart_title());
     Some(
         Finding::error(ErrorCode::ReleaseTaken, title)
             .evidence("helm: the chart of the last revision")
-            .fix(snapshot.target.helm(&format!("history {}", snapshot.profile.release)))
-            .risk("none; but `helm uninstall` may delete the only copy of the Erlang cookie and the password"),
+            .fix(profile_hint(chart))
+            .risk("none; do not run `helm uninstall`, which may delete the only copy of the Erlang cookie and the password"),
     )
 }
 

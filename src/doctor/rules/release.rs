@@ -50,8 +50,9 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     if !snapshot.set.is_null() {
         return stopped(snapshot);
     }
-    // The rule for the operator says why it has not created the StatefulSet.
-    if cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| !cluster.is_paused()) {
+    // Other rules say why the operator has not created the StatefulSet, or why it has another name.
+    let awaits_operator = cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| !cluster.is_paused());
+    if awaits_operator || cluster.foreign_chart(&snapshot.profile).is_some() {
         return None;
     }
     let title =
@@ -78,7 +79,7 @@ fn stopped(snapshot: &Snapshot) -> Option<Finding> {
         return Some(
             Finding::information(ErrorCode::ScaledToZero, "the cluster was stopped on purpose: it has zero replicas")
                 .evidence(scaled.to_string())
-                .fix(format!("mqctl start {name}")),
+                .fix(snapshot.cluster.start_command(&snapshot.profile)),
         );
     }
     let stopped = snapshot.cluster.stateful_set.as_ref()?.stopped.as_ref()?;

@@ -55,6 +55,8 @@ impl Profile {
             return format!("{} {}", copy.reference, copy.version);
         }
         match &self.chart {
+            // The number is not the version of the operator.
+            ChartRef::Builtin if self.uses_operator() => format!("operator chart {BUILTIN_VERSION}"),
             ChartRef::Builtin => format!("{} {BUILTIN_VERSION}", self.embedded.reference()),
             ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
         }
@@ -78,7 +80,8 @@ impl Profile {
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
         let name = self.chart.external().map_or(self.embedded.name(), |chart| &chart.name);
-        title.strip_prefix(name).is_some_and(|rest| rest.starts_with('-'))
+        let version = title.strip_prefix(name).and_then(|rest| rest.strip_prefix('-'));
+        version.is_some_and(|text| text.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit()))
     }
 
     /// Returns whether Helm gets the files that are embedded in mqctl. Only then may mqctl write to the chart's folder.

@@ -11,6 +11,7 @@ fn said(profile: &Profile, field: InitField) -> Option<String> {
     match field {
         InitField::Namespace => Some(profile.namespace.to_string()),
         InitField::Context => profile.context.clone(),
+        InitField::Chart => Some(profile.chart_reference()),
         InitField::Repository => Some(profile.image.repository.clone()),
         InitField::Tag => Some(profile.image.tag.clone()),
         InitField::Replicas => Some(profile.replicas.to_string()),
@@ -25,6 +26,7 @@ fn valid(field: InitField) -> BoxedStrategy<String> {
     match field {
         InitField::Namespace => "no|on|y|012|0x1f|1e3|null|[a-z0-9]([-a-z0-9]{0,20}[a-z0-9])?".boxed(),
         InitField::Context => "no|~|[!-~]([ -~]{0,20}[!-~])?|\u{e9}[a-z]{1,9}".boxed(),
+        InitField::Chart => "builtin|operator".boxed(),
         InitField::Repository => "([a-z0-9]{1,9}(:[0-9]{4})?/)?[a-z0-9]{1,9}([._-][a-z0-9]{1,9})?".boxed(),
         InitField::Tag => "4\\.0|012|1e3|[A-Za-z0-9_][A-Za-z0-9_.-]{0,30}".boxed(),
         InitField::Replicas => (1_u32..=9).prop_map(|count| count.to_string()).boxed(),

@@ -101,8 +101,8 @@ fn rejects_impossible_values() {
         replicas: 10 => 3:11 replicas: expected 1 to 9 brokers, found `10`
         release: 2mq => 3:10 release: expected 1 to 40 of a-z, 0-9 and `-`, a letter first, no `-` at the end, found `2mq`
         context: ' ' => 3:10 context: expected the name of a kube context; delete the key to allow any
-        chart: {ref: rabbitmq} => 3:14 chart.ref: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbitmq`
-        chart: {ref: 'charts/mq.tgz'} => 3:14 chart.ref: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `charts/mq.tgz`; did you mean `./charts/mq.tgz`?
+        chart: {ref: rabbitmq} => 3:14 chart.ref: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbitmq`
+        chart: {ref: 'charts/mq.tgz'} => 3:14 chart.ref: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `charts/mq.tgz`; did you mean `./charts/mq.tgz`?
         image: {repository: a, tag: b}\nchart: {ref: acme/mq} => 4:8 chart.version: missing: a chart that is not on this computer needs a version
         image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: ^1.0.0} => 4:32 chart.version: expected one version such as 16.0.16, not a range; found `^1.0.0`
         image: {repository: a, tag: b}\nchart: {ref: 'oci://hub.example/mq', version: 1.x} => 4:47 chart.version: expected one version such as 16.0.16, not a range; found `1.x`

@@ -89,6 +89,28 @@ fn default_policy_does_not_cancel_an_existing_one() {
 }
 
 #[test]
+fn install_warns_if_it_opens_a_closed_namespace() {
+    for (spec, warns) in [
+        (json!({"podSelector": {}, "policyTypes": ["Ingress"]}), true),
+        (json!({"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{}]}), false),
+        (json!({"podSelector": {}, "policyTypes": ["Egress"]}), false),
+        (json!({"podSelector": {"matchLabels": {"app": "shop"}}, "policyTypes": ["Ingress"]}), false),
+    ] {
+        let world = World::new();
+        world.object("namespace.rabbitmq", &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}));
+        let policy = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
+        world.respond(
+            "kubectl * get networkpolicies *",
+            0,
+            &json!({"kind": "List", "items": [policy]}).to_string(),
+            "",
+        );
+        let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
+        assert_eq!(run.stdout.contains("warning: `NetworkPolicy/deny` restricts access"), warns, "{run}");
+    }
+}
+
+#[test]
 fn upgrade_replaces_a_pod_whose_init_container_fails() {
     for state in [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})] {
         let world = more_memory();

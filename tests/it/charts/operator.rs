@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
+use crate::migrate::leaving;
 
 const CLUSTER: &str = "rabbitmqclusters.rabbitmq.com.prodmq";
 const CLAIM: &str = "persistence-prodmq-server-1";
@@ -176,8 +177,8 @@ fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
     assert_snapshot!(refused.output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: the release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
-    hint: restore `chart` in the profile, then: mqctl migrate prodmq --to-chart operator
-    hint: or set another `release`
+    hint: chart: builtin   # in the profile
+    hint: mqctl migrate prodmq --to-chart operator   # after that, to change the chart
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -196,7 +197,7 @@ fn deletes_no_release_of_another_chart() {
     world.profile("prodmq", PROFILE);
     assert_snapshot!(refused(&world, "delete"), @"
     error: the release `prodmq` has chart `mqctl-rabbitmqcluster-1.1.0`, which is not the profile's; nothing was changed
-    hint: name that chart in the profile: `chart.ref`
+    hint: chart: operator   # in the profile
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -247,6 +248,78 @@ fn does_not_start_a_cluster_with_zero_replicas() {
     hint: mqctl upgrade prodmq   # restores the replicas of the profile
     see: mqctl explain OPERATOR
     ");
+}
+
+#[test]
+fn names_upgrade_for_a_cluster_with_zero_replicas() {
+    let world = changed(|cluster| cluster["spec"]["replicas"] = 0.into());
+    let mut set = objects::stateful_set(0, &world.digest());
+    (set["metadata"]["name"], set["spec"]["replicas"]) = ("prodmq-server".into(), 0.into());
+    world.object("statefulset.prodmq-server", &set);
+    for ordinal in 0..3 {
+        world.remove(&format!("cluster/pod.prodmq-server-{ordinal}"));
+    }
+    for command in ["status", "doctor", "restart"] {
+        let said = world.run(&[command, "prodmq"]).output();
+        assert!(said.contains("mqctl upgrade prodmq") && !said.contains("mqctl start"), "{said}");
+    }
+}
+
+#[test]
+fn names_the_line_that_the_profile_has_lost() {
+    let world = running();
+    world.profile("prodmq", PROFILE);
+    assert_snapshot!(world.run(&["status", "prodmq"]).output(), @"
+    $ mqctl status prodmq   [exit 1]
+    test / rabbitmq / prodmq     unhealthy: other chart     builtin 1.1.0 · RabbitMQ 4.3.6-management · revision 1, deployed
+      the release has chart `mqctl-rabbitmqcluster-1.1.0`, which is not the profile's
+      hint: chart: operator   # in the profile
+      next: mqctl doctor prodmq
+    ");
+    for command in ["doctor", "plan", "check"] {
+        let said = world.run(&[command, "prodmq"]).output();
+        assert!(said.contains("chart: operator   # in the profile") && !said.contains("not installed"), "{said}");
+    }
+}
+
+#[test]
+fn check_names_the_missing_operator() {
+    assert_snapshot!(without_operator().run(&["check", "prodmq"]).output(), @"
+    $ mqctl check prodmq   [exit 1]
+    test / rabbitmq / prodmq
+    tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
+    operator      failed    the RabbitMQ Cluster Operator is not installed in this cluster
+      hint: mqctl install prodmq --install-operator   # installs it for all namespaces
+      hint: mqctl explain OPERATOR
+    storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
+      hint: storage: {class: NAME}   # in the profile
+
+    failed · fix before you install: operator, storage
+    ");
+}
+
+#[test]
+fn init_writes_a_profile_for_the_operator() {
+    let world = World::new();
+    world.run(&["init", "shop", "--chart", "operator", "--replicas", "1", "--yes"]).assert_exit(0);
+    let plan = world.run(&["install", "shop", "--dry-run"]).assert_exit(0).stdout;
+    assert!(plan.contains("operator chart 1.1.0") && plan.contains("1 broker"), "{plan}");
+}
+
+#[test]
+fn migrate_refuses_a_name_whose_service_would_select_the_old_pods() {
+    let run = leaving().run(&["migrate", "prodmq", "--to-chart", "operator", "--as", "rabbitmq", "--yes"]);
+    run.assert_unchanged();
+    assert!(run.assert_exit(64).stderr.contains("would also send clients to the pods of `prodmq`"));
+}
+
+#[test]
+fn migrate_installs_the_operator_first() {
+    let world = leaving();
+    let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
+    world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
+    let migrate = ["migrate", "--to-chart", "operator", "--install-operator"];
+    assert_eq!(steps(&world, &migrate), "kubectl apply; the operator starts");
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn rejects_invalid_references_and_versions() {
     for (chart, mistake) in [
         (
             "ref: rabbitmq",
-            "3:14  `chart.ref`   expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbitmq`",
+            "3:14  `chart.ref`   expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbitmq`",
         ),
         (
             "ref: 'oci://hub.example/mq:1.0.0'",

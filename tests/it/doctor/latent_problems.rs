@@ -209,8 +209,8 @@ fn reports_who_manages_the_release() {
     client and helm
       × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.1.0
           helm: the chart of the last revision
-          fix:   helm --namespace rabbitmq history rmq
-          risk:  none; but `helm uninstall` may delete the only copy of the Erlang cookie and the password
+          fix:   name that chart in the profile: `chart.ref`
+          risk:  none; do not run `helm uninstall`, which may delete the only copy of the Erlang cookie and the password
           see:   mqctl explain RELEASE-TAKEN
     ");
     assert_snapshot!(told_of(12), @"

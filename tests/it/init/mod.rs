@@ -73,7 +73,7 @@ fn creates_a_profile_from_flags() {
     # context: prod-eu1                  # the only kube context that mqctl may use; default: any
     # protected: false                   # true: before mqctl deletes data, you type the release name at a terminal
     # chart:                             # the chart that mqctl installs
-    #   ref: builtin                     # builtin is the chart inside mqctl: mqctl inspect --chart
+    #   ref: builtin                     # builtin is the chart inside mqctl; operator uses the Cluster Operator
     # image:                             # container image of the brokers
     #   repository: rabbitmq             # without the tag; the built-in chart needs the layout of the official image
     # version: 4.3.6                     # RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead

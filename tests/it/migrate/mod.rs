@@ -235,10 +235,10 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
     format: 1                            # version of the file format
     namespace: rabbitmq                  # mqctl creates it if it does not exist
     chart:                               # the chart that mqctl installs
-      ref: builtin                       # builtin is the chart inside mqctl: mqctl inspect --chart
+      ref: builtin                       # builtin is the chart inside mqctl; operator uses the Cluster Operator
     image:                               # container image of the brokers
       repository: rabbitmq               # without the tag; the built-in chart needs the layout of the official image
-      tag: 4.3.6-management              # the built-in chart supports RabbitMQ 3.10 to 4.3
+      tag: 4.3.6-management              # RabbitMQ 3.10 to 4.3; takes the place of `version`
     replicas: 3                          # number of brokers, 1 to 9; use an odd number
     storage:                             # volume of each broker
       size: 8Gi                          # at least 64Mi

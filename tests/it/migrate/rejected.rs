@@ -165,7 +165,7 @@ fn rejects_impossible_migrations() {
     ");
     assert_snapshot!(refused(64, &["--to-chart", "rabbit"]), @"
     error: cannot create a profile for chart `rabbit`; nothing was changed
-      `chart.ref`: expected builtin, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbit`
+      `chart.ref`: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `rabbit`
     hint: mqctl migrate --help   # lists the possible charts
     ");
     assert_snapshot!(refused(64, &["--to-chart", "cloudpirates"]), @"

@@ -72,7 +72,7 @@ fn reports_other_invalid_profiles() {
         ("format: 9\nnamespace: a\n", "this mqctl supports format 1, not 9"),
         (
             "format: 1\nnamespace: a\nchart: {ref: rabbitmq}\n",
-            "expected builtin, REPO/CHART, oci://HOST/CHART, or a path",
+            "expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path",
         ),
         (
             "format: 1\nnamespace: a\nchart: {ref: ./none}\nimage: {repository: a, tag: b}\n",

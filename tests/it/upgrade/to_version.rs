@@ -65,6 +65,8 @@ fn shows_all_steps_from_3_10_as_one_plan() {
      16  changes   enable flags of 4.2              all stable feature flags; moves the metadata to Khepri; cannot be undone
      17  changes   helm upgrade                     image 4.3.6-management; restarts 3 brokers
      18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+
+    warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
     ");
     assert_eq!((run.changing_verbs(), version_line(&world).as_str()), (vec![], "version: 3.10.8 # ours\n"));
     let plan = upgrade(&world, "4.3", &["--dry-run", "-o", "json"]).assert_exit(0).json();

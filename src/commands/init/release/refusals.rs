@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::chart::{self, EmbeddedChart};
+use crate::chart::EmbeddedChart;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -67,7 +67,7 @@ pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
 /// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
 pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Value]) -> Result<StatefulSet, Failure> {
     let release = &target.release;
-    let is_own = chart::split_title(&revision.chart).is_some_and(|(name, _)| name == EmbeddedChart::Operator.name());
+    let is_own = EmbeddedChart::from_title(&revision.chart) == Some(EmbeddedChart::Operator);
     if !is_own && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
         return Err(operator(target));
     }
