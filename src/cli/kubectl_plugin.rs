@@ -5,12 +5,13 @@ use clap::builder::StyledStr;
 
 use crate::terminal::command_name::{PLUGIN, PLUGIN_TYPED, to_plugin_syntax};
 
-/// Usage lines, examples and advice say `kubectl mq`.
+/// Makes the usage lines say `kubectl mq`.
 pub(super) fn renamed(command: Command) -> Command {
-    reworded(command.name(PLUGIN)).bin_name(PLUGIN_TYPED)
+    command.name(PLUGIN).bin_name(PLUGIN_TYPED)
 }
 
-fn reworded(mut command: Command) -> Command {
+/// Makes the descriptions and examples say `kubectl mq`.
+pub(super) fn reworded(mut command: Command) -> Command {
     let said = |text: Option<&StyledStr>| text.map(|text| to_plugin_syntax(&text.to_string()));
     let texts = [command.get_about(), command.get_long_about(), command.get_after_help()].map(said);
     let [about, long_about, examples] = texts;

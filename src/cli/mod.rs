@@ -234,8 +234,9 @@ pub enum Color {
     Never,
 }
 
-/// The commands.
+/// The commands. Their arguments and help are built only when they are needed, so that mqctl starts faster.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 pub enum Command {
     Check(CheckArgs),
     Init(Init),
@@ -358,8 +359,19 @@ pub struct Status {
 #[command(after_help = "Example:\n  mqctl version -o json     print the versions as JSON")]
 pub struct Version {}
 
-/// The command line under the name that the program was started by. As a kubectl plugin it is `kubectl mq`.
+/// Returns the command line with the arguments and the help of all commands.
 pub fn command() -> clap::Command {
+    complete(parser())
+}
+
+/// Adds the arguments and the help of all commands to a `parser`. They inherit its global flags and its name.
+pub(crate) fn complete(mut command: clap::Command) -> clap::Command {
+    command.build();
+    if command_name::is_plugin() { kubectl_plugin::reworded(command) } else { command }
+}
+
+/// Returns the command line under the name that the program was started by. Its commands are still empty.
+pub(crate) fn parser() -> clap::Command {
     if command_name::is_plugin() { kubectl_plugin::renamed(Cli::command()) } else { Cli::command() }
 }
 
@@ -375,9 +387,7 @@ mod tests {
 
     #[test]
     fn all_commands_have_a_name() {
-        let mut command = Cli::command();
-        command.build();
-        let mut names: Vec<_> = command.get_subcommands().map(|command| command.get_name().to_owned()).collect();
+        let mut names: Vec<_> = command().get_subcommands().map(|command| command.get_name().to_owned()).collect();
         names.sort();
         assert_eq!(names, command_name::COMMANDS);
     }

@@ -5,14 +5,14 @@ use std::env::args_os;
 use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
 
-use super::{Cli, command, help, synonyms};
+use super::{Cli, help, parser, synonyms};
 
 /// Reads the command line.
 ///
 /// # Errors
 /// A mistake on the command line, or a page of help to be printed.
 pub fn parse() -> Result<Cli, clap::Error> {
-    let mut command = command();
+    let mut command = parser();
     let matches = command.try_get_matches_from_mut(args_os()).map_err(reword)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     let commands = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());

@@ -21,7 +21,7 @@ pub(crate) fn run(args: &Help) -> Result<ExitCode> {
 
 fn flags() -> String {
     let program = cli::command();
-    let flags = program.get_arguments().map(|flag| flag.clone().hide_env(true));
+    let flags = program.get_arguments().filter(|flag| flag.is_global_set()).map(|flag| flag.clone().hide_env(true));
     let template = "All commands accept these flags. Each flag has an environment variable:\n\
                     MQCTL_NAMESPACE for --namespace, MQCTL_DRY_RUN for --dry-run, and so on.\n\n{all-args}";
     let page = clap::Command::new("flags").args(flags).disable_help_flag(true).max_term_width(80);

@@ -40,8 +40,7 @@ pub(crate) fn run(args: &Manual, context: &Context) -> Result<ExitCode> {
 }
 
 /// Returns the page of the program, and one for each command.
-fn pages(mut command: Command) -> Vec<Man> {
-    command.build();
+fn pages(command: Command) -> Vec<Man> {
     let mut pages = Vec::new();
     collect(command, &mut pages);
     pages

@@ -27,7 +27,7 @@ pub(crate) fn command() -> Command {
     let overview = include_str!("overview.txt").replace("mqctl", command_name::typed());
     // A flag from the environment counts as an argument, so that `mqctl` alone would not print its help.
     let hide = |flag: Arg| flag.hide(true).env(None);
-    super::command().override_help(overview).mut_args(hide).mut_subcommands(with_global_flags_line)
+    super::complete(super::parser().mut_args(hide)).override_help(overview).mut_subcommands(with_global_flags_line)
 }
 
 fn with_global_flags_line(command: Command) -> Command {

@@ -2,9 +2,9 @@
 
 use std::os::unix::fs::symlink;
 
-use clap::{CommandFactory as _, ValueEnum as _};
+use clap::ValueEnum as _;
 use insta::assert_snapshot;
-use mqctl::cli::Cli;
+use mqctl::cli;
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -16,7 +16,7 @@ fn completes_all_commands_and_flags_in_each_shell() {
         let run = World::new().run(&["completions", &shell.to_string()]).assert_exit(0);
         run.assert_unchanged();
         assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
-        for verb in Cli::command().get_subcommands() {
+        for verb in cli::command().get_subcommands() {
             assert!(run.stdout.contains(verb.get_name()), "{shell}: {}", verb.get_name());
         }
         assert!(run.stdout.contains("dry-run"), "{shell}");
@@ -62,7 +62,7 @@ fn writes_all_manual_pages_to_a_folder() {
     run.assert_unchanged();
     let run = world.run(&["man", "share/man1"]).assert_exit(0);
     assert!(run.stdout.starts_with(&format!("{} manual pages written to share/man1: mqctl.1, ", run.wrote.len())));
-    for verb in Cli::command().get_subcommands() {
+    for verb in cli::command().get_subcommands() {
         let page =
             std::fs::read_to_string(world.path(&format!("work/share/man1/mqctl-{}.1", verb.get_name()))).unwrap();
         assert!(page.contains("\\-\\-allow\\-commands"), "the global flags are missing: {page}");
@@ -143,7 +143,7 @@ fn plugin_hints_begin_with_kubectl_mq() {
 
 #[test]
 fn plugin_help_fits_into_100_columns() {
-    for verb in Cli::command().get_subcommands() {
+    for verb in cli::command().get_subcommands() {
         let page = plugin(&[verb.get_name(), "--help"]).assert_exit(0).stdout;
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{wide:?}");

@@ -1,7 +1,7 @@
 //! Help pages as snapshot files, and tests of their examples.
 
-use clap::{Command, CommandFactory as _, Parser as _};
-use mqctl::cli::Cli;
+use clap::{Command, Parser as _};
+use mqctl::cli::{self, Cli};
 use mqctl::profile::draft::InitField;
 
 use crate::harness::world::World;
@@ -31,7 +31,7 @@ fn help_pages_match_the_snapshots() {
     settings.set_prepend_module_to_snapshot(false);
     settings.set_omit_expression(true);
     settings.bind(|| {
-        for path in pages(&Cli::command(), &[]) {
+        for path in pages(&cli::command(), &[]) {
             for (flag, kind) in [("-h", "short"), ("--help", "long")] {
                 let name = [&["mqctl".to_owned()][..], &path, &[kind.to_owned()]].concat().join("-");
                 insta::assert_snapshot!(name, page(&path, flag));
@@ -42,7 +42,7 @@ fn help_pages_match_the_snapshots() {
 
 #[test]
 fn each_page_has_a_working_example() {
-    for path in pages(&Cli::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path)) {
+    for path in pages(&cli::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path)) {
         let page = page(path, "--help");
         let examples: Vec<&str> = page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
         let examples: Vec<&str> = examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
@@ -67,7 +67,7 @@ fn first_lines_are_short_without_a_full_stop() {
         }
         command.get_subcommands().for_each(check);
     }
-    check(&Cli::command());
+    check(&cli::command());
 }
 
 /// The help is written by hand, so a new default must be changed there, too.
@@ -83,7 +83,7 @@ fn init_help_shows_the_defaults_of_a_profile() {
 
 #[test]
 fn help_fits_into_100_columns() {
-    for path in pages(&Cli::command(), &[]) {
+    for path in pages(&cli::command(), &[]) {
         let page = page(&path, "--help");
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{path:?}: {wide:?}");
@@ -109,7 +109,7 @@ fn each_command_is_in_exactly_one_group() {
     let rows = overview.split("\n\n").nth(1).unwrap().lines();
     let cells = rows.map(|row| row["Change  ".len()..].split(char::is_uppercase).next().unwrap().trim());
     let mut grouped: Vec<&str> = cells.flat_map(|cell| cell.split(", ")).collect();
-    let program = Cli::command();
+    let program = cli::command();
     let mut commands: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();
     grouped.sort_unstable();
     commands.sort_unstable();
@@ -123,7 +123,7 @@ fn global_flags_have_their_own_page() {
     assert_eq!(command, world.run(&["credentials", "show", "--help"]).stdout);
     assert!(command.contains("mqctl help flags") && !command.contains("--kubeconfig"), "{command}");
     let topic = world.run(&["help", "flags"]).assert_exit(0).stdout;
-    for flag in Cli::command().get_arguments() {
+    for flag in cli::command().get_arguments().filter(|flag| flag.is_global_set()) {
         let name = flag.get_long().unwrap();
         assert!(topic.contains(&format!("--{name}")), "{name}");
         // The page states this rule instead of listing the variables.

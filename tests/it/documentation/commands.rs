@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use clap::CommandFactory as _;
-use mqctl::cli::Cli;
+use mqctl::cli;
 
 use crate::cli::help::{page, pages};
 use crate::harness::world::World;
@@ -21,7 +20,7 @@ fn reference() -> String {
     parts.push(block(&page(&[], "--help")));
     parts.push("## Global flags\n".to_owned());
     parts.push(block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout));
-    let mut commands = pages(&Cli::command(), &[]).split_off(1);
+    let mut commands = pages(&cli::command(), &[]).split_off(1);
     commands.sort();
     for path in commands {
         parts.push(format!("#{} mqctl {}\n", "#".repeat(path.len()), path.join(" ")));
