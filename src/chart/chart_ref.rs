@@ -20,10 +20,10 @@ pub enum ChartRef {
 
 impl ChartRef {
     /// Returns the chart's default values and schema, as far as mqctl has read them.
-    pub(crate) fn contents(&self) -> Contents {
+    pub(crate) fn contents(&self) -> &Contents {
         match self {
             Self::Builtin => builtin_contents(),
-            Self::External(chart) => chart.contents.clone(),
+            Self::External(chart) => &chart.contents,
         }
     }
 

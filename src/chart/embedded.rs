@@ -114,12 +114,12 @@ pub(crate) fn builtin_values() -> &'static str {
 }
 
 /// Returns the built-in chart's default values, and the schema for its values.
-pub(crate) fn builtin_contents() -> Contents {
+pub(crate) fn builtin_contents() -> &'static Contents {
     static CONTENTS: LazyLock<Contents> = LazyLock::new(|| Contents {
         defaults: first_document(builtin_values()),
         schema: serde_json::from_str(file_text("values.schema.json")).unwrap_or_default(),
     });
-    CONTENTS.clone()
+    &CONTENTS
 }
 
 /// Returns the environment variables that the built-in chart refuses under `extraEnv`, because it sets them itself.

@@ -187,7 +187,7 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
 
 /// Describes the memory limit, because the new chart may have a default where the old one had none.
 fn memory_limit(profile: &Profile) -> Option<String> {
-    let defaults = profile.chart.contents().defaults;
+    let defaults = &profile.chart.contents().defaults;
     let own = crate::chart::find_in(&profile.values, &["resources", "limits", "memory"]);
     Some(format!(" and at most {} of memory", own.or(defaults.pointer("/resources/limits/memory"))?.as_str()?))
 }

@@ -117,7 +117,7 @@ impl Translator<'_> {
             }
             return;
         }
-        let defaults = crate::chart::builtin_contents().defaults;
+        let defaults = &crate::chart::builtin_contents().defaults;
         for name in ["cpu", "memory"] {
             let (request, limit) = (&resources["requests"][name], &resources["limits"][name]);
             if request.is_null() && !limit.is_null() {

@@ -61,8 +61,8 @@ pub(super) fn check(
         chart: &chart,
         shortcuts: &shortcuts,
     };
-    let schema = exported.as_ref().map_or_else(|| chart.contents().schema, |copy| copy.contents.schema.clone());
-    values::check(&values, &schema, &settings, errors);
+    let contents = exported.as_ref().map_or_else(|| chart.contents(), |copy| &copy.contents);
+    values::check(&values, &contents.schema, &settings, errors);
     known_names::check_configuration(file.configuration.unwrap_or_default(), errors);
     let profile = Profile {
         name: name_of(path),
