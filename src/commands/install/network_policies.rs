@@ -34,17 +34,20 @@ pub(super) fn require_no_other(context: &Context, change: &ReleaseChange<'_>, pr
         .into())
 }
 
-/// Returns a warning if a new release gets the default policy in a namespace that restricts access to all its pods.
+/// Returns a warning if a new release gets the default policy in a namespace that may restrict access to all its pods.
 pub(super) fn warning(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<String>> {
     let is_new = change.state.release.is_none() && change.state.namespace != Existence::Missing;
     if !is_new || !has_default_policy(&change.release.profile) {
         return Ok(None);
     }
-    let policies = kubectl::items(&list(context, change)?);
-    Ok(policies.iter().find(|policy| restricts_all_pods(policy)).map(|policy| {
-        let text = "restricts access to all pods of the namespace, but the chart's policy admits all clients";
-        format!("`{}` {text}; to restrict them, set `values.networkPolicy.clients`", object_name(policy))
-    }))
+    let reply = list(context, change)?;
+    let subject = match kubectl::items(&reply).iter().find(|policy| restricts_all_pods(policy)) {
+        Some(policy) => format!("`{}`", object_name(policy)),
+        None if kubectl::is_whole_list(&reply) => return Ok(None),
+        None => "mqctl cannot read whether a NetworkPolicy".to_owned(),
+    };
+    let text = "restricts access to all pods of the namespace, but the chart's policy admits all clients";
+    Ok(Some(format!("{subject} {text}; to restrict them, set `values.networkPolicy.clients`")))
 }
 
 fn has_default_policy(profile: &Profile) -> bool {

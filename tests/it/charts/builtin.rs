@@ -111,6 +111,15 @@ fn install_warns_if_it_opens_a_closed_namespace() {
 }
 
 #[test]
+fn first_install_warns_if_it_cannot_read_the_network_policies() {
+    let world = World::new();
+    world.object("namespace.rabbitmq", &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}));
+    world.respond("kubectl * get networkpolicies *", 1, "", "Error from server (Forbidden)");
+    let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("warning: mqctl cannot read whether a NetworkPolicy restricts access"), "{run}");
+}
+
+#[test]
 fn upgrade_replaces_a_pod_whose_init_container_fails() {
     for state in [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})] {
         let world = more_memory();
