@@ -10,7 +10,9 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::{Action, Plan, upgrade};
 use crate::profile::definitions::Document;
 use crate::profile::definitions::content::{self, KINDS};
+use crate::terminal::output;
 use crate::tools::process::CommandOutput;
+use crate::tools::rabbitmq::definitions::require_no_crash;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -29,6 +31,10 @@ impl Exporter {
         let calls: Vec<_> = pods.iter().map(|pod| kubectl::export_definitions(target, pod)).collect();
         let replies = context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
+        let crash = |reply: &CommandOutput| require_no_crash(rabbitmq::definitions_json(&reply.stdout)).err();
+        if let Some(Failure { message, hints, .. }) = replies.iter().find_map(crash) {
+            output::print_status(&format!("warning: {message}\nhint: {}", hints.join("\nhint: ")));
+        }
         let all = pods.iter().zip(replies).map(|(&pod, reply)| Self { pod: pod.to_owned(), reply });
         let counted = all.filter_map(|exporter| Some((exporter.count()?, exporter)));
         Ok(counted.rev().max_by_key(|(count, _)| *count).map(|(_, exporter)| exporter))

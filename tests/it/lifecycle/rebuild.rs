@@ -197,6 +197,18 @@ fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
 }
 
 #[test]
+fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
+    let world = running();
+    let crash = "{:badrpc, {:EXIT, {:badarg, [{:rabbit_definitions, :runtime_parameter_definition, 1, []}]}}}";
+    world.respond("kubectl * exec * export_definitions *", 0, crash, "");
+    for command in [&REBUILD[..], &PURGE] {
+        let run = world.run(command).assert_exit(69);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("`federation-upstream-set`") && run.stderr.contains("list_parameters"), "{run}");
+    }
+}
+
+#[test]
 fn rebuild_does_not_export_an_empty_broker_beside_the_cluster() {
     let world = running();
     world.respond_once("*exec prodmq-0*export_definitions*", r#"{"vhosts": [{"name": "/"}]}"#);
