@@ -18,7 +18,7 @@ fn refused(world: &World, args: &[&str], code: i32) -> String {
 }
 
 #[test]
-fn rejects_a_chart_for_a_new_release() {
+fn rejects_an_external_chart_for_a_new_release() {
     let init = ["init", "prodmq", "--chart", "./charts/mq", "--replicas", "1", "--yes"];
     World::new().run(&init).assert_exit(64).assert_unchanged();
 }
