@@ -291,3 +291,13 @@ fn updates_the_pod_management_policy_in_the_helm_record() {
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.stdout.contains("spec.podManagementPolicy: OrderedReady -> Parallel"), "{run}");
 }
+
+#[test]
+fn a_chart_with_a_longer_name_is_another_chart() {
+    let world = World::installed();
+    speak(&world, "stable", "");
+    world.object("release", &release("ha-1.47.1"));
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("already exists with chart `rabbitmq-ha-1.47.1`"), "{run}");
+}

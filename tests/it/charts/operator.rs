@@ -348,3 +348,12 @@ fn doctor_says_why_the_stateful_set_does_not_follow() {
     "deleting the RabbitmqCluster would delete volumes" ["it owns persistence-prodmq-server-1"] "mqctl upgrade prodmq"
     "#);
 }
+
+#[test]
+fn upgrade_offers_to_adopt_a_cluster_without_a_release() {
+    let world = running();
+    world.remove("cluster/release");
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: mqctl install prodmq --adopt-objects"), "{run}");
+}

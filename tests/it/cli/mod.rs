@@ -1,6 +1,7 @@
 //! Help, prompts and other parts of the command line that all commands share.
 
 mod completions;
+mod conflicts;
 mod escape_sequences;
 mod explain;
 mod explain_pasted;

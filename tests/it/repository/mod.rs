@@ -4,3 +4,4 @@ pub mod conventions;
 mod embedded;
 pub mod error_coverage;
 mod layers;
+mod long_results;
