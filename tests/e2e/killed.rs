@@ -9,7 +9,8 @@ use crate::runner::Test;
 use crate::watch::{Point, kill_in_helm};
 use crate::world::{NAME, World};
 
-const STEP: Duration = Duration::from_secs(240);
+/// As long as mqctl itself waits: one step may restart three brokers in turn.
+const STEP: Duration = Duration::from_secs(600);
 pub(crate) const MESSAGES: usize = 20;
 
 pub(crate) const INSTALL: [&str; 3] = ["install", NAME, "--yes"];
