@@ -110,8 +110,9 @@ fn sync_changes_values_in_place(world: &World) {
         (json!({"uri": "amqp://u:second@localhost"}), "classic"),
     ];
     for (value, queue_type) in upstreams {
+        let metadata = json!({"default_queue_type": queue_type, "description": queue_type, "tags": [queue_type]});
         let file = json!({
-            "vhosts": [{"name": "links", "metadata": {"default_queue_type": queue_type}}],
+            "vhosts": [{"name": "links", "metadata": metadata}],
             "parameters": [{"vhost": "links", "component": "federation-upstream", "name": "far", "value": value}],
         });
         write(world, "profiles/d.json", &file);
@@ -122,8 +123,11 @@ fn sync_changes_values_in_place(world: &World) {
         assert_eq!(export["parameters"], file["parameters"]);
         let vhost = export["vhosts"].as_array().expect("a list").iter().find(|vhost| vhost["name"] == "links");
         let expected = if world.profile["image"]["tag"] == OLD { "quorum" } else { queue_type };
-        assert_eq!(vhost.expect("the virtual host")["metadata"]["default_queue_type"], expected);
+        let metadata = json!({"default_queue_type": expected, "description": expected, "tags": [expected]});
+        assert_eq!(vhost.expect("the virtual host")["metadata"], metadata);
     }
+    let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
+    assert!(!permissions.contains("links"), "only the file gives access to a new virtual host: {permissions}");
 }
 
 /// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without an error.
