@@ -190,7 +190,9 @@ impl Runs {
     /// Returns the first step after which no run was killed.
     fn further(&self, stderr: &str) -> Option<String> {
         let known = |step: &&str| self.killed_after.iter().any(|known| known == step);
-        ended_steps(stderr).find(|step| !known(step)).map(str::to_owned)
+        // Each run saves the definitions to a file with a new name.
+        let mut steps = ended_steps(stderr).map(|step| step.split_once(" to /").map_or(step, |(what, _)| what));
+        steps.find(|step| !known(step)).map(str::to_owned)
     }
 
     fn is_over(&self) -> bool {
