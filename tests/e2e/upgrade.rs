@@ -68,7 +68,9 @@ fn assert_runs(world: &World, version_and_store: &str) {
 /// Each run is killed one step later than the previous one: also while the brokers run two versions.
 fn four_versions() {
     add_images(&["3.12.13", "3.13.7"]);
-    let world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
+    let mut world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
+    // Beside other tests, each of these brokers takes 100 s to restart.
+    world.set_field("/timeouts/boot", "10m".into());
     let password = with_messages(&world);
     let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes", "--enable-feature-flags"];
     let begun = Instant::now();
