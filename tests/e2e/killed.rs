@@ -9,7 +9,7 @@ use crate::runner::Test;
 use crate::watch::{Point, kill_in_helm};
 use crate::world::{NAME, World};
 
-/// As long as mqctl itself waits: one step may restart three brokers in turn.
+/// One step may restart three brokers, one after the other, beside other tests.
 const STEP: Duration = Duration::from_secs(600);
 pub(crate) const MESSAGES: usize = 20;
 

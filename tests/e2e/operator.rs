@@ -108,14 +108,14 @@ fn codes(world: &World) -> Vec<String> {
     codes.filter(|code| ["OPERATOR", "RETENTION"].contains(code)).map(str::to_owned).collect()
 }
 
-fn refuses_a_misspelt_field(world: &mut World, command: &str) {
+fn refuses_a_misspelt_field(world: &mut World, command: &str, error: &str) {
     world.set_field("/values/rabbitmqCluster", json!({"spec": {"skipPostDeployStep": true}}));
-    world.mqctl(&[command, NAME, "--yes"]).expect(65).assert_stderr(&["skipPostDeployStep"]);
+    world.mqctl(&[command, NAME, "--yes"]).expect(65).assert_stderr(&[error]);
     world.set_field("/values/rabbitmqCluster", json!({}));
 }
 
 fn life(world: &mut World) {
-    refuses_a_misspelt_field(world, "install");
+    refuses_a_misspelt_field(world, "install", r#"unknown field "skipPostDeployStep""#);
     // The operator rewrites both numbers, which must not count as a change.
     world.set_field("/values/resources", json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}));
     kill_after(world, &["install", NAME, "--yes"], "helm release installed");
@@ -126,7 +126,7 @@ fn life(world: &mut World) {
     assert_eq!(exposed["exposed"]["answers"], true, "{exposed:#}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
 
-    refuses_a_misspelt_field(world, "upgrade");
+    refuses_a_misspelt_field(world, "upgrade", "skipPostDeployStep");
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["definitions saved"]);
     for pod in world.namespace.pods() {
