@@ -128,7 +128,9 @@ fn stopped_processes(world: &World) {
 
 /// A message store crashes until its virtual host stops. RabbitMQ 4 would start it again in its first minutes.
 fn stopped_vhost_and_raft_system(world: &World) {
-    let store = r#"rabbit_vhost_msg_store:vhost_store_pid(<<"/">>, msg_store_persistent)"#;
+    // RabbitMQ deadlocks if the store crashes while the virtual host starts. Its supervisor answers after the start.
+    let store = r#"Store = rabbit_vhost_msg_store:vhost_store_pid(<<"/">>, msg_store_persistent),
+        [supervisor:which_children(Host) || {_, Host, _, _} <- supervisor:which_children(rabbit_vhost_sup_sup)], Store"#;
     let always = "[rpc:call(B(N), rabbit_vhosts, disable_reconciliation, []) || N <- [0, 1, 2]]";
     damage(world, "mq-0", &format!("{always}, Crash(fun() -> {store} end)"));
     damage(world, "mq-1", "supervisor:terminate_child(ra_systems_sup, quorum_queues)");
