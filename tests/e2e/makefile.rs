@@ -61,6 +61,7 @@ fn make_install(world: &World, page: &Page) {
     symlink(format!("{CHARTS}/stable-like"), work.join("charts/rabbitmq")).expect("a link");
     let mut values = values(Family::Stable);
     values["fullnameOverride"] = NAME.into();
+    values["resources"]["limits"]["memory"] = "1Gi".into(); // as in the documented plan of `migrate`
     values.as_object_mut().expect("a mapping").remove("persistence");
     std::fs::write(work.join("values.yaml"), values.to_string()).expect("the values");
     let service = page.blocks("yaml").next().expect("a Service");
