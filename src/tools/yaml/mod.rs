@@ -184,8 +184,8 @@ pub(crate) fn parse_with_diagnostics(text: &str) -> (Option<Document>, Vec<Diagn
         return (None, errors);
     }
     // Of two equal keys, `serde_yaml` and `positions` take the last one.
-    let value = match serde_yaml::from_str::<Value>(text) {
-        Ok(value) => Some(value).filter(Value::is_object),
+    let value = match serde_yaml::from_str::<Map<String, Value>>(text) {
+        Ok(map) => Some(Value::Object(map)),
         Err(error) => {
             if errors.is_empty() {
                 let position = error.location().map(|location| (location.line(), location.column()));
@@ -247,8 +247,9 @@ pub(crate) fn position_after(text: &str) -> Position {
     (text.matches('\n').count() + 1, last_line.chars().count() + 1)
 }
 
+/// YAML 1.1 takes U+0085, U+2028 and U+2029 for line breaks, and YAML 1.2 does not.
 fn is_forbidden(c: char) -> bool {
-    c == '\u{feff}' || (c.is_control() && !matches!(c, '\t' | '\r'))
+    matches!(c, '\u{feff}' | '\u{2028}' | '\u{2029}') || (c.is_control() && !matches!(c, '\t' | '\r'))
 }
 
 fn describe(c: char) -> String {

@@ -143,7 +143,7 @@ fn quoted_values_are_short_and_printable() {
 
 #[test]
 fn reads_back_all_written_texts() {
-    for text in ["plain", "no", "a: b", "two\nlines", "a\u{85}b", "\u{feff}a", "\u{7f}", "\u{9b}31m"] {
+    for text in ["plain", "no", "a: b", "two\nlines", "a\u{85}b", "a\u{2028}b", "\u{feff}a", "\u{7f}", "\u{9b}31m"] {
         let written = format!("text: {}\n", scalar(text));
         assert_eq!(read(&written).unwrap().value["text"], text, "{written:?}");
     }
@@ -151,6 +151,8 @@ fn reads_back_all_written_texts() {
 
 #[test]
 fn rejects_line_breaks_of_yaml_1_1() {
-    let errors = read("a: 1\u{85}b: 2\n").unwrap_err();
-    assert_eq!(errors[0].message, "control character U+0085");
+    for (c, code) in [('\u{85}', "0085"), ('\u{2028}', "2028"), ('\u{2029}', "2029")] {
+        let errors = read(&format!("a: 1{c}b: 2\n")).unwrap_err();
+        assert_eq!(errors[0].message, format!("control character U+{code}"));
+    }
 }
