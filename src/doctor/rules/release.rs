@@ -12,9 +12,10 @@ use crate::plan::lint::survived;
 pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     if snapshot.cluster.rebuild().is_some() {
         let finding = Finding::error(ErrorCode::Recovery, "a rebuild has not finished, so definitions may be missing");
-        return Some(
-            finding.evidence("mqctl's note on its Secret").fix(format!("mqctl rebuild {}", snapshot.profile.name)),
-        );
+        let rebuild = format!("mqctl rebuild {}", snapshot.profile.name);
+        let risk =
+            format!("the messages on old volumes are lost; if these still exist, `{rebuild} --abandon` keeps them");
+        return Some(finding.evidence("mqctl's note on its Secret").fix(rebuild).risk(risk));
     }
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = format!("mqctl recover {}", snapshot.profile.name);

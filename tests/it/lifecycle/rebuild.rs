@@ -144,7 +144,9 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     world.run_killed("kill/after", "helm upgrade*", &REBUILD);
     let status = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(status.stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
-    assert!(world.run(&["doctor", "prodmq"]).assert_exit(4).stdout.contains("a rebuild has not finished"));
+    let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4).stdout;
+    assert!(doctor.contains("a rebuild has not finished"), "{doctor}");
+    assert!(doctor.contains("risk:  the messages on old volumes are lost") && doctor.contains("--abandon"), "{doctor}");
     world.run(&["definitions", "export", "prodmq"]).assert_exit(78).assert_unchanged();
     world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
 
