@@ -61,8 +61,8 @@ impl ProbeResult {
         let mut vms: Vec<Process> = get("vms").lines().filter_map(process).collect();
         vms.sort_by_key(|vm| std::cmp::Reverse(vm.age));
         Self {
-            answer: answer.and_then(|json| serde_json::from_str(json).ok()),
-            queues: answer.and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.impaired),
+            answer: answer.and_then(|json| rabbitmq::parse_answer(json).ok()),
+            queues: answer.and_then(|json| rabbitmq::parse_answer::<DoctorAnswer>(json).ok()?.impaired),
             cookie_mode: get("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             unresolved_peers: get("names").lines().filter(|line| !line.is_empty()).map(str::to_owned).collect(),

@@ -238,10 +238,17 @@ pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
 
 fn read_json<T: DeserializeOwned>(reply: &CommandOutput) -> Result<T, String> {
     match marked_line(reply) {
-        Some(json) => serde_json::from_str(json).map_err(|e| format!("the broker's answer is not JSON: {e}")),
+        Some(json) => parse_answer(json).map_err(|e| format!("the broker's answer is not JSON: {e}")),
         None if reply.timed_out || reply.code == Some(124) => Err("the broker did not answer in 25 s".to_owned()),
         None => Err(first_words(&reply.stderr)),
     }
+}
+
+/// Parses the JSON that a broker has printed. Newer versions of the CLI take each byte for a character and encode it
+/// again, so that `café` arrives as `cafÃ©`. This function undoes that.
+pub(crate) fn parse_answer<T: DeserializeOwned>(json: &str) -> serde_json::Result<T> {
+    let bytes: Option<Vec<u8>> = json.chars().map(|c| u8::try_from(c).ok()).collect();
+    serde_json::from_str(bytes.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or(json))
 }
 
 /// Returns what follows the marker word. The CLI may print other lines, too.
@@ -272,6 +279,13 @@ mod tests {
             (answer.node.as_str(), answer.running, answer.login, answer.queues),
             ("rabbit@q-0", Some(true), Some(true), None)
         );
+    }
+
+    #[test]
+    fn reads_names_that_are_encoded_once_or_twice() {
+        for (printed, name) in [("cafÃ©", "café"), ("café", "café"), ("ä¸\u{ad}", "中"), ("中", "中")] {
+            assert_eq!(parse_answer::<String>(&format!("\"{printed}\"")).unwrap(), name);
+        }
     }
 
     #[test]

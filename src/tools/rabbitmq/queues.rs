@@ -51,7 +51,7 @@ pub fn question(target: &Target, pod: &str) -> CommandSpec {
 
 /// Returns the overview in the output, or `None` if the broker did not answer.
 pub fn read(reply: &CommandOutput) -> Option<QueueOverview> {
-    serde_json::from_str(super::marked_line(reply)?).ok()
+    super::parse_answer(super::marked_line(reply)?).ok()
 }
 
 #[cfg(test)]
