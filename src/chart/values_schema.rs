@@ -3,9 +3,9 @@
 //! Only the keywords that charts use are compared; every other keyword accepts all values. Required keys are not
 //! checked, because the chart's defaults contain them.
 
-use regex_lite::Regex;
 use serde_json::{Map, Value};
 
+use crate::tools::pattern::may_match;
 use crate::tools::yaml::sanitize;
 
 /// A value that the schema refuses.
@@ -71,7 +71,7 @@ impl<'a> Checker<'a> {
         let patterns = schema["patternProperties"].as_object();
         // Helm deletes a key whose value is null before it compares the values.
         for (key, value) in map.iter().filter(|(_, value)| !value.is_null()) {
-            let matches = |(pattern, _): &(&String, &Value)| is_match(pattern, key);
+            let matches = |(pattern, _): &(&String, &Value)| may_match(pattern)(key);
             let pattern = patterns.into_iter().flatten().find(matches).map(|(_, schema)| schema);
             if let Some(schema) = known.and_then(|known| known.get(key)).or(pattern) {
                 self.check_child(key, schema, value);
@@ -132,7 +132,7 @@ fn expected_text(schema: &Value, value: &Value) -> Option<String> {
             Some("text that is not empty".to_owned())
         }
         (_, _, most) if most.as_u64().is_some_and(|most| length > most) => Some(format!("at most {most} characters")),
-        (Value::String(pattern), ..) if !is_match(pattern, text) => Some(match schema["examples"][0].as_str() {
+        (Value::String(pattern), ..) if !may_match(pattern)(text) => Some(match schema["examples"][0].as_str() {
             Some(example) => format!("a value such as {}", sanitize(example)),
             None => format!("text that matches {pattern}"),
         }),
@@ -155,13 +155,6 @@ fn expected_list(schema: &Value, value: &Value) -> Option<String> {
     }
     let repeats = items.iter().enumerate().any(|(index, item)| items[..index].contains(item));
     (schema["uniqueItems"] == true && repeats).then(|| "each item once".to_owned())
-}
-
-/// Returns whether the text matches a pattern of the schema. `regex_lite` and JSON Schema agree on the patterns
-/// that charts use. A pattern that the crate cannot parse accepts every text.
-#[expect(clippy::disallowed_methods, reason = "a pattern of the chart's schema, not one of ours")]
-fn is_match(pattern: &str, text: &str) -> bool {
-    Regex::new(pattern).map_or(true, |pattern| pattern.is_match(text))
 }
 
 fn is_of_type(types: &Value, value: &Value) -> bool {

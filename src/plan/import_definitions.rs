@@ -37,7 +37,11 @@ impl Import {
 
     pub(super) fn unverified_step(&self, target: &Target, pod: &str) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
-        let when = if self.diff.is_some() { DELETES_NOTHING } else { "; after the first boot" };
+        let when = match &self.diff {
+            None => "; after the first boot",
+            Some(diff) if diff.may_delete_messages() => "; a policy may delete messages",
+            Some(_) => DELETES_NOTHING,
+        };
         Step::changes("import definitions", format!("{file}: {}{when}", self.summary))
             .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
             .action(action(target, pod, &self.definitions))

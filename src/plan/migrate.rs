@@ -220,6 +220,7 @@ fn import(input: &MigrationInput<'_>) -> Option<Step> {
     let definitions = DefinitionsFile {
         file: input.backup.clone(),
         excluded_user: input.new.user.clone(),
+        managed_users: Vec::new(),
         with_auto_delete: true,
         only: None,
         queue_types: input.queues.types,

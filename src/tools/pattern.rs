@@ -17,6 +17,13 @@ pub(crate) fn log_pattern(text: &str) -> LogPattern {
     compile(text).into()
 }
 
+/// Returns a test for a pattern that somebody else wrote. If mqctl cannot compile the pattern, every text may match.
+#[expect(clippy::disallowed_methods, reason = "the pattern is not a constant")]
+pub(crate) fn may_match(pattern: &str) -> impl Fn(&str) -> bool + use<> {
+    let regex = Regex::new(pattern).ok();
+    move |text| regex.as_ref().is_none_or(|regex| regex.is_match(text))
+}
+
 #[expect(
     clippy::expect_used,
     clippy::disallowed_methods,

@@ -30,10 +30,10 @@ fn status(world: &World) -> Value {
 fn queues(world: &World) {
     world.install();
     let broker = Broker::of(&world.namespace, "mq-0", world.credentials().password());
-    broker.fill("small", Kind::Classic, 2, None);
+    broker.fill("Grüße 中", Kind::Classic, 2, None);
     broker.fill("large", Kind::Quorum, 5, None);
     let largest =
-        json!([{"vhost": "/", "name": "large", "messages": 5}, {"vhost": "/", "name": "small", "messages": 2}]);
+        json!([{"vhost": "/", "name": "large", "messages": 5}, {"vhost": "/", "name": "Grüße 中", "messages": 2}]);
     world.namespace.until("the metrics have the messages", SOON, |_| status(world)["largestQueues"] == largest);
     assert_eq!(world.assert_healthy()["queueStates"], json!({"running": 2}));
 
@@ -41,6 +41,11 @@ fn queues(world: &World) {
     world.namespace.shell("mq-0", stop);
     let page = world.mqctl(&["status", NAME]).expect(1).stdout;
     assert!(page.contains("2: 1 running, 1 without a majority"), "{page}");
+
+    let limit = json!({"vhost": "/", "name": "p", "pattern": "^Grü", "definition": {"max-length": 1}});
+    std::fs::write(world.work().join("limit.json"), json!({"policies": [limit]}).to_string()).unwrap();
+    let plan = world.mqctl(&["definitions", "import", NAME, "--file", "limit.json", "--dry-run"]).expect(0).stdout;
+    assert!(plan.contains("may delete messages that are in `Grüße 中` now"), "{plan}");
 
     world.namespace.kubectl(&["delete", "statefulset", NAME, "--cascade=orphan"]);
     assert_eq!(states(world), ["noStatefulSet"]);

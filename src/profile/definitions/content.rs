@@ -25,6 +25,8 @@ pub struct DefinitionsFile {
     pub file: PathBuf,
     /// The profile's own user. It is not imported, because its password comes from the profile.
     pub excluded_user: String,
+    /// The names in `users` of the profile. A backup may have old passwords for them, or lack mqctl's tag.
+    pub managed_users: Vec<String>,
     /// Whether durable auto-delete queues are imported. A migration moves their messages, so it needs these queues.
     pub with_auto_delete: bool,
     /// The names of the entries to import. `None` imports all entries.
@@ -90,6 +92,7 @@ pub struct Definitions {
     pub(super) left_out_names: BTreeSet<String>,
     /// The user of the profile.
     pub(super) own_user: String,
+    pub(super) managed_users: Vec<String>,
 }
 
 impl fmt::Display for DefinitionsFile {
@@ -114,6 +117,7 @@ impl DefinitionsFile {
         Self {
             file,
             excluded_user: profile.credentials.username.clone(),
+            managed_users: profile.users.iter().map(|user| user.name.clone()).collect(),
             with_auto_delete: false,
             only: None,
             queue_types: QueueTypes::AsExported,
@@ -149,6 +153,7 @@ impl DefinitionsFile {
     /// Returns the definitions to import from the content of the file.
     pub(crate) fn selected(&self, document: Document) -> Definitions {
         let mut content = Definitions::select(document, &self.excluded_user, self.with_auto_delete);
+        content.managed_users.clone_from(&self.managed_users);
         content.set_queue_types(self.queue_types);
         if let Some(only) = &self.only {
             content.keep(only);
@@ -193,7 +198,7 @@ impl Definitions {
         let (left_out, left_out_names) = left_out::leave_out(&mut document, own_user, with_auto_delete);
         document.update("vhosts", &remove_undefined_queue_type);
         restore_objects(&mut document);
-        Self { document, left_out, left_out_names, own_user: own_user.to_owned() }
+        Self { document, left_out, left_out_names, own_user: own_user.to_owned(), managed_users: Vec::new() }
     }
 
     pub(crate) fn set_queue_types(&mut self, types: QueueTypes) {
@@ -221,7 +226,13 @@ impl Definitions {
         for kind in &KINDS {
             document.sort(kind);
         }
-        Self { document, left_out: LeftOut::default(), left_out_names: BTreeSet::new(), own_user: String::new() }
+        Self {
+            document,
+            left_out: LeftOut::default(),
+            left_out_names: BTreeSet::new(),
+            own_user: String::new(),
+            managed_users: Vec::new(),
+        }
     }
 
     /// Returns the text of a file, with sorted keys and one value on each line.

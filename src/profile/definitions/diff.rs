@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
 use super::left_out::{is_built_in, restricts};
-use super::{Definitions, Document, KINDS, Kind};
+use super::{Definitions, Document, KINDS, Kind, limits};
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::tools::units::named;
@@ -21,6 +21,10 @@ pub struct DefinitionsDiff {
     conflicts: Vec<Change>,
     /// Existing permissions of the profile's user that the file restricts. An import leaves them as they are.
     kept: Vec<Change>,
+    /// Existing users whose password and tags come from `users` of the profile. An import leaves them as they are.
+    managed: Vec<Change>,
+    /// A warning for each added or changed policy that can delete existing messages.
+    limits: Vec<String>,
 }
 
 /// More entries than this are counted, not listed.
@@ -41,10 +45,11 @@ impl DefinitionsDiff {
                 // The bindings of a headers exchange differ only in their arguments.
                 match others.iter().find(|other| kind.key != "bindings" || has_same_properties(&entry, other)) {
                     None => diff.added.push(name),
-                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => {}
+                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => continue,
                     Some(other) if differs(kind, &entry, other) => diff.add_change(content, kind, &entry, other),
-                    Some(_) => {}
+                    Some(_) => continue,
                 }
+                diff.limits.extend(limits::warning(kind, &entry, exported));
             }
         }
         diff
@@ -53,10 +58,15 @@ impl DefinitionsDiff {
     fn add_change(&mut self, content: &Definitions, kind: &Kind, desired: &Value, existing: &Value) {
         let list = match kind.key {
             "queues" | "exchanges" => &mut self.conflicts,
+            "users" if content.managed_users.iter().any(|name| desired["name"] == *name) => &mut self.managed,
             _ if desired["user"] == content.own_user && restricts(desired) => &mut self.kept,
             _ => &mut self.changed,
         };
         list.push(Change::between(kind, existing, &completed(desired, existing)));
+    }
+
+    pub(crate) fn may_delete_messages(&self) -> bool {
+        !self.limits.is_empty()
     }
 
     pub(crate) fn adds_queues(&self) -> bool {
@@ -65,24 +75,27 @@ impl DefinitionsDiff {
 
     /// Returns the existing queues and exchanges that differ from the file.
     pub(crate) fn conflicts(&self) -> Vec<String> {
-        self.conflicts.iter().map(|change| change.object.clone()).collect()
+        objects(&self.conflicts)
     }
 
-    /// Returns the warnings about differences that remain after the import.
+    /// Returns the warnings about differences that remain after the import, and about messages that it may delete.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let kept: Vec<String> = self.kept.iter().map(|change| change.object.clone()).collect();
         let reasons = [
             (self.conflicts(), "RabbitMQ keeps the type and the arguments of the existing"),
-            (kept, "the file would restrict the user of the profile, so mqctl keeps the existing"),
+            (objects(&self.kept), "the file would restrict the user of the profile, so mqctl keeps the existing"),
+            (
+                objects(&self.managed),
+                "`users` of the profile sets the password and the tags, so mqctl keeps the existing",
+            ),
         ];
         let found = reasons.into_iter().filter(|(names, _)| !names.is_empty());
-        found.map(|(names, reason)| format!("{reason} {}", named(&names))).collect()
+        found.map(|(names, reason)| format!("{reason} {}", named(&names))).chain(self.limits.iter().cloned()).collect()
     }
 
     /// Returns all differences, also those that no import removes.
     pub(crate) fn into_changes(self) -> Vec<Change> {
         let added = self.added.into_iter().map(|name| Change::new(ChangeKind::Added, name));
-        added.chain(self.changed).chain(self.conflicts).chain(self.kept).collect()
+        added.chain(self.changed).chain(self.conflicts).chain(self.kept).chain(self.managed).collect()
     }
 
     /// Returns the number of entries that an import would add or change.
@@ -100,7 +113,7 @@ impl DefinitionsDiff {
 
     /// Returns the entries that the broker lacks, and the entries that it has with other values.
     pub(crate) fn summaries(&self) -> [Option<String>; 2] {
-        let changed = self.changed.iter().map(|change| change.object.clone()).collect();
+        let changed = objects(&self.changed);
         [&self.added, &changed].map(|names| {
             let more = names.len().saturating_sub(LISTED);
             let more = (more > 0).then(|| format!("{more} more"));
@@ -116,6 +129,10 @@ impl DefinitionsDiff {
         let more = (all > LISTED).then(|| format!("and {} more", all - LISTED));
         added.chain(self.changed.iter().map(Change::to_string)).take(LISTED).chain(more).collect()
     }
+}
+
+fn objects(changes: &[Change]) -> Vec<String> {
+    changes.iter().map(|change| change.object.clone()).collect()
 }
 
 /// Returns whether each virtual host or each queue has this entry, so that exports leave it out.

@@ -17,6 +17,7 @@ mod document;
 mod faults;
 mod known;
 mod left_out;
+mod limits;
 mod position;
 pub mod queue_types;
 mod refusal;

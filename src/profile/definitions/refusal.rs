@@ -138,6 +138,7 @@ mod tests {
         let definitions = DefinitionsFile {
             file,
             excluded_user: String::new(),
+            managed_users: Vec::new(),
             with_auto_delete: false,
             only: None,
             queue_types: super::super::queue_types::QueueTypes::AsExported,

@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{HASH, imported};
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::restart::{QUEUES, answer, queue};
 
 const EXPORT: [&str; 5] = ["definitions", "export", "prodmq", "--file", "b.json"];
@@ -121,7 +121,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     test / rabbitmq / prodmq     import b.json
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing is deleted
+      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; a policy may delete messages
                    + user `shop`
                    + queue `/ idle`
                    + binding `/ amq.headers queue orders `
@@ -129,6 +129,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
       3  reads     compare               the brokers with the file
 
     warning: left out: 1 user: the password of `guest` is well known
+    warning: policy `/ limit` sets max-length 1000, so RabbitMQ may delete messages that are in `orders` now
     "#);
 
     world.object("definitions.json", &backup());
@@ -139,6 +140,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     prodmq has the definitions of b.json: 1 virtual host, 1 user, 1 policy, 2 queues, 2 bindings; 1 left out
     test/rabbitmq/prodmq: definitions import: 1 to change, 0 to destroy
     warning: left out: 1 user: the password of `guest` is well known
+    warning: policy `/ limit` sets max-length 1000, so RabbitMQ may delete messages that are in `orders` now
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s imported 1 user, 1 policy, 1 queue, 2 bindings
        0.0s brokers compared with the file
@@ -208,6 +210,41 @@ fn plan_import(existing: &Value, file: &Value) -> String {
     let world = with_brokers(existing);
     world.write("work/b.json", &file.to_string());
     world.run(&[&IMPORT[..], &["--dry-run"]].concat()).assert_exit(0).stdout
+}
+
+#[test]
+fn import_warns_of_policies_that_delete_messages() {
+    let existing = json!({"vhosts": [{"name": "/"}], "policies": [], "parameters": [], "queues": backup()["queues"]});
+    let policy = |pattern: &str, definition: Value| json!({"vhost": "/", "name": "p", "pattern": pattern, "definition": definition});
+    let expires = policy("^ord", json!({"expires": 1000}));
+    let of_operator = json!({"vhost": "/", "name": "p", "component": "operator_policy", "value": expires});
+    for file in [json!({"policies": [expires]}), json!({"parameters": [of_operator]})] {
+        let plan = plan_import(&existing, &file);
+        assert!(plan.contains("sets expires 1000, so RabbitMQ may delete messages that are in `orders` now"), "{plan}");
+        assert!(!plan.contains("nothing is deleted"), "{plan}");
+    }
+    let look_ahead = json!({"policies": [policy("^(?!amq)", json!({"message-ttl": 5}))]});
+    assert!(plan_import(&existing, &look_ahead).contains("in `orders`, `idle` now"));
+    let rejects = json!({"max-length": 1, "overflow": "reject-publish"});
+    for harmless in [policy("^other", json!({"expires": 1000})), policy(".*", rejects)] {
+        let plan = plan_import(&existing, &json!({"policies": [harmless]}));
+        assert!(plan.contains("nothing is deleted") && !plan.contains("warning"), "{plan}");
+    }
+}
+
+#[test]
+fn import_keeps_the_users_of_the_profile() {
+    let user = |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
+    let managed = user("shop", &["mqctl:rabbitmq/prodmq"]);
+    let world = with_brokers(&json!({"users": [managed, user("clerk", &[])]}));
+    world.respond_once("*export_definitions*", &json!({"users": [managed]}).to_string());
+    let users = "users: [{name: shop, password: {secret: {name: s, key: p}}, permissions: [{vhost: /, read: a}]}]";
+    world.profile("prodmq", &format!("{PROFILE}{users}\n"));
+    world.write("work/b.json", &json!({"users": [user("shop", &[]), user("clerk", &[])]}).to_string());
+    let run = world.run(&IMPORT).assert_exit(0);
+    assert!(run.stderr.contains("so mqctl keeps the existing user `shop`"), "{run}");
+    let sent: Value = serde_json::from_str(&imported(&run).concat()).unwrap();
+    assert_eq!(sent["users"], json!([user("clerk", &[])]));
 }
 
 #[test]
