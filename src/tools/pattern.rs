@@ -17,7 +17,8 @@ pub(crate) fn log_pattern(text: &str) -> LogPattern {
     compile(text).into()
 }
 
-/// Returns a test for a pattern that somebody else wrote. If mqctl cannot compile the pattern, every text may match.
+/// Returns a function that matches text against the pattern of a policy or a schema. If mqctl cannot compile the
+/// pattern, the function accepts all text.
 #[expect(clippy::disallowed_methods, reason = "the pattern is not a constant")]
 pub(crate) fn may_match(pattern: &str) -> impl Fn(&str) -> bool + use<> {
     let regex = Regex::new(pattern).ok();
