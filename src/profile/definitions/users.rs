@@ -18,6 +18,9 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
     } else if user["tags"].is_null() && user["administrator"].is_null() {
         let text = format!("RabbitMQ refuses {who} without tags: add `\"tags\": []`");
         faults.push(Fault::error("tags", text));
+    } else if !user["tags"].is_null() && !are_tags(&user["tags"]) {
+        let text = format!("the tags of {who} must be a list of texts, such as `[\"monitoring\"]`");
+        faults.push(Fault::error("tags", text));
     }
     if is_placeholder(name) {
         let text = format!("`{name}` is a placeholder: mqctl does not replace it; write the name");
@@ -25,6 +28,11 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
     }
     faults.extend(login(user, version, &who, name));
     faults
+}
+
+/// Old exports have a text with commas instead of a list.
+fn are_tags(value: &Value) -> bool {
+    value.is_string() || value.as_array().is_some_and(|tags| tags.iter().all(Value::is_string))
 }
 
 /// Returns the fault of the user's password or password hash, such as a well-known password.

@@ -60,6 +60,14 @@ fn reports_users_with_default_or_unusable_passwords() {
 }
 
 #[test]
+fn reports_tags_that_are_not_texts() {
+    for tags in [json!(5), json!(["monitoring", true]), json!({"monitoring": true})] {
+        let said = checked(&json!({"users": [{"name": "safe", "password_hash": SAFE, "tags": tags}]}), "", 65);
+        assert!(said.contains("the tags of user `safe` must be a list of texts"), "{said}");
+    }
+}
+
+#[test]
 fn reports_features_unknown_to_the_image_version() {
     let definitions = json!({
         "policies": [
