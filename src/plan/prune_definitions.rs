@@ -11,6 +11,15 @@ use crate::tools::rabbitmq::definitions::{self, Identity, QueueContent};
 use crate::tools::target::Target;
 use crate::tools::units::show_messages;
 
+/// The definitions that only the brokers have, and the facts that decide whether mqctl may delete them.
+pub(crate) struct Surplus {
+    pub(crate) entries: Vec<Identity>,
+    /// The queues of `entries`, and all queues in its virtual hosts.
+    pub(crate) queues: Vec<QueueContent>,
+    /// The virtual hosts with deletion protection.
+    pub(crate) protected_vhosts: Vec<String>,
+}
+
 /// The steps that `--prune` adds to a plan.
 pub(crate) struct Pruning {
     backup: Step,
@@ -20,16 +29,11 @@ pub(crate) struct Pruning {
 }
 
 impl Pruning {
-    /// `queues` contains the queues of `surplus`, and all queues in its virtual hosts.
-    pub(crate) fn new(
-        target: &Target,
-        pod: &str,
-        mut surplus: Vec<Identity>,
-        queues: &[QueueContent],
-        backup: PathBuf,
-    ) -> std::io::Result<Self> {
-        let warnings = keep_used_vhosts(&mut surplus, queues);
-        let deletion = if surplus.is_empty() { None } else { Some(deletion(target, pod, surplus, queues)?) };
+    pub(crate) fn new(target: &Target, pod: &str, surplus: Surplus, backup: PathBuf) -> std::io::Result<Self> {
+        let Surplus { mut entries, queues, protected_vhosts } = surplus;
+        let mut warnings = keep_protected_vhosts(&mut entries, &protected_vhosts);
+        warnings.extend(keep_used_vhosts(&mut entries, &queues));
+        let deletion = if entries.is_empty() { None } else { Some(deletion(target, pod, entries, &queues)?) };
         Ok(Self { backup: upgrade::backup_step(target, pod, backup), deletion, warnings })
     }
 
@@ -45,6 +49,15 @@ impl Pruning {
         }
         plan.steps.push(deletion.clone());
     }
+}
+
+/// Takes out the protected virtual hosts with all their entries, and returns a warning for each of them.
+fn keep_protected_vhosts(surplus: &mut Vec<Identity>, protected: &[String]) -> Vec<String> {
+    let kept: Vec<Identity> =
+        surplus.extract_if(.., |entry| entry.kind == "vhosts" && protected.contains(&entry.names[0])).collect();
+    surplus.retain(|entry| !kept.iter().any(|vhost| entry.is_in_vhost(&vhost.names[0])));
+    let reason = "stays with all its entries, because it is protected from deletion";
+    kept.iter().map(|vhost| format!("{} {reason}", vhost.description)).collect()
 }
 
 /// Takes out the virtual hosts that contain queues of clients, and returns a warning for each of them.

@@ -93,20 +93,20 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 
 pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let (plan, outcome) = prepare_import(context, &release, args.file.clone(), Surplus::Ignore)?;
+    let (plan, outcome) = prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore)?;
     carry_out(context, &plan, outcome)
 }
 
 pub(crate) fn sync(args: &SyncDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let surplus = if args.prune { Surplus::Delete } else { Surplus::Report };
+    let surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
     let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, surplus)?;
     carry_out(context, &Plan { verb: "definitions sync", ..plan }, outcome)
 }
 
 /// What to do about definitions that only the brokers have.
 #[derive(Clone, Copy, PartialEq)]
-enum Surplus {
+enum OnSurplus {
     Ignore,
     Report,
     Delete,
@@ -128,7 +128,12 @@ fn profile_file(profile: &Profile) -> Result<PathBuf, Failure> {
 }
 
 /// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no import can change.
-fn prepare_import(context: &Context, release: &Release, file: PathBuf, handling: Surplus) -> Result<(Plan, ExitCode)> {
+fn prepare_import(
+    context: &Context,
+    release: &Release,
+    file: PathBuf,
+    handling: OnSurplus,
+) -> Result<(Plan, ExitCode)> {
     let checked = DefinitionsFile::new(file, &release.profile).examine(&release.profile)?;
     if let Some(failure) = checked.failure() {
         return Err(failure.into());
@@ -138,13 +143,13 @@ fn prepare_import(context: &Context, release: &Release, file: PathBuf, handling:
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
     let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
     let mut surplus =
-        if handling == Surplus::Ignore { Vec::new() } else { checked.content.surplus(&exported, &release.profile) };
-    drop(exported);
-    if handling == Surplus::Report && !surplus.is_empty() {
+        if handling == OnSurplus::Ignore { Vec::new() } else { checked.content.surplus(&exported, &release.profile) };
+    if handling == OnSurplus::Report && !surplus.is_empty() {
         let names: Vec<String> = surplus.drain(..).map(|entry| entry.description).collect();
         output::print_status(&format!("only the brokers have {}; --prune deletes such definitions", named(&names)));
     }
-    let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus)?;
+    let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus, &exported)?;
+    drop(exported);
     if state.initial_queue_type() == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues() {
         output::print_status(
             "warning: new queues without `x-queue-type` may become quorum queues, which is the default of this release\n\

@@ -6,9 +6,9 @@ use crate::context::Context;
 use crate::execute::backup;
 use crate::plan::Plan;
 use crate::plan::preconditions::require_ready_pod;
-use crate::plan::prune_definitions::Pruning;
+use crate::plan::prune_definitions::{Pruning, Surplus};
 use crate::plan::release_change::ReleaseChange;
-use crate::profile::definitions::{DefinitionsDiff, DefinitionsFile, Import};
+use crate::profile::definitions::{DefinitionsDiff, DefinitionsFile, Document, Import};
 use crate::tools::rabbitmq::definitions::{self, Identity};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -49,7 +49,7 @@ impl PendingDefinitions {
         };
         let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
         let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
-        let (pruning, warnings) = (fetch_pruning(context, target, pod, surplus)?, diff.warnings());
+        let (pruning, warnings) = (fetch_pruning(context, target, pod, surplus, &exported)?, diff.warnings());
         Ok(Self { import: checked.import_only(diff)?, pruning, warnings })
     }
 
@@ -68,6 +68,7 @@ pub(super) fn fetch_pruning(
     target: &Target,
     pod: &str,
     surplus: Vec<Identity>,
+    exported: &Document,
 ) -> Result<Option<Pruning>> {
     if surplus.is_empty() {
         return Ok(None);
@@ -79,5 +80,6 @@ pub(super) fn fetch_pruning(
         queues = definitions::read_queues(&reply)?;
     }
     let backup = backup::file(context, target)?;
-    Ok(Some(Pruning::new(target, pod, surplus, &queues, backup)?))
+    let surplus = Surplus { entries: surplus, queues, protected_vhosts: exported.protected_vhosts() };
+    Ok(Some(Pruning::new(target, pod, surplus, backup)?))
 }

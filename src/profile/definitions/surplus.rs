@@ -45,7 +45,20 @@ impl Kind {
     }
 }
 
+impl Identity {
+    pub(crate) fn is_in_vhost(&self, vhost: &str) -> bool {
+        KINDS.iter().any(|kind| kind.key == self.kind && kind.identity[0] == "vhost") && self.names[0] == vhost
+    }
+}
+
 impl Document {
+    /// Returns the virtual hosts that RabbitMQ refuses to delete. Source: RabbitMQ documentation, Virtual Hosts,
+    /// "Deletion Protection".
+    pub(crate) fn protected_vhosts(&self) -> Vec<String> {
+        let protected = self.entries("vhosts").filter(|vhost| vhost["metadata"]["protected_from_deletion"] == true);
+        protected.filter_map(|vhost| Some(vhost["name"].as_str()?.to_owned())).collect()
+    }
+
     /// Returns the descriptions of those entries that still exist.
     pub(crate) fn remaining(&self, entries: &[Identity]) -> Vec<String> {
         let mut remaining = Vec::new();

@@ -102,6 +102,22 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
 }
 
 #[test]
+fn prune_keeps_a_protected_virtual_host_with_its_entries() {
+    let vhost = |name: &str| json!({"name": name, "metadata": {"protected_from_deletion": true}});
+    let existing = json!({
+        "vhosts": [vhost("archive"), vhost("shop")],
+        "users": [{"name": "archive", "password_hash": HASH, "tags": []}],
+        "queues": [queue("archive", "mails"), queue("shop", "mails")],
+    });
+    let world = with_file(&json!({"vhosts": [vhost("shop")]}), &existing);
+    answer_counts(&world, &json!([{"names": ["shop", "mails"], "counts": [0, 0]}]));
+    let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
+    assert!(plan.contains("virtual host `archive` stays with all its entries, because it is protected"), "{plan}");
+    let deleted: Vec<&str> = plan.lines().filter(|line| line.starts_with("- ")).collect();
+    assert_eq!(deleted, ["- user `archive`", "- queue `shop mails`"]);
+}
+
+#[test]
 fn prune_keeps_the_virtual_hosts_of_users() {
     let world = with_surplus(&json!([0, 0]));
     let users =
