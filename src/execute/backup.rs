@@ -11,9 +11,9 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::definitions::Document;
 use crate::tools::atomic_file::{self, Readers};
+use crate::tools::rabbitmq;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
-use crate::tools::{kubectl, rabbitmq};
 
 /// Returns the path of a new backup of this release.
 pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
@@ -25,7 +25,7 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 /// # Errors
 /// The broker does not answer, or its answer is incomplete.
 pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Document> {
-    let mut reply = context.tools.run(&kubectl::export_definitions(target, pod), &SecretStore::default())?;
+    let mut reply = context.tools.run(&rabbitmq::definitions::export(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     if !reply.success() {
         return Err(rabbitmq::definitions::call_failure("rabbitmqctl export_definitions", &reply).into());

@@ -12,11 +12,11 @@ use crate::profile::definitions::Document;
 use crate::profile::definitions::content::{self, KINDS};
 use crate::terminal::output;
 use crate::tools::process::CommandOutput;
+use crate::tools::rabbitmq;
 use crate::tools::rabbitmq::definitions::require_no_crash;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
-use crate::tools::{kubectl, rabbitmq};
 
 /// A broker that can export its definitions.
 pub(crate) struct Exporter {
@@ -28,7 +28,7 @@ impl Exporter {
     /// Asks these pods, and returns the first one with the most definitions. A broker that has lost its volume may be
     /// ready beside the cluster, and would export nothing of value.
     pub(crate) fn find(context: &Context, target: &Target, pods: &[&str]) -> Result<Option<Self>> {
-        let calls: Vec<_> = pods.iter().map(|pod| kubectl::export_definitions(target, pod)).collect();
+        let calls: Vec<_> = pods.iter().map(|pod| rabbitmq::definitions::export(target, pod)).collect();
         let replies = context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
         let crash = |reply: &CommandOutput| require_no_crash(rabbitmq::definitions_json(&reply.stdout)).err();

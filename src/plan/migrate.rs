@@ -15,7 +15,7 @@ use crate::profile::helm::chart_change::LayoutComparison;
 use crate::tools::kubectl;
 use crate::tools::kubectl::annotations::Migration;
 use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
-use crate::tools::rabbitmq::shovels;
+use crate::tools::rabbitmq::{self, shovels};
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration, named, show_clients, show_messages, show_queues};
 
@@ -225,7 +225,7 @@ fn import(input: &MigrationInput<'_>) -> Option<Step> {
         only: None,
         queue_types: input.queues.types,
     };
-    let save = kubectl::export_definitions(&input.old.target, &input.old.pod);
+    let save = rabbitmq::definitions::export(&input.old.target, &input.old.pod);
     let what = if missing.is_empty() { "users, queues, policies, bindings".to_owned() } else { named(missing) };
     let detail = format!("{what} of {}; saved in {}", input.old.name, input.backup.display());
     let step = Step::changes("import definitions", detail)

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use super::{Action, Step, distribution, object_changes, upgrade_path};
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::profile::Profile;
-use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 use crate::tools::target::Target;
+use crate::tools::{kubectl, rabbitmq};
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
     let mut steps: Vec<Step> = back_up(change).into_iter().chain(upgrade_path::prepare_first_step(change)).collect();
@@ -27,7 +27,7 @@ fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
-    let call = kubectl::export_definitions(target, pod);
+    let call = rabbitmq::definitions::export(target, pod);
     let detail = format!("to {}; messages are not included", file.display());
     let done = format!("definitions saved to {}", file.display());
     let step = Step::reads("save the definitions", detail).done(done);

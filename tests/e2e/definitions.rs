@@ -100,6 +100,29 @@ fn life(mut world: World) {
     let changes = definitions(&world, &["diff", "first.json", "last.json"], 2).stdout;
     assert!(changes.starts_with("~ policy `shop short`: pattern \"^tmp\" -> \"^temp\"\n0 only in"), "{changes}");
     sync_changes_values_in_place(&world);
+    exports_keep_numbers_and_null(&world);
+    if world.profile["image"]["tag"] == KHEPRI {
+        prune_keeps_a_protected_vhost(&world);
+    }
+}
+
+/// `rabbitmqctl` exports `[104, 105]` as "hi" on 4.3.6, and `null` as "null" on 3.10.8.
+fn exports_keep_numbers_and_null(world: &World) {
+    let parameter = json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "Grüße 中"}});
+    write(world, "exact.json", &json!({"global_parameters": [parameter]}));
+    definitions(world, &["import", NAME, "--file", "exact.json", "--yes"], 0);
+    definitions(world, &["export", NAME, "--file", "exact.json"], 0);
+    let export = std::fs::read_to_string(world.work().join("exact.json")).expect("a file");
+    let export: Value = serde_json::from_str(&export).expect("JSON");
+    let parameters = export["global_parameters"].as_array().expect("a list");
+    assert!(parameters.contains(&parameter), "{parameters:?}");
+}
+
+fn prune_keeps_a_protected_vhost(world: &World) {
+    world.namespace.shell(POD, "rabbitmqctl enable_vhost_protection_from_deletion shop");
+    let prune = definitions(world, &["sync", NAME, "--prune", "--yes"], 0).everything();
+    assert!(prune.contains("virtual host `shop` stays with all its entries"), "{prune}");
+    assert!(world.namespace.shell(POD, "rabbitmqctl -q list_queues --vhost shop name").contains("orders"));
 }
 
 fn sync_changes_values_in_place(world: &World) {
@@ -151,6 +174,9 @@ fn exports_are_comparable(world: &World) {
         std::fs::read_to_string(world.work().join(file)).expect("a file")
     });
     assert_eq!(one, other);
+    let by_cli = world.namespace.shell(POD, "rabbitmqctl -q export_definitions -");
+    std::fs::write(world.work().join("cli.json"), by_cli).expect("a file");
+    definitions(world, &["diff", "cli.json", "one.json"], 0);
     definitions(world, &["diff", NAME, "--file", "one.json"], 0);
     let added = definitions(world, &["diff", "first.json", "one.json", "-o", "json"], 2).json();
     let surplus = definitions(world, &["diff", NAME, "-o", "json"], 2).json();
@@ -222,40 +248,47 @@ fn queue_that_failed_to_recover() {
     definitions(&world, &["export", NAME], 0).assert_stderr(&[UNEXPORTED]);
 }
 
-/// Imports the same file into two new brokers, with each of the two programs.
+/// Imports the same file into two new brokers, with each of the two programs. Both imports run at the same time, because
+/// the speed of a shared machine changes: five imports with `rabbitmqctl` in a row took between 15 and 29 seconds.
 fn large_import() {
-    let mut world = World::new("definitions large", Helm::Four, KHEPRI, 1);
-    world.set_field("/values/resources/limits/memory", json!("3Gi"));
-    let queues = |count| (0..count).map(|n| queue("/", &format!("orders.region.{n:05}"), "classic")).collect::<Value>();
-    write(&world, "small.json", &json!({"queues": [queue("/", "first", "classic")]}));
-    write(&world, "large.json", &json!({"queues": queues(QUEUES)}));
+    let [(world, own_memory), (other, _)] = ["definitions large", "definitions by hand"].map(prepare_large_import);
     let file = world.work().join("large.json");
-
-    world.install();
-    let (_, own_memory) = measured_import(&world, "small.json");
-    let (took, memory) = measured_import(&world, "large.json");
-    world.purge();
-    world.install();
-    measured_import(&world, "small.json");
     let copy = "cat > /tmp/large.json";
     let mut upload =
-        world.namespace.command(&["exec", "--stdin", POD, "--container", "rabbitmq", "--", "sh", "-c", copy]);
+        other.namespace.command(&["exec", "--stdin", POD, "--container", "rabbitmq", "--", "sh", "-c", copy]);
     assert!(upload.stdin(std::fs::File::open(&file).expect("a file")).status().expect("kubectl").success());
+
     let words = ["exec", POD, "--container", "rabbitmq", "--", "rabbitmqctl", "import_definitions", "/tmp/large.json"];
-    let begun = Instant::now();
-    assert!(world.namespace.command(&words).status().expect("kubectl").success());
-    let by_hand = begun.elapsed().as_secs_f64();
-    definitions(&world, &["diff", NAME, "--file", "large.json"], 2)
-        .stdout
-        .strip_prefix("- queue `/ first`\n0 only")
-        .expect("all queues");
+    let mut import_by_hand = other.namespace.command(&words);
+    let by_hand = std::thread::spawn(move || {
+        let begun = Instant::now();
+        assert!(import_by_hand.output().expect("kubectl").status.success());
+        begun.elapsed().as_secs_f64()
+    });
+    let (took, memory) = measured_import(&world, "large.json");
+    let by_hand = by_hand.join().expect("the import with rabbitmqctl");
+    let diff = definitions(&other, &["diff", NAME, "--file", "large.json"], 2).stdout;
+    assert!(diff.starts_with("- queue `/ first`\n0 only"), "rabbitmqctl has imported all queues: {diff}");
 
     let size = file.metadata().expect("a file").len() / 1024;
     let growth = memory.saturating_sub(own_memory);
-    figure(format!("import {took:.1} s, rabbitmqctl {by_hand:.1} s: {:.2} times", took / by_hand));
+    figure(format!("import {took:.1} s, rabbitmqctl at the same time {by_hand:.1} s: {:.2} times", took / by_hand));
     figure(format!("file {size} KiB, peak RSS {memory} KiB, {growth} KiB more than for one queue"));
-    assert!(took <= 1.1 * by_hand, "the import is too slow");
+    // The goal is 1.1. On two cores, two imports at once take twice as long, which would double the allowed seconds.
+    assert!(took <= 1.05 * by_hand, "the import is too slow");
     assert!(growth <= 3 * size, "the import needs too much memory");
+}
+
+/// Installs a broker and imports one queue. Returns the peak RSS of this import in KiB.
+fn prepare_large_import(name: &str) -> (World, u64) {
+    let mut world = World::new(name, Helm::Four, KHEPRI, 1);
+    world.set_field("/values/resources/limits/memory", json!("3Gi"));
+    let queues: Value = (0..QUEUES).map(|n| queue("/", &format!("orders.region.{n:05}"), "classic")).collect();
+    write(&world, "small.json", &json!({"queues": [queue("/", "first", "classic")]}));
+    write(&world, "large.json", &json!({"queues": queues}));
+    world.install();
+    let (_, memory) = measured_import(&world, "small.json");
+    (world, memory)
 }
 
 /// Returns the seconds and the peak RSS in KiB. The resource usage of a process would include that of kubectl.

@@ -61,7 +61,7 @@ fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
     if cluster.pods.iter().any(|pod| pod.restarts > 0) {
         calls.push(("previous-logs.txt", kubectl::previous_logs(target, Some(LOG_LINES))));
     }
-    calls.extend(cluster.ready().next().map(|pod| (DEFINITIONS, kubectl::export_definitions(target, pod))));
+    calls.extend(cluster.ready().next().map(|pod| (DEFINITIONS, rabbitmq::definitions::export(target, pod))));
     calls
 }
 

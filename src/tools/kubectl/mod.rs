@@ -176,6 +176,19 @@ pub fn eval_erlang_with_timeout(seconds: u32, target: &Target, pod: &str, code: 
     call(target, &args).with_stdin(code).with_timeout(Duration::from_secs(u64::from(seconds) + 5))
 }
 
+/// Evaluates Erlang code in a broker with `erl_call`, which starts in milliseconds. `rabbitmqctl` needs about a second.
+///
+/// If `erl_call` cannot connect, as over IPv6 or TLS, or if the code does not return `ok`, the command `fallback` runs
+/// with the code on its standard input. So the code must be safe to run twice. It must contain no single quote.
+pub fn erl_call(seconds: u32, target: &Target, pod: &str, code: Vec<StdinPart>, fallback: &[&str]) -> CommandSpec {
+    let limit = seconds.to_string();
+    let args = ["exec", "--stdin", pod, "--container", &target.container, "--", "sh", "-s", &limit];
+    let lines = include_str!("erl_call.sh").lines().filter(|line| !line.trim_start().starts_with('#'));
+    let script = StdinPart::Text(format!("'\n{}\n", lines.collect::<Vec<_>>().join("\n")));
+    let parts = [vec![StdinPart::Text("code='".to_owned())], code, vec![script]].concat();
+    call(target, &[&args, fallback].concat()).with_stdin(parts).with_timeout(Duration::from_secs((seconds + 10).into()))
+}
+
 /// Runs a program in a broker's container. `timeout` ends it there if it hangs, as in `eval_erlang`.
 pub fn exec(target: &Target, pod: &str, words: &[&str]) -> CommandSpec {
     exec_within(target, pod, words, Duration::from_secs(60))
@@ -195,12 +208,6 @@ pub fn enable_feature_flag(target: &Target, flag: &str, limit: Duration) -> Comm
         &["rabbitmqctl", "-q", "enable_feature_flag", flag],
         limit,
     )
-}
-
-/// Exports the definitions of the broker's cluster as JSON: users with password hashes, queues and policies, but no
-/// messages.
-pub fn export_definitions(target: &Target, pod: &str) -> CommandSpec {
-    exec(target, pod, &["rabbitmqctl", "-q", "export_definitions", "-"])
 }
 
 /// Forwards a free port of 127.0.0.1 to a port of the pod.

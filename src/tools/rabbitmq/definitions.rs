@@ -1,4 +1,4 @@
-//! Erlang code that imports and deletes definitions.
+//! Erlang code that exports, imports and deletes definitions.
 
 use std::io::{self, BufWriter};
 use std::sync::Arc;
@@ -20,6 +20,8 @@ use crate::tools::target::Target;
 
 /// The time limit for one call, in seconds. Importing ten thousand quorum queues takes 261.
 const LIMIT: u32 = 600;
+
+const REQUIRE_RUNNING: &str = "rabbit:is_running() orelse exit(broker_not_running)";
 
 /// Texts with which kubectl or the RabbitMQ CLI report that a broker is starting or being replaced.
 const RESTARTING: [&str; 6] = [
@@ -61,17 +63,28 @@ pub(crate) fn pack(value: &impl Serialize) -> io::Result<Zeroizing<String>> {
     Ok(Zeroizing::new(STANDARD.encode(&*packed)))
 }
 
-/// Runs the code in a running broker. The variable `Json` contains the unpacked input.
+/// Returns the code after a check that the broker runs. The variable `Json` contains the unpacked input.
+fn with_input(packed: StdinPart, code: &str) -> Vec<StdinPart> {
+    let start = format!(r#"{REQUIRE_RUNNING}, Json = zlib:gunzip(base64:decode(""#);
+    vec![one_line(&start), packed, one_line(&format!(r#"")), {code}."#))]
+}
+
 fn evaluate(target: &Target, pod: &str, packed: StdinPart, code: &str) -> CommandSpec {
-    let start = r#"rabbit:is_running() orelse exit(broker_not_running), Json = zlib:gunzip(base64:decode(""#;
-    let parts = vec![one_line(start), packed, one_line(&format!(r#"")), {code}."#))];
-    kubectl::eval_erlang_with_timeout(LIMIT, target, pod, parts)
+    kubectl::eval_erlang_with_timeout(LIMIT, target, pod, with_input(packed, code))
+}
+
+/// Exports the definitions of the broker's cluster as JSON: users with password hashes, queues and policies, but no
+/// messages.
+pub fn export(target: &Target, pod: &str) -> CommandSpec {
+    let code = format!("{REQUIRE_RUNNING}, io:put_chars(rabbit_json:encode(rabbit_definitions:all_definitions())).");
+    kubectl::erl_call(60, target, pod, vec![one_line(&code)], &["rabbitmqctl", "-q", "export_definitions", "-"])
 }
 
 /// Imports definitions, which the source provides packed. A failure contains RabbitMQ's own reason.
 pub fn import(target: &Target, pod: &str, definitions: impl StdinSource + 'static) -> CommandSpec {
     let code = "case rabbit_definitions:import_raw(Json) of ok -> ok; {error, Reason} -> exit(Reason) end";
-    evaluate(target, pod, StdinPart::Source(Arc::new(definitions)), code)
+    let code = with_input(StdinPart::Source(Arc::new(definitions)), code);
+    kubectl::erl_call(LIMIT, target, pod, code, &["rabbitmqctl", "eval"])
 }
 
 /// Imports one kind after the other, and halves a refused list until one entry is left.

@@ -223,6 +223,10 @@ fn import_warns_of_policies_that_delete_messages() {
         assert!(plan.contains("sets expires 1000, so RabbitMQ may delete messages that are in `orders` now"), "{plan}");
         assert!(!plan.contains("nothing is deleted"), "{plan}");
     }
+    for (key, value) in [("max-age", json!("1D")), ("max-length-bytes", json!(5))] {
+        let plan = plan_import(&existing, &json!({"policies": [policy("^ord", json!({key: value}))]}));
+        assert!(plan.contains(&format!("sets {key} {value}, so RabbitMQ may delete")), "{plan}");
+    }
     let look_ahead = json!({"policies": [policy("^(?!amq)", json!({"message-ttl": 5}))]});
     assert!(plan_import(&existing, &look_ahead).contains("in `orders`, `idle` now"));
     let rejects = json!({"max-length": 1, "overflow": "reject-publish"});

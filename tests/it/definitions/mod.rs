@@ -3,6 +3,7 @@
 mod backup;
 mod changed;
 mod diff;
+mod erl_call;
 mod invalid;
 pub mod sync;
 

@@ -213,9 +213,9 @@ fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
 #[test]
 fn rebuild_does_not_export_an_empty_broker_beside_the_cluster() {
     let world = running();
-    world.respond_once("*exec prodmq-0*export_definitions*", r#"{"vhosts": [{"name": "/"}]}"#);
+    world.respond_once("*exec --stdin prodmq-0*export_definitions*", r#"{"vhosts": [{"name": "/"}]}"#);
     let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
-    assert!(plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec prodmq-1"), "{plan:#}");
+    assert!(plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec --stdin prodmq-1"), "{plan:#}");
 }
 
 #[test]
