@@ -96,6 +96,7 @@ fn prepare(
         inventory: inventory.as_ref(),
         export: pod.map(|pod| (pod, folder.new_file())),
         import: source.import,
+        overridden: source.overridden,
         note: &note,
         install: prepared.plan,
         pid: &machine::current_process().pid,

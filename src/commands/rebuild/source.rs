@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::backup_folder::BackupFolder;
 use crate::execute::export_first::{Exporter, no_export};
 use crate::profile::Release;
-use crate::profile::definitions::{DefinitionsFile, Import};
+use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::tools::kubectl::rebuild_note::RebuildNote;
 
 /// The definitions to import.
@@ -19,6 +19,8 @@ pub(super) struct Source {
     pub(super) import: Option<Import>,
     /// Says what the new cluster lacks, unless the definitions are exported right now.
     pub(super) warning: Option<String>,
+    /// Names the entries for which the profile's `definitions` have other values. That file is imported last.
+    pub(super) overridden: Option<String>,
 }
 
 pub(super) struct SourceInput<'a> {
@@ -58,19 +60,28 @@ impl SourceInput<'_> {
         let name = &profile.name;
         let correct =
             format!("mqctl definitions export {name} --file fixed.json   # correct it, then add --file fixed.json");
+        let overridden = self.overridden(&checked.content);
         let import = checked.import().map_err(|failure| Failure { unchanged: true, ..failure }.hint(correct))?;
-        Ok(Source { import: Some(import), warning: None })
+        Ok(Source { import: Some(import), warning: None, overridden })
     }
 
     fn saved(&self, file: &Path) -> Result<Source> {
         let profile = &self.release.profile;
-        let import = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?.import()?;
+        let checked = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?;
+        let overridden = self.overridden(&checked.content);
         let origin = match self.folder.backup(file) {
             Some(backup) => format!("the backup of {backup}"),
             None => file.display().to_string(),
         };
         let warning = format!("the new cluster lacks everything that was declared after {origin}");
-        Ok(Source { import: Some(import), warning: Some(warning) })
+        Ok(Source { import: Some(checked.import()?), warning: Some(warning), overridden })
+    }
+
+    /// If the profile's file cannot be read, the plan of the installation reports that.
+    fn overridden(&self, backup: &Definitions) -> Option<String> {
+        let declared = DefinitionsFile::from_profile(&self.release.profile)?.read().ok()?;
+        let [_, changed] = DefinitionsDiff::for_restore(&declared, &backup.document).summaries();
+        changed
     }
 
     /// Finds the backup of an interrupted rebuild, which may have begun on another computer.
@@ -106,5 +117,5 @@ impl SourceInput<'_> {
 
 fn nothing() -> Source {
     let warning = "no backup is imported: the new cluster has only the users and queues that the profile declares";
-    Source { import: None, warning: Some(warning.to_owned()) }
+    Source { import: None, warning: Some(warning.to_owned()), overridden: None }
 }

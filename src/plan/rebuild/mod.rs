@@ -32,6 +32,8 @@ pub(crate) struct RebuildInput<'a> {
     /// The pod whose definitions are saved first, and the file.
     pub(crate) export: Option<(&'a str, PathBuf)>,
     pub(crate) import: Option<Import>,
+    /// Names the entries of `import` for which the profile's `definitions` have other values.
+    pub(crate) overridden: Option<String>,
     /// The note for this rebuild.
     pub(crate) note: &'a RebuildNote,
     /// The installation on the cluster as the deletion leaves it, or the rest of it.
@@ -70,7 +72,13 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     if let Some(import) = &input.import {
         install.warnings.extend(import.warnings.iter().cloned().chain(import.left_out.lines()));
         let file = import.definitions.file.display();
-        install.next_steps.insert(0, format!("{} has the definitions of {file}: {}", release.name(), import.summary));
+        let mut result = format!("{} has the definitions of {file}: {}", release.name(), import.summary);
+        if let Some(names) = &input.overridden {
+            let text = format!("`definitions` of the profile replaces the values of the backup for {names}");
+            result = format!("{result}; {text}");
+            install.warnings.push(text);
+        }
+        install.next_steps.insert(0, result);
     }
     Plan { verb: "rebuild", summary: format!("rebuild: {}", install.summary), steps, ..install }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::Value;
 
+use super::diff::pairs;
 use super::{Document, KINDS, counted_words};
 use crate::tools::rabbitmq::{shovels, well_known_passwords};
 
@@ -167,7 +168,10 @@ pub(super) fn leave_out(
     for (n, kind) in KINDS.iter().enumerate() {
         content.retain(kind.key, &mut |entry| {
             let Some(reason) = filter.reason(kind.key, entry) else { return true };
-            if reason != Reason::Own {
+            // RabbitMQ 4 always exports `cluster_tags`, also if the list is empty.
+            let has_no_tags =
+                reason == Reason::Configuration && pairs(&entry["value"]).is_some_and(|tags| tags.is_empty());
+            if reason != Reason::Own && !has_no_tags {
                 *left_out.0.entry((reason, n)).or_default() += 1;
             }
             names.insert(kind.describe(entry));

@@ -245,6 +245,23 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
 }
 
 #[test]
+fn names_the_entries_that_the_profile_changes_after_the_backup() {
+    let with_limit = |limit: u32| {
+        let policy = json!({"vhost": "/", "name": "limit", "pattern": "^a", "definition": {"max-length": limit}});
+        json!({"policies": [policy], "global_parameters": [{"name": "cluster_tags", "value": []}]})
+    };
+    let world = running();
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    world.object("definitions.json", &with_limit(5));
+    for (limit, is_named) in [(5, false), (1, true)] {
+        world.write("work/profiles/d.json", &with_limit(limit).to_string());
+        let plan = world.run(&PLAN).assert_exit(0).stdout;
+        assert_eq!(plan.contains("replaces the values of the backup for policy `/ limit`"), is_named, "{plan}");
+        assert!(!plan.contains("left out"), "`cluster_tags` is empty: {plan}");
+    }
+}
+
+#[test]
 fn imports_the_backup_before_the_definitions_of_the_profile() {
     let world = running();
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
