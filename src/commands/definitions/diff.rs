@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::cli::DiffDefinitions;
 use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
+use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::backup;
 use crate::plan::preconditions::require_ready_pod;
@@ -34,6 +35,15 @@ pub(crate) fn run(args: &DiffDefinitions, context: &Context) -> Result<ExitCode>
 
 fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
     let read = |file| read_document(file).map(Definitions::sorted);
+    if old.extension().is_none() && old.metadata().is_err() {
+        let (old, new) = (old.display(), new.display());
+        return Err(Failure::new(
+            ExitCode::Usage,
+            format!("two arguments must be two files, and `{old}` is not a file"),
+        )
+        .hint(format!("mqctl definitions diff {old} --file {new}   # compares a release with the file"))
+        .into());
+    }
     let changes = changes::between_files(&read(old)?, &read(new)?);
     Ok(Comparison { old: old.display().to_string(), new: new.display().to_string(), changes })
 }

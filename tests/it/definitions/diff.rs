@@ -95,3 +95,9 @@ fn hides_secrets_in_arguments_and_policies() {
     let text = compare(&old(), &new, &[], 2);
     assert!(!text.contains("CANARY") && text.contains("arguments (hidden)"), "{text}");
 }
+
+#[test]
+fn suggests_the_flag_if_a_release_is_named_beside_a_file() {
+    let run = World::installed().run(&["definitions", "diff", "prodmq", "b.json"]).assert_exit(64);
+    assert!(run.stderr.contains("hint: mqctl definitions diff prodmq --file b.json"), "{run}");
+}
