@@ -51,12 +51,16 @@ impl Pruning {
     }
 }
 
-/// Takes out the protected virtual hosts with all their entries, and returns a warning for each of them.
+/// Takes out the protected virtual hosts with their content, and returns a warning for each of them.
 fn keep_protected_vhosts(surplus: &mut Vec<Identity>, protected: &[String]) -> Vec<String> {
     let kept: Vec<Identity> =
         surplus.extract_if(.., |entry| entry.kind == "vhosts" && protected.contains(&entry.names[0])).collect();
-    surplus.retain(|entry| !kept.iter().any(|vhost| entry.is_in_vhost(&vhost.names[0])));
-    let reason = "stays with all its entries, because it is protected from deletion";
+    // RabbitMQ deletes the permissions of a user together with the user, so the plan must still name them.
+    let users: HashSet<String> =
+        surplus.iter().filter(|entry| entry.kind == "users").map(|user| user.names[0].clone()).collect();
+    let goes_with_user = |entry: &Identity| entry.kind.ends_with("permissions") && users.contains(&entry.names[1]);
+    surplus.retain(|entry| goes_with_user(entry) || !kept.iter().any(|vhost| entry.is_in_vhost(&vhost.names[0])));
+    let reason = "stays with its content, because it is protected from deletion";
     kept.iter().map(|vhost| format!("{} {reason}", vhost.description)).collect()
 }
 

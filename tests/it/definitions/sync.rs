@@ -107,14 +107,15 @@ fn prune_keeps_a_protected_virtual_host_with_its_entries() {
     let existing = json!({
         "vhosts": [vhost("archive"), vhost("shop")],
         "users": [{"name": "archive", "password_hash": HASH, "tags": []}],
+        "permissions": [permission("archive", "archive", ".*")],
         "queues": [queue("archive", "mails"), queue("shop", "mails")],
     });
     let world = with_file(&json!({"vhosts": [vhost("shop")]}), &existing);
     answer_counts(&world, &json!([{"names": ["shop", "mails"], "counts": [0, 0]}]));
     let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
-    assert!(plan.contains("virtual host `archive` stays with all its entries, because it is protected"), "{plan}");
+    assert!(plan.contains("virtual host `archive` stays with its content, because it is protected"), "{plan}");
     let deleted: Vec<&str> = plan.lines().filter(|line| line.starts_with("- ")).collect();
-    assert_eq!(deleted, ["- user `archive`", "- queue `shop mails`"]);
+    assert_eq!(deleted, ["- user `archive`", "- permission `archive archive`", "- queue `shop mails`"]);
 }
 
 #[test]
