@@ -1,5 +1,6 @@
 //! `definitions export`, `import`, `diff` and `sync`, `upgrade --prune`, and the cost of a large import.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, Instant};
 
@@ -104,6 +105,28 @@ fn life(mut world: World) {
     if world.profile["image"]["tag"] == KHEPRI {
         prune_keeps_a_protected_vhost(&world);
     }
+    imports_3_mb_into_a_small_broker(&world);
+    if world.profile["image"]["tag"] == OLD {
+        export_fails_at_a_routing_key_that_is_not_utf8(&world);
+    }
+}
+
+/// The broker has 512 MiB, and the text of this file can be compressed only to a half.
+fn imports_3_mb_into_a_small_broker(world: &World) {
+    let hash = |n: u32| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(n));
+    let value = |n: u32| (n * 1000..(n + 1) * 1000).map(hash).collect::<String>();
+    let parameters: Value = (0..190).map(|n| json!({"name": format!("large {n}"), "value": value(n)})).collect();
+    write(world, "large.json", &json!({"global_parameters": parameters}));
+    let import = definitions(world, &["import", NAME, "--file", "large.json", "--yes", "--timeout", "1s"], 0);
+    assert!(!import.stderr.contains("trying again"), "{}", import.stderr);
+}
+
+fn export_fails_at_a_routing_key_that_is_not_utf8(world: &World) {
+    let bind = r#"R = fun(Kind, Name) -> rabbit_misc:r(<<"shop">>, Kind, Name) end,
+        ok = rabbit_binding:add({binding, R(exchange, <<"amq.direct">>), <<233>>, R(queue, <<"orders">>), []}, <<>>)."#;
+    world.namespace.shell(POD, &format!("rabbitmqctl eval '{bind}'"));
+    definitions(world, &["export", NAME, "--file", "bytes.json"], 1);
+    assert!(!world.work().join("bytes.json").exists());
 }
 
 /// `rabbitmqctl` exports `[104, 105]` as "hi" on 4.3.6, and `null` as "null" on 3.10.8.
@@ -119,9 +142,9 @@ fn exports_keep_numbers_and_null(world: &World) {
 }
 
 fn prune_keeps_a_protected_vhost(world: &World) {
-    world.namespace.shell(POD, "rabbitmqctl enable_vhost_protection_from_deletion shop");
+    world.namespace.shell(POD, "rabbitmqctl enable_vhost_deletion_protection shop");
     let prune = definitions(world, &["sync", NAME, "--prune", "--yes"], 0).everything();
-    assert!(prune.contains("virtual host `shop` stays with all its entries"), "{prune}");
+    assert!(prune.contains("virtual host `shop` stays with its content"), "{prune}");
     assert!(world.namespace.shell(POD, "rabbitmqctl -q list_queues --vhost shop name").contains("orders"));
 }
 
@@ -202,6 +225,8 @@ fn killed_runs_end_complete(world: &World) {
     write(world, "profiles/d.json", &changed);
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2).stdout;
     assert!(plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"), "{plan}");
+    let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
+    assert!(rebuild.contains("replaces the values of the backup for policy `shop short`"), "{rebuild}");
     let sync = ["definitions", "sync", NAME, "--prune", "--yes"];
     for words in ["definitions saved", "imported 1 policy", "deleted 1 virtual host"] {
         kill_after(world, &sync, words);

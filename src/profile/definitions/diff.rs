@@ -219,7 +219,7 @@ pub(super) fn is_same(one: &Value, other: &Value) -> bool {
     ones.len() == others.len() && ones.iter().all(has)
 }
 
-/// Returns whether RabbitMQ exports the value as this text: `[104, 105]` as "hi" on 4.3.6, `null` as "null" on 3.10.8.
+/// Returns whether `rabbitmqctl` exports the value as this text: `[104, 105]` as "hi" on 4.3.6, `null` as "null" on 3.10.
 fn is_exported_as(value: &Value, exported: &Value) -> bool {
     let Some(text) = exported.as_str() else { return false };
     *value == text.chars().map(u32::from).collect::<Value>() || (value.is_null() && text == "null")

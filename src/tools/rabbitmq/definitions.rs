@@ -1,5 +1,6 @@
 //! Erlang code that exports, imports and deletes definitions.
 
+use std::fmt::Write as _;
 use std::io::{self, BufWriter};
 use std::sync::Arc;
 
@@ -54,29 +55,46 @@ pub(crate) struct QueueContent {
     pub(crate) counts: Option<(u64, usize)>,
 }
 
-/// Returns the value as compressed JSON in base64, which needs no quoting. The CLI needs more than 16 bytes of the
-/// broker's memory for each character of an expression.
+/// Returns the value as compressed JSON in the segments of an Erlang binary, such as `16#1f8b:16,16#08:8`.
+///
+/// With numbers, the broker needs about 100 bytes of memory for each compressed byte. With a string in base64, it
+/// needed 340 through `erl_call` and 700 through `rabbitmqctl` (measured on 4.3.6).
 pub(crate) fn pack(value: &impl Serialize) -> io::Result<Zeroizing<String>> {
     let mut writer = BufWriter::new(GzEncoder::new(Vec::new(), Compression::fast()));
     serde_json::to_writer(&mut writer as &mut dyn io::Write, value)?;
     let packed = Zeroizing::new(writer.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?);
-    Ok(Zeroizing::new(STANDARD.encode(&*packed)))
+    let mut segments = Zeroizing::new(String::with_capacity(packed.len() * 3 + 16));
+    for chunk in packed.chunks(250) {
+        let comma = if segments.is_empty() { "" } else { "," };
+        write!(segments, "{comma}16#").map_err(io::Error::other)?;
+        chunk.iter().try_for_each(|byte| write!(segments, "{byte:02x}")).map_err(io::Error::other)?;
+        write!(segments, ":{}", chunk.len() * 8).map_err(io::Error::other)?;
+    }
+    Ok(segments)
 }
 
 /// Returns the code after a check that the broker runs. The variable `Json` contains the unpacked input.
 fn with_input(packed: StdinPart, code: &str) -> Vec<StdinPart> {
-    let start = format!(r#"{REQUIRE_RUNNING}, Json = zlib:gunzip(base64:decode(""#);
-    vec![one_line(&start), packed, one_line(&format!(r#"")), {code}."#))]
+    let start = format!("{REQUIRE_RUNNING}, Json = zlib:gunzip(<<");
+    vec![one_line(&start), packed, one_line(&format!(">>), {code}."))]
 }
 
 fn evaluate(target: &Target, pod: &str, packed: StdinPart, code: &str) -> CommandSpec {
     kubectl::eval_erlang_with_timeout(LIMIT, target, pod, with_input(packed, code))
 }
 
+/// RabbitMQ 3.10 encodes bytes that are not UTF-8 as U+FFFD, which would change a routing key without an error. Such an
+/// export is left to `rabbitmqctl`, which fails.
+const EXPORT: &str = r"
+    Json = iolist_to_binary(rabbit_json:encode(rabbit_definitions:all_definitions())),
+    binary:match(Json, <<16#fffd/utf8>>) =:= nomatch orelse exit(not_utf8),
+    io:put_chars(Json).
+";
+
 /// Exports the definitions of the broker's cluster as JSON: users with password hashes, queues and policies, but no
 /// messages.
 pub fn export(target: &Target, pod: &str) -> CommandSpec {
-    let code = format!("{REQUIRE_RUNNING}, io:put_chars(rabbit_json:encode(rabbit_definitions:all_definitions())).");
+    let code = format!("{REQUIRE_RUNNING}, {EXPORT}");
     kubectl::erl_call(60, target, pod, vec![one_line(&code)], &["rabbitmqctl", "-q", "export_definitions", "-"])
 }
 

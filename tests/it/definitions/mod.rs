@@ -7,8 +7,6 @@ mod erl_call;
 mod invalid;
 pub mod sync;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
@@ -46,8 +44,11 @@ fn exports(world: &World, queues: &str) {
 /// Returns the definitions that the broker received.
 pub fn imported(run: &Transcript) -> Vec<String> {
     let import = |call: &Recorded| {
-        let (_, rest) = call.stdin.split_once("zlib:gunzip(base64:decode(\"")?;
-        let bytes = STANDARD.decode(rest.split_once('"')?.0).unwrap();
+        let (_, rest) = call.stdin.split_once("zlib:gunzip(<<")?;
+        let digits: String =
+            rest.split_once(">>")?.0.split(',').filter_map(|part| part.split(['#', ':']).nth(1)).collect();
+        let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+        let bytes: Vec<u8> = (0..digits.len()).step_by(2).map(byte).collect();
         let text = std::io::read_to_string(flate2::read::GzDecoder::new(&bytes[..])).unwrap();
         call.stdin.contains("import_raw").then_some(text)
     };
