@@ -51,3 +51,13 @@ fn yaml_blocks_are_valid_profiles() {
         }
     }
 }
+
+#[test]
+fn the_example_of_definitions_passes_without_warnings() {
+    let world = World::new();
+    let page = Page::read("docs/definitions.md");
+    world.write("work/profiles/d.json", &page.blocks("json").collect::<String>());
+    world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
+    assert!(!run.output().contains("warning"), "{run}");
+}
