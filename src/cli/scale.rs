@@ -21,8 +21,8 @@ pub struct Restart {
 
 /// Change the number of brokers
 ///
-/// Writes `replicas` into the profile and applies the profile like `mqctl upgrade`. Afterwards every quorum queue and
-/// stream has one member on each broker.
+/// Writes `replicas` into the profile and runs `mqctl upgrade`, which does the same if you edit the profile yourself.
+/// Afterwards every quorum queue and stream has one member on each broker.
 ///
 /// Before a broker leaves, mqctl moves its queue members to the brokers that stay. The cluster then forgets the broker,
 /// and its volume is kept. Classic queues cannot move: the plan names those that would be lost, and needs the release

@@ -195,6 +195,8 @@ pub struct ClusterState {
     pub storage_classes: Option<Vec<String>>,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: Option<ConfigMap>,
+    /// Whether a rollback of an interrupted upgrade may change the number of brokers.
+    pub rollback_may_scale: bool,
     /// The events of the namespace. Only `doctor` fetches them, and only if a pod is not ready.
     pub events: Vec<Event>,
     /// Whether the start gate holds pods back.

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::permissions::{
     INSTALL_PERMISSIONS, LEASE_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
@@ -16,7 +17,7 @@ use crate::tools::kubectl::objects::{self, ConfigMap};
 use crate::tools::kubectl::{self, Permission, permissions};
 use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
-use crate::tools::{helm, machine};
+use crate::tools::{helm, machine, yaml};
 
 /// The release whose state is fetched, and the permissions to check.
 pub(crate) struct StateQuery<'a> {
@@ -164,6 +165,35 @@ pub(crate) fn fetch_recovery_note(
     if state.stateful_set.is_none() && !state.claims.is_empty() {
         state.evidence = if_permitted(evidence(tools, query.release))?;
     }
+    Ok(())
+}
+
+/// Fetches what decides whether an interrupted upgrade may be rolled back: mqctl's ConfigMap, and the number of brokers
+/// in the revision before.
+///
+/// # Errors
+/// As `evidence`.
+pub(crate) fn fetch_interrupted_upgrade(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &mut ClusterState,
+) -> Result<()> {
+    let Some(pending) = state.release.as_ref().filter(|release| release.is_interrupted_upgrade()) else {
+        return Ok(());
+    };
+    let previous = pending.revision.parse::<u64>().unwrap_or_default().saturating_sub(1);
+    let reply = tools.run(&helm::manifest_of(&release.target, previous), &SecretStore::default())?;
+
+    let live = state.stateful_set.as_ref().map(|set| u64::from(set.replicas));
+    let runs_brokers = |object: &&Value| match objects::kind(object) {
+        "StatefulSet" => objects::name(object) == release.names.stateful_set,
+        kind => kind == objects::rabbitmq_cluster::KIND,
+    };
+    let manifest = yaml::parse_documents(&reply.stdout);
+    let before = manifest.iter().find(runs_brokers).and_then(|object| object["spec"]["replicas"].as_u64());
+
+    state.rollback_may_scale = !reply.success() || live.zip(before).is_some_and(|(live, before)| live != before);
+    state.evidence = evidence(tools, release)?;
     Ok(())
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn run(args: &Restart, context: &Context) -> Result<ExitCode> {
     let mut state = read_all_objects(context, &release)?;
     require_no_rotation(&release, &state)?;
     let set = require_running_set(&release, &state)?;
-    // The profile may have another number of replicas by now. `mqctl scale` applies that.
+    // The profile may have another number of replicas by now. `mqctl upgrade` applies that.
     let release = Release::new(Profile { replicas: set.replicas, ..release.profile }, release.target);
     let queues = fetch_queues(context, &release, state.ready().next())?;
     let timeout = context.timeout_or(release.profile.timeouts.boot);

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::cli::Unlock;
 use crate::cluster::helm_records;
-use crate::cluster::observe::{StateQuery, evidence, fetch_state, require_permissions};
+use crate::cluster::observe::{StateQuery, fetch_interrupted_upgrade, fetch_state, require_permissions};
 use crate::cluster::permissions::UNLOCK_PERMISSIONS;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -26,8 +26,6 @@ pub(crate) fn run(args: &Unlock, context: &Context) -> Result<ExitCode> {
             return Err(refusal.into());
         }
     }
-    if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
-        state.evidence = evidence(&context.tools, &release)?;
-    }
+    fetch_interrupted_upgrade(&context.tools, &release, &mut state)?;
     context.run_plan(&unlock::unlock(&release, &state), &mut SecretStore::default())
 }

@@ -83,7 +83,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
         return Vec::new();
     }
     let mut steps: Vec<Step> =
-        pending_release::clear(&change.release.target, change.state, change.opt_ins.scale).into_iter().collect();
+        pending_release::clear(&change.release.target, change.state, change.removes_brokers()).into_iter().collect();
     steps.extend(store_credentials::store(change));
     steps.extend(upgrade::before_helm(change));
     steps.extend(replaced_secrets::keep_until_rollout(change));

@@ -20,8 +20,8 @@ use crate::tools::target::Target;
 const LONGEST: Duration = Duration::from_secs(600);
 
 /// Returns the step that cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
-/// refuses to change such a release. `is_scaling` rules out a rollback, which would restore the old number of brokers.
-pub(super) fn clear(target: &Target, state: &ClusterState, is_scaling: bool) -> Option<Step> {
+/// refuses to change such a release. `removes_brokers` says that the plan scales the StatefulSet down before this step.
+pub(super) fn clear(target: &Target, state: &ClusterState, removes_brokers: bool) -> Option<Step> {
     let release = state.release.as_ref().filter(|r| r.pending())?;
     let revision = &release.revision;
     let (call, title, detail, done) = match release.status.as_str() {
@@ -33,7 +33,12 @@ pub(super) fn clear(target: &Target, state: &ClusterState, is_scaling: bool) -> 
         ),
         // A rollback to the old StatefulSet would change the same immutable fields for which it is being recreated.
         // During a version step, it would start the old version on volumes that the new one has written.
-        _ if is_scaling || was_recreating(state) || state.image_tag().is_some_and(|tag| state.is_other_series(tag)) => {
+        // With another number of brokers, it would cut off members, or start brokers that the cluster has forgotten.
+        _ if removes_brokers
+            || state.rollback_may_scale
+            || was_recreating(state)
+            || state.image_tag().is_some_and(|tag| state.is_other_series(tag)) =>
+        {
             (
                 kubectl::delete(target, &[helm::record_name(target, revision)]),
                 "delete the Helm release record",

@@ -39,32 +39,33 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         needs_profile_change(ErrorCode::Username, drift::username(&input)),
         password(change),
         if change.verb == Operation::Install { version(change) } else { None },
-        if change.opt_ins.scale { more_than_scaling(change) } else { fewer_brokers(change) },
+        fewer_brokers_without_chart(change),
     ])
 }
 
-fn removes_brokers(change: &ReleaseChange<'_>) -> bool {
-    change.state.stateful_set.as_ref().is_some_and(|set| set.replicas > change.release.profile.replicas)
-}
-
-/// Refuses fewer replicas. A broker that is scaled away stays a member of the cluster, and its queues stay on its volume.
-fn fewer_brokers(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let set = change.state.stateful_set.as_ref().filter(|_| removes_brokers(change))?;
-    let Difference { message, remedy, .. } = drift::replicas(&compared(change), set)?;
-    let failure = refusal(ErrorCode::FewerNodes, &message);
-    let failure = failure.hint(format!("{}   # moves the queues, then removes brokers", remedy.as_str()));
+/// Refuses to remove brokers if another tool deploys the chart, because that tool would start them again.
+fn fewer_brokers_without_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let set =
+        change.state.stateful_set.as_ref().filter(|_| change.removes_brokers() && change.opt_ins.without_chart)?;
+    let failure = refusal(ErrorCode::FewerNodes, &drift::replicas(&compared(change), set)?.message);
     Some(failure.hint(format!("replicas: {}   # in the profile, to keep all brokers", set.replicas)))
 }
 
-/// Refuses to change the number of brokers together with a change that needs all of them, or stops all of them.
-fn more_than_scaling(change: &ReleaseChange<'_>) -> Option<Failure> {
+/// Refuses to start fewer brokers than the last revision had, if all are stopped. Only a running broker can hand over
+/// its queues and leave the cluster.
+fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
     let profile = &change.release.profile;
-    if !change.state.is_other_series(&profile.image.tag) && !distribution::needs_shutdown(change) {
-        return None;
-    }
-    let text = "the profile also changes the version of RabbitMQ, or TLS between brokers";
-    let hint = format!("mqctl upgrade {}   # with the current `replicas`; then the same command again", profile.name);
-    Some(refusal(ErrorCode::NotWhole, text).hint(hint))
+    change.state.stateful_set.as_ref().filter(|set| set.replicas == 0)?;
+
+    let fields = change.preview()?.changes.objects.iter().flat_map(|object| &object.fields);
+    let mut replicas = fields.filter(|field| field.path == "spec.replicas");
+    let before =
+        replicas.find_map(|field| field.from.as_ref()?.parse::<u32>().ok()).filter(|n| *n > profile.replicas)?;
+
+    let text =
+        format!("`{}` has {before} stopped brokers, and a broker must run to leave the cluster", profile.release);
+    let hint = format!("replicas: {before}   # in the profile, to start them; lower the number afterwards");
+    Some(refusal(ErrorCode::FewerNodes, &text).hint(hint))
 }
 
 pub(super) fn compared<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
@@ -97,8 +98,9 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
         recreate_statefulset::refused(change),
         back_to_ordered(change).filter(|_| !recreate_statefulset::recreates(change)),
         distribution::refused(change),
+        fewer_brokers_while_stopped(change),
         incomplete_cluster(change)
-            .filter(|_| !distribution::tolerates_missing_brokers(change) && !removes_brokers(change)),
+            .filter(|_| !distribution::tolerates_missing_brokers(change) && !change.removes_brokers()),
     ])
 }
 

@@ -150,6 +150,10 @@ impl ReleaseChange<'_> {
     pub(crate) fn scaled(&self) -> bool {
         self.state.stateful_set.as_ref().is_some_and(|s| s.replicas != self.release.profile.replicas)
     }
+
+    pub(crate) fn removes_brokers(&self) -> bool {
+        self.state.stateful_set.as_ref().is_some_and(|set| set.replicas > self.release.profile.replicas)
+    }
 }
 
 /// Returns the values for the chart, with the immutable settings of the existing release. `has_untyped_queues` says
@@ -180,7 +184,7 @@ pub struct OptIns<'a> {
     pub without_chart: bool,
     /// Enable the feature flags that a version step needs. This also allows intermediate versions.
     pub feature_flags: bool,
-    /// Apply fewer replicas. `mqctl scale` removes the brokers before Helm runs.
+    /// Give each quorum queue and stream a member on each broker, even if the number of brokers stays.
     pub scale: bool,
     /// The release still exists, although the state lacks it: a rebuild deletes it before the installation.
     pub replaces_release: bool,

@@ -70,6 +70,9 @@ pub(crate) fn write_profile_first(plan: &mut Plan, profile: &Profile, text: Stri
 /// remaining steps depend on the answers of all brokers. A pod that cannot start needs a change instead.
 pub(crate) fn await_rollout(release: &Release, state: &ClusterState, timeout: Duration) -> Option<Plan> {
     let set = state.stateful_set.as_ref().filter(|set| !set.all_ready() && set.recovery.is_none())?;
+    if set.replicas != release.profile.replicas {
+        return None;
+    }
     let tag = state.image_tag().filter(|tag| state.is_other_series(tag))?;
     let has_begun = !set.settled || state.pods.iter().any(|pod| pod.tag() == Some(tag));
     let is_stuck = state.pods.iter().any(|pod| pod.needs_recreation() || matches!(pod.state, PodState::Rejected(_)));

@@ -52,6 +52,19 @@ impl QueueFault<'_> {
         self.absent.iter().any(|(_, known)| *known == cause)
     }
 
+    /// Returns whether the queue runs, but was never given all its members, as after brokers were added.
+    pub fn is_too_small(&self) -> bool {
+        self.runs() && !self.vacant.is_empty() && self.queue.members.len() < self.queue.size
+    }
+
+    /// Returns whether the queue runs with fewer copies of its messages than it should have, and stays so without a
+    /// repair. The members on a broker that has just started come up a moment later.
+    pub fn lacks_copies(&self, has_just_started: impl Fn(&str) -> bool) -> bool {
+        let is_lasting =
+            |(broker, cause): &(&str, Cause)| *cause != Cause::BrokerDown && !has_just_started(&pod_of(broker));
+        self.is_too_small() || (self.runs() && self.absent.iter().any(is_lasting))
+    }
+
     /// Returns whether the members on running brokers are enough for the queue to run.
     pub fn can_run(&self) -> bool {
         let gone = self.absent.iter().filter(|(_, cause)| *cause >= Cause::BrokerDown).count();
@@ -120,6 +133,27 @@ pub fn describe<'a>(faults: impl IntoIterator<Item = &'a QueueFault<'a>>) -> Vec
         queues.entry(fault.to_string()).or_default().push(format!("`{}`", fault.queue));
     }
     queues.iter().map(|(state, queues)| format!("{}: {state}", named(queues))).collect()
+}
+
+/// Returns the beginning of a sentence, such as `2 quorum queues and 1 stream have`.
+pub fn queues_have(faults: &[&QueueFault<'_>]) -> String {
+    let count = |(kind, noun)| match faults.iter().filter(|fault| fault.queue.kind == kind).count() {
+        0 => None,
+        1 => Some(format!("1 {noun}")),
+        count => Some(format!("{count} {noun}s")),
+    };
+    let kinds = [(QueueType::Quorum, "quorum queue"), (QueueType::Stream, "stream")];
+    let counts: Vec<String> = kinds.into_iter().filter_map(count).collect();
+    format!("{} {}", counts.join(" and "), if faults.len() == 1 { "has" } else { "have" })
+}
+
+/// Says that these running queues lack members, and which volumes have the only copies of the most endangered one.
+pub fn describe_missing_copies(faults: &[&QueueFault<'_>]) -> String {
+    let fewest = faults.iter().map(|fault| &fault.queue.online).min_by_key(|online| online.len());
+    let pods: Vec<String> = fewest.into_iter().flatten().map(|broker| pod_of(broker)).collect();
+    let volumes = if pods.len() == 1 { "volume" } else { "volumes" };
+    let loss = format!("messages would be lost with the {volumes} of {}", pods.join(" and "));
+    format!("{} too few running members: {loss}", queues_have(faults))
 }
 
 /// Returns one line for each virtual host that is stopped on a broker.

@@ -4,9 +4,10 @@ use std::process::Command;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 use std::time::Duration;
 
+use futures_lite::StreamExt as _;
 use lapin::options::{
-    BasicAckOptions, BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions,
-    QueueBindOptions, QueueDeclareOptions,
+    BasicAckOptions, BasicConsumeOptions, BasicGetOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
+    ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
 };
 use lapin::types::{AMQPValue, FieldTable, LongString};
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties, ExchangeKind};
@@ -77,6 +78,35 @@ impl Broker {
     /// Publishes like `publish` to a queue of any name, and selects the location of its leader.
     pub(crate) fn fill(&self, queue: &str, kind: Kind, count: usize, locator: Option<&'static str>) {
         self.session(async |channel| fill(channel, queue, kind, count, locator).await);
+    }
+
+    /// Declares a stream, and publishes the same messages as to a quorum queue.
+    pub(crate) fn fill_stream(&self, stream: &str, count: usize) {
+        self.session(async |channel| {
+            let mut arguments = FieldTable::default();
+            arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+            channel.queue_declare(stream.into(), QueueDeclareOptions::durable(), arguments).await?;
+            send(channel, stream, Kind::Quorum, count).await
+        });
+    }
+
+    /// Reads the first messages of a stream. The session runs into its time limit if the stream has fewer.
+    pub(crate) fn read_stream(&self, stream: &str, count: usize) -> Vec<String> {
+        self.session(async |channel| {
+            let mut arguments = FieldTable::default();
+            arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
+            channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
+            let mut consumer =
+                channel.basic_consume(stream.into(), "".into(), BasicConsumeOptions::default(), arguments).await?;
+
+            let mut read = Vec::new();
+            while read.len() < count
+                && let Some(delivery) = consumer.next().await
+            {
+                read.push(String::from_utf8_lossy(&delivery?.data).into_owned());
+            }
+            Ok(read)
+        })
     }
 
     /// Publishes like `publish` to a queue that exists.

@@ -1,4 +1,5 @@
-//! `mqctl scale` and `mqctl restart` with queues of every type. Each run is killed one step later than the previous one.
+//! `mqctl scale`, `replicas` in the profile and `mqctl restart`, with queues of every type. Each run is killed one step
+//! later than the previous one.
 
 use std::time::Duration;
 
@@ -11,9 +12,12 @@ use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::family::Family;
 use crate::killed::{MESSAGES, kill_after};
 use crate::operator;
+use crate::recover::BOOT;
 use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
+const BY_PROFILE: &str = "scale: by replicas in the profile";
+const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const RESTART: [&str; 3] = ["restart", NAME, "--yes"];
 
 /// Name, type and first number of members of the replicated queues. Their leaders begin on `mq-2`.
@@ -38,8 +42,57 @@ pub(crate) fn tests() -> Vec<Test> {
         test("scale and restart: 4.0", Helm::Three, MNESIA, None),
         test("scale and restart: 3.10", Helm::Four, OLD, None),
         test("scale and restart: bitnami", Helm::Four, MNESIA, Some(Family::Bitnami)),
+        Test::new(BY_PROFILE, || replicas_in_the_profile(&mut World::new(BY_PROFILE, Helm::Four, KHEPRI, 1))).long(),
         operator::test("scale and restart: operator", Helm::Four, KHEPRI, 3, down_up_and_restart).long(),
     ]
+}
+
+/// Queues from the time of a single broker get members on all brokers, and keep their messages when brokers leave.
+fn replicas_in_the_profile(world: &mut World) {
+    const QUEUES: [&str; 2] = ["orders", "events"];
+    world.install();
+    let password = world.credentials().agree().password().to_owned();
+    let broker = Broker::of(&world.namespace, world.pod(0), &password);
+    broker.fill("orders", Kind::Quorum, MESSAGES, None);
+    broker.fill_stream("events", MESSAGES);
+
+    world.set_field("/replicas", 3.into());
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["queue members are on 3 brokers"]);
+    assert_members(world, &QUEUES, 3);
+    let coordinator = "rabbitmqctl -q eval '{ok, All, _} = ra:members(rabbit_stream_coordinator), length(All).'";
+    assert_eq!(world.namespace.shell(world.pod(0), coordinator).trim(), "3");
+
+    world.set_field("/replicas", 1.into());
+    world.mqctl(&["install", NAME, "--yes"]).expect(0).assert_stderr(&["mq-2 forgotten", "mq-1 forgotten"]);
+    assert_members(world, &QUEUES, 1);
+
+    // Without its last step, the upgrade leaves all messages on the first volume.
+    world.set_field("/replicas", 3.into());
+    kill_after(world, &UPGRADE, "helm release upgraded");
+    world.namespace.until("status warns", 2 * BOOT, |_| {
+        let status = world.mqctl(&["status", NAME, "-o", "json"]).json();
+        status["verdict"] == "healthy" && status["warnings"][0].is_object()
+    });
+    let warning = world.mqctl(&["status", NAME, "-o", "json"]).json()["warnings"][0].clone();
+    let loss =
+        "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of mq-0";
+    assert_eq!(warning["message"], loss);
+    assert!(world.mqctl(&["doctor", NAME, "--fail-on", "warning"]).expect(4).stdout.contains(loss));
+
+    let fix: Vec<&str> = warning["fix"].as_str().expect("a fix").split(' ').skip(1).chain(["--yes"]).collect();
+    world.mqctl(&fix).expect(0);
+    assert_members(world, &QUEUES, 3);
+
+    // An upgrade adds missing members too.
+    world.namespace.shell(world.pod(2), "rabbitmq-queues delete_member orders \"$RABBITMQ_NODENAME\"");
+    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["no queue has too few members"]);
+    assert_members(world, &QUEUES, 3);
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    assert_eq!(world.assert_healthy()["warnings"], serde_json::json!([]));
+
+    let broker = Broker::of(&world.namespace, world.pod(2), &password);
+    assert_eq!(broker.empty("orders"), messages(Kind::Quorum, MESSAGES));
+    assert_eq!(broker.read_stream("events", MESSAGES), messages(Kind::Quorum, MESSAGES));
 }
 
 fn down_up_and_restart(world: &mut World) {
@@ -110,11 +163,15 @@ fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
     operator::assert_in_charge(world);
 }
 
-/// Waits until each replicated queue has all its messages, and this number of members.
 fn assert_queues(world: &World, members: usize) {
+    assert_members(world, &REPLICATED.map(|(queue, ..)| queue), members);
+}
+
+/// Waits until each of these queues has all its messages, and this number of members.
+fn assert_members(world: &World, queues: &[&str], members: usize) {
     world.namespace.until("all members and messages", Duration::from_secs(120), |namespace| {
         let listed = namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages members");
-        REPLICATED.iter().all(|(queue, ..)| {
+        queues.iter().all(|queue| {
             let row = listed.lines().find(|row| row.starts_with(&format!("{queue}\t{MESSAGES}\t")));
             row.is_some_and(|row| row.matches("rabbit@").count() == members)
         })

@@ -131,7 +131,7 @@ fn next_revision(
     let asked: Vec<&str> = change.state.running().collect();
     let mut questions = version_check::questions(change);
     questions.insert(drift::questions(definitions));
-    let more = String::from_iter(questions);
+    let more = String::from_iter(questions) + &rabbitmq::queue_report::fields();
     let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     if let Some(preview) = &preview {

@@ -3,6 +3,7 @@
 pub(crate) mod change_preview;
 mod network_policies;
 pub(crate) mod prerequisites;
+mod scaling;
 
 use std::path::Path;
 
@@ -26,12 +27,11 @@ use crate::execute::{export_first, lease};
 use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
-use crate::plan::{Impact, Plan, certificate, lint, pending_release, preconditions, rebuild, upgrade_path};
+use crate::plan::{Impact, Plan, certificate, lint, pending_release, preconditions, rebuild, scale, upgrade_path};
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::git;
-use crate::tools::helm::HelmRelease;
 use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::rabbitmq::tls_login::{self, TlsLogin};
 use crate::tools::secret::{MIN_SECRET_LENGTH, SecretStore};
@@ -133,15 +133,12 @@ pub(super) fn prepare_for(
     }
     pending_release::require_no_running_helm(release, &state, context.now())?;
     if matches!(verb, Some(Operation::Upgrade { .. }))
-        && !opt_ins.scale
         && let Some(plan) =
             upgrade_path::await_rollout(release, &state, context.timeout_or(release.profile.timeouts.boot))
     {
         return Ok(PreparedPlan { plan, found: local, is_prerequisite: true });
     }
-    if state.release.as_ref().is_some_and(HelmRelease::is_interrupted_upgrade) {
-        state.evidence = observe::evidence(&context.tools, release)?;
-    }
+    observe::fetch_interrupted_upgrade(&context.tools, release, &mut state)?;
     let found = credentials::check_against_cluster(local, &release.profile, &mut state)?;
     plan_change(context, release, &state, found, verb, opt_ins)
 }
@@ -177,6 +174,8 @@ pub(super) fn plan_change(
         opt_ins,
     };
     preconditions::check_local(&change)?;
+    let with_leaving = scaling::fetch_leaving(context, &change)?;
+    let scaling = scaling::fetch_checked(context, &change, with_leaving.as_ref())?;
     let pending = PendingDefinitions::fetch(context, &change)?;
     let change = ReleaseChange { import: pending.import.as_ref(), ..change };
     let definitions = DefinitionsFile::readable(profile);
@@ -206,10 +205,13 @@ pub(super) fn plan_change(
         plan.warnings.extend(open_users::refuse(context, target, state, &[])?);
     }
     plan.warnings.extend(network_policies::warning(context, &change)?);
+    scale::add_to(&mut plan, &change, scaling.as_ref());
     if plan.impact() == Impact::Destructive {
         export_first::unless_down(context, &mut plan, state, format!("mqctl doctor {}", profile.name))?;
     }
-    require_permissions_for(plan.calls(), state, target)?;
+    for state in [state].into_iter().chain(&with_leaving) {
+        require_permissions_for(plan.calls(), state, target)?;
+    }
     Ok(PreparedPlan { plan, found, is_prerequisite: false })
 }
 

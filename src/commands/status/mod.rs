@@ -114,7 +114,7 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     }
     let scaled_to_zero = scaled_to_zero(context, target, &state)?;
     let answers: Vec<_> = brokers.iter().map(rabbitmq::read).collect();
-    let mut queues = Queues::from_answers(&answers);
+    let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));
     failed.extend(queues.failed.take());
     read_boot_phases(context, target, &mut state.pods)?;
     let answered =

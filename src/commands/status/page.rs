@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::last_backup::LastBackup;
-use super::queues::Queues;
+use super::queues::{MissingCopies, Queues};
 use crate::chart::profile_hint;
 use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
+use crate::error::code::ErrorCode;
 use crate::plan::drift::{self, Difference, DriftKind};
 use crate::profile::Release;
 use crate::terminal::output::{format_age, format_bytes, table};
@@ -304,7 +305,21 @@ impl Page<'_> {
         // Each broker reports the alarms of the whole cluster.
         let alarms: BTreeSet<&String> = self.running().filter_map(|a| a.alarms.as_ref()).flatten().collect();
         facts.extend(alarms.into_iter().map(|term| ("alarm", alarm::describe(term))));
+        if let Some(missing) = &self.queues.missing_copies {
+            facts.push(("warning", missing.message.clone()));
+            facts.extend(missing.details.iter().map(|line| ("", line.clone())));
+            facts.push(("", format!("fix: {}", self.add_members())));
+        }
         facts.into_iter().map(|(heading, text)| vec![heading.to_owned(), text]).collect()
+    }
+
+    fn add_members(&self) -> String {
+        format!("mqctl recover {}", self.release.profile.name)
+    }
+
+    fn warnings_json(&self) -> Value {
+        let to_json = |MissingCopies { message, details }: &MissingCopies| json!({"code": ErrorCode::QqMembers.to_string(), "message": message, "evidence": details, "fix": self.add_members()});
+        self.queues.missing_copies.iter().map(to_json).collect()
     }
 
     /// Returns how many queues have not reported their messages: their leader is changing, or their broker is down.
@@ -358,7 +373,7 @@ impl Page<'_> {
             "recovery": self.state.recovery(),
             "rebuildInterrupted": self.state.rebuild().is_some(), "lastBackup": self.last_backup.to_json(),
             "outdatedRecord": self.outdated(),
-            "drift": drift::to_json(&self.drift),
+            "drift": drift::to_json(&self.drift), "warnings": self.warnings_json(),
             "queues": self.queues.total, "queueStates": self.queues.states, "largestQueues": self.queues.largest,
             "messages": {"ready": count(|a| a.ready), "unacked": count(|a| a.unacked)},
             "credentialsAgree": self.credentials_agree(),

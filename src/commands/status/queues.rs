@@ -3,9 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::tools::rabbitmq::BrokerStatus;
+use crate::doctor::snapshot::USUAL_START;
+use crate::recovery::queue_faults;
 use crate::tools::rabbitmq::queue_report::{LARGEST, QueueSize};
-use crate::tools::rabbitmq::queue_states::{QueueMembers, QueueState};
+use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState};
+use crate::tools::rabbitmq::{BrokerStatus, pod_of};
 use crate::tools::verdict::FailedRead;
 
 pub(crate) struct Queues {
@@ -14,23 +16,47 @@ pub(crate) struct Queues {
     /// The number of queues in each state that occurs. `None` if the states are unknown.
     pub(super) states: Option<BTreeMap<QueueState, u64>>,
     pub(super) largest: Vec<QueueSize>,
+    /// The queues that run with too few copies of their messages, if there are any.
+    pub(super) missing_copies: Option<MissingCopies>,
     /// Why the states are unknown although a broker has tried to read them.
     pub(super) failed: Option<FailedRead>,
 }
 
+pub(super) struct MissingCopies {
+    pub(super) message: String,
+    /// The queues and their members, one line for each state.
+    pub(super) details: Vec<String>,
+}
+
+impl MissingCopies {
+    fn find(impaired: &ClusterQueues, answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Option<Self> {
+        let has_just_started = |pod: &str| {
+            let answer = answers.iter().flatten().find(|answer| pod_of(&answer.node) == pod);
+            answer.and_then(|answer| answer.uptime).is_some_and(|seconds| seconds < USUAL_START.unsigned_abs())
+        };
+        let faults = queue_faults::find(impaired, pods);
+        let faults: Vec<_> = faults.iter().filter(|fault| fault.lacks_copies(has_just_started)).collect();
+        faults.first()?;
+
+        Some(Self { message: queue_faults::describe_missing_copies(&faults), details: queue_faults::describe(faults) })
+    }
+}
+
 impl Queues {
-    pub(super) fn from_answers(answers: &[Result<BrokerStatus, String>]) -> Self {
+    /// `pods` are the pods that the release has or should have.
+    pub(super) fn from_answers(answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Self {
         let running = || answers.iter().flatten().filter(|answer| answer.running == Some(true));
         let mut largest: Vec<QueueSize> = running().filter_map(|answer| answer.largest.clone()).flatten().collect();
         largest.sort_by_key(|queue| Reverse(queue.messages));
         largest.truncate(LARGEST);
         let total = running().filter_map(|answer| answer.queues).max();
-        let mut queues = Self { total, states: None, largest, failed: None };
+        let mut queues = Self { total, states: None, largest, missing_copies: None, failed: None };
         let Some(report) = running().find_map(|answer| answer.queue_report.as_ref()) else { return queues };
         match (report.total, &report.impaired) {
             (Some(total), Some(impaired)) if impaired.silent.is_empty() => {
                 queues.total = Some(total);
                 queues.states = Some(count(total, impaired.queues.iter().map(QueueMembers::state)));
+                queues.missing_copies = MissingCopies::find(impaired, answers, pods);
             }
             _ => {
                 queues.failed = Some(FailedRead::new("the states of the queues", "not every broker has reported them"));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::doctor::finding::{Finding, plural};
 use crate::doctor::snapshot::{Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
-use crate::recovery::queue_faults::{self, Cause, QueueFault};
+use crate::recovery::queue_faults::{self, Cause, QueueFault, queues_have};
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueType};
 
@@ -54,17 +54,6 @@ fn about(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]) -> F
     finding.subjects(names).evidence_lines(queue_faults::describe(faults.iter().copied())).fix(fix)
 }
 
-/// Returns the beginning of a sentence, such as `2 quorum queues and 1 stream have`.
-fn queues_have(faults: &[&QueueFault<'_>]) -> String {
-    let count = |(kind, one, many)| {
-        let count = faults.iter().filter(|fault| fault.queue.kind == kind).count();
-        (count > 0).then(|| format!("{count} {}", plural(count, one, many)))
-    };
-    let kinds = [(QueueType::Quorum, "quorum queue", "quorum queues"), (QueueType::Stream, "stream", "streams")];
-    let counts: Vec<String> = kinds.into_iter().filter_map(count).collect();
-    format!("{} {}", counts.join(" and "), plural(faults.len(), "has", "have"))
-}
-
 fn leaderless(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding> {
     faults.first()?;
     let finding = finding(snapshot, ErrorCode::QqLeaderless, format!("{} no leader", queues_have(faults)));
@@ -100,15 +89,19 @@ fn stopped(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding> {
     })
 }
 
-/// Other rules report a broker that is down. A queue may be small on purpose, and the members on a broker that has just
-/// booted start a moment later, so both are information only.
+/// Other rules report a broker that is down. Members that may still start by themselves are information only.
 fn members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Option<Finding> {
-    faults.retain(|fault| !fault.has(Cause::BrokerDown));
+    faults.retain(|fault| fault.is_too_small() || !fault.has(Cause::BrokerDown));
     faults.first()?;
-    let is_young = |pod: String| snapshot.running().any(|it| it.name() == pod && it.runs_for(snapshot) < USUAL_START);
-    let is_lasting = faults.iter().flat_map(|fault| &fault.absent).any(|(broker, _)| !is_young(pod_of(broker)));
-    let (code, title) = (ErrorCode::QqMembers, format!("{} too few running members", queues_have(&faults)));
-    let is_warning = is_lasting && !snapshot.is_changing();
-    let finding = if is_warning { Finding::warning(code, title) } else { Finding::information(code, title) };
+
+    let has_just_started = |pod: &str| {
+        snapshot.is_changing() || snapshot.running().any(|it| it.name() == pod && it.runs_for(snapshot) < USUAL_START)
+    };
+    let title = queue_faults::describe_missing_copies(&faults);
+    let finding = if faults.iter().any(|fault| fault.lacks_copies(has_just_started)) {
+        Finding::warning(ErrorCode::QqMembers, title)
+    } else {
+        Finding::information(ErrorCode::QqMembers, title)
+    };
     Some(about(snapshot, finding, &faults).risk("none; until then, the failure of one more broker may stop them"))
 }

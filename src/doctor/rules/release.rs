@@ -130,11 +130,19 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
     let is_missing = |broker: &&BrokerSnapshot| broker.pod.ordinal().is_some_and(|n| !ordinals.contains(&n));
     let missing: Vec<&BrokerSnapshot> = snapshot.brokers.iter().filter(is_missing).collect();
     let replicas = ordinals.len();
+
+    // kubectl can bring members back, but it gives the queues no members on brokers that are new.
+    let members = snapshot.running().filter_map(BrokerSnapshot::members).map(|members| members.len()).max();
+    let fix = if members.is_some_and(|members| members < desired) {
+        format!("mqctl upgrade {}", snapshot.profile.name)
+    } else {
+        snapshot.kubectl(&format!("scale statefulset {} --replicas {desired}", snapshot.names.stateful_set))
+    };
     Some(
         Finding::error(ErrorCode::FewerNodes, format!("the StatefulSet was scaled to {replicas} of {desired} brokers"))
             .subjects(names(&missing))
             .evidence(format!("replicas: {replicas} in the StatefulSet, {desired} in the profile"))
-            .fix(snapshot.kubectl(&format!("scale statefulset {} --replicas {desired}", snapshot.names.stateful_set))),
+            .fix(fix),
     )
 }
 

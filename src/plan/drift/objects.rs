@@ -78,8 +78,7 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
         return None;
     }
     let message = format!("the StatefulSet has {}, the profile wants {desired}", format_brokers(live));
-    let scale = Remedy::Command(format!("mqctl scale {} {desired}", input.release.profile.name));
-    let remedy = if live > desired { scale } else { upgrade(&input.release.profile) };
+    let remedy = upgrade(&input.release.profile);
     Some(in_set(input, DriftKind::Replicas, message, remedy).between(desired.to_string(), live.to_string()))
 }
 

@@ -25,15 +25,9 @@ Role = fun(Type, Q, B) -> case {Type, amqqueue:get_pid(Q), Seen} of
   _ -> none end end,
 Members = fun(classic, Q) -> [amqqueue:qnode(Q)];
   (_, Q) -> case maps:get(nodes, amqqueue:get_type_state(Q)) of M when is_map(M) -> maps:keys(M); L -> L end end,
-% Streams have a member on each broker by default, but three are enough.
-Size = fun(classic, _) -> 1; (Type, Q) ->
-  {Argument, Default} = case Type of
-    quorum -> {<<"x-quorum-initial-group-size">>, application:get_env(rabbit, quorum_cluster_size, 3)};
-    stream -> {<<"x-initial-cluster-size">>, 3} end,
-  case lists:keyfind(Argument, 1, amqqueue:get_arguments(Q)) of {_, _, N} when is_integer(N), N > 0 -> N; _ -> Default end end,
 Describe = fun(Q) -> {resource, V, queue, Name} = amqqueue:get_name(Q), Type = maps:get(amqqueue:get_type(Q), Types),
   Roles = [{B, Role(Type, Q, B)} || B <- lists:usort(Members(Type, Q))],
-  #{vhost => Text(V), name => Text(Name), type => Type, size => Size(Type, Q), members => [B || {B, _} <- Roles],
+  #{vhost => Text(V), name => Text(Name), type => Type, size => DeclaredSize(Q), members => [B || {B, _} <- Roles],
     leader => hd([B || {B, leader} <- Roles] ++ [null]), joining => [B || {B, joining} <- Roles],
     online => [B || {B, R} <- Roles, R =:= leader orelse R =:= follower]} end,
 IsImpaired = fun(#{leader := Leader, members := All, online := Online, size := N}) ->

@@ -130,7 +130,8 @@ pub(super) fn with_records(script: &str) -> String {
 
 /// Returns an expression whose value is `ClusterQueues`. `which` is `all` or `impaired`.
 pub(super) fn expression(which: &str) -> String {
-    format!("(fun(Which) -> {} end)({which})", with_records(include_str!("queue_states.erl")))
+    let script = concat!(include_str!("declared_size.erl"), include_str!("queue_states.erl"));
+    format!("(fun(Which) -> {} end)({which})", with_records(script))
 }
 
 /// Returns the optional field `impaired` of the status. It has only the queues that lack a leader or a member.

@@ -201,7 +201,10 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             let unfinished = secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");
             installed.write("cluster/secret.prodmq-mqctl-credentials", &unfinished);
         }
-        ErrorCode::FewerNodes => changed("replicas: 1"),
+        ErrorCode::FewerNodes => {
+            changed("replicas: 1");
+            installed.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
+        }
         ErrorCode::Recovery => {
             let mut set = objects::stateful_set(3, "DIGEST");
             set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();

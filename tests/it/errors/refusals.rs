@@ -185,10 +185,6 @@ fn rejects_a_release_name_used_by_another_chart() {
 #[test]
 fn rejects_changes_that_existing_volumes_prevent() {
     for (change, words) in [
-        (
-            "replicas: 1",
-            "the StatefulSet has 3 brokers, the profile wants 1; nothing was changed\nhint: mqctl scale prodmq 1",
-        ),
         ("image: {tag: 4.0.5-management}", "`image.tag`: the volumes of `prodmq` were written by 4.3.6-management"),
         ("credentials: {username: other}", "the release was installed with the user `user`, the profile wants `other`"),
     ] {

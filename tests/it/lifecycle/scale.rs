@@ -1,12 +1,14 @@
-//! `mqctl scale` changes profile, brokers and queue members together.
+//! `mqctl scale`, and `replicas` in the profile, change brokers and queue members together.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::restart::{QUEUES, answer, queue, with_queues};
+use crate::doctor::{self, DOCTOR};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
+use crate::plan::drift;
 
 const DOWN: [&str; 5] = ["scale", "prodmq", "2", "--confirm", "prodmq"];
 
@@ -90,8 +92,8 @@ fn keeps_the_pod_of_a_broker_that_cannot_leave() {
     let run = world.run(&DOWN).assert_exit(1);
     assert!(run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"), "{run}");
     assert_eq!(profile(&world), PROFILE.replace("namespace", "replicas: 2\nnamespace"));
-    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 78);
-    assert!(run.stderr.contains("hint: mqctl scale prodmq 2"), "{run}");
+    let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(1);
+    assert!(run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"), "{run}");
 }
 
 #[test]
@@ -152,4 +154,143 @@ fn refuses_a_new_version_and_impossible_numbers() {
     world.profile("prodmq", &format!("{PROFILE}version: 4.2.5\n"));
     let run = refused(&world, &DOWN, 78);
     assert!(run.stderr.contains("also changes the version"), "{run}");
+}
+
+#[test]
+fn replicas_in_the_profile_have_the_same_steps_as_scale() {
+    for (replicas, member_step) in [("2", "changes move queue members"), ("5", "changes add queue members")] {
+        let world = with_messages(World::installed());
+        let by_scale = steps(&refused(&world, &["scale", "prodmq", replicas, "--dry-run", "-o", "json"], 0));
+        assert_eq!(by_scale[0], "changes profiles/prodmq.yaml");
+        assert!(by_scale.iter().any(|step| step == member_step), "{by_scale:?}");
+
+        world.profile("prodmq", &format!("{PROFILE}replicas: {replicas}\n"));
+        for command in [&["plan"][..], &["upgrade", "--dry-run"], &["install", "--dry-run"]] {
+            let run = refused(&world, &[command, &["prodmq", "-o", "json"]].concat(), 0);
+            assert_eq!(steps(&run), by_scale[1..], "{run}");
+        }
+    }
+}
+
+#[test]
+fn upgrade_needs_the_release_name_to_lose_classic_queues() {
+    let world = with_messages(World::installed());
+    world.profile("prodmq", &format!("{PROFILE}replicas: 2\n"));
+
+    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 64);
+    assert!(run.stderr.contains("lost with prodmq-2: `mails` (12 messages)"), "{run}");
+}
+
+#[test]
+fn upgrade_refuses_more_brokers_together_with_a_new_version() {
+    let world = with_messages(World::installed());
+    world.profile("prodmq", &format!("{PROFILE}replicas: 5\nversion: 4.4.0\n"));
+
+    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 78);
+    assert!(run.stderr.contains("hint: replicas: 3   # in the profile"), "{run}");
+}
+
+#[test]
+fn does_not_start_fewer_brokers_than_were_stopped() {
+    let world = with_set(|set| set["spec"]["replicas"] = 0.into());
+    let manifest =
+        |replicas: u32| format!("kind: StatefulSet\nmetadata: {{name: prodmq}}\nspec: {{replicas: {replicas}}}\n");
+    world.write("cluster/manifest", &manifest(3));
+    world.object("next", &json!({"manifest": manifest(1)}));
+    world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
+
+    let run = refused(&world, &["upgrade", "prodmq", "--yes"], 78);
+    assert!(run.stderr.contains("hint: replicas: 3   # in the profile"), "{run}");
+
+    world.profile("prodmq", &format!("{PROFILE}replicas: 3\n"));
+    world.object("next", &json!({"manifest": manifest(3)}));
+    refused(&world, &["upgrade", "prodmq", "--dry-run"], 0);
+}
+
+/// Helm was killed after it had raised the replicas from 1 to 3.
+#[test]
+fn never_rolls_back_to_a_revision_with_other_brokers() {
+    let world = World::installed();
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    world.write("cluster/manifest", "kind: StatefulSet\nmetadata: {name: prodmq}\nspec: {replicas: 1}\n");
+
+    for command in ["upgrade", "unlock"] {
+        let run = refused(&world, &[command, "prodmq", "--dry-run"], 0);
+        assert!(run.stdout.contains("delete the Helm release record") && !run.stdout.contains("roll back"), "{run}");
+    }
+}
+
+/// Three brokers run, and a quorum queue and a stream have their only member on the first one.
+fn with_single_members(declared_size: u32) -> World {
+    let mut queues = [queue("orders", "quorum", &[0], &[0]), queue("events", "stream", &[0], &[0])];
+    for queue in &mut queues {
+        queue["size"] = declared_size.into();
+    }
+    let reply = answer(&[0, 1, 2], &queues);
+    let cluster: Value = serde_json::from_str(reply.trim_start_matches("mqctl ")).unwrap();
+
+    let world = drift::installed();
+    world.respond(QUEUES, 0, &reply, "");
+    for pod in PODS {
+        let mut status = objects::broker_status(pod);
+        status["queueReport"] = json!({"total": 2, "impaired": cluster});
+        world.object(&format!("answer.{pod}"), &status);
+
+        let with_queues = format!("\"login\":true,\"impaired\":{cluster}");
+        world.write(&format!("cluster/probe.{pod}"), &doctor::probe(pod, true).replace("\"login\":true", &with_queues));
+    }
+    world
+}
+
+#[test]
+fn status_and_doctor_warn_of_messages_on_one_volume() {
+    const WARNING: &str =
+        "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of prodmq-0";
+    let world = with_single_members(3);
+
+    let status = world.run(&["status", "prodmq"]).assert_exit(0);
+    assert!(status.stdout.contains(&format!("warning       {WARNING}")), "{status}");
+    assert!(status.stdout.contains("fix: mqctl recover prodmq"), "{status}");
+
+    let doctor = world
+        .run(&[&DOCTOR[..], &["--only", "QQ-MEMBERS", "--fail-on", "warning", "-o", "json"]].concat())
+        .assert_exit(4);
+    let finding = &doctor.json()["findings"][0];
+    assert!(finding.to_string().contains(WARNING), "{doctor}");
+
+    let warning = &world.run(&["status", "prodmq", "-o", "json"]).json()["warnings"][0];
+    assert_eq!((&warning["code"], &warning["fix"]), (&finding["code"], &finding["fix"]));
+
+    let fix: Vec<&str> = warning["fix"].as_str().unwrap().split(' ').skip(1).collect();
+    let run = world.run(&[&fix[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(run.stdout.contains("add members on prodmq-1") && run.stdout.contains("add members on prodmq-2"), "{run}");
+}
+
+/// This is also the state after an upgrade that was interrupted before its last step.
+#[test]
+fn upgrade_adds_missing_members() {
+    let run = refused(&with_single_members(3), &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
+    assert_eq!(steps(&run), ["changes add queue members"]);
+}
+
+#[test]
+fn only_scale_changes_a_queue_that_was_declared_with_one_member() {
+    let world = with_single_members(1);
+    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["warnings"], json!([]));
+    refused(&world, &["plan", "prodmq", "--detailed-exitcode"], 0);
+
+    let run = refused(&world, &["scale", "prodmq", "3", "--dry-run", "-o", "json"], 0);
+    assert_eq!(steps(&run), ["changes add queue members"]);
+}
+
+#[test]
+fn doctor_leaves_new_brokers_to_upgrade() {
+    let world = doctor::probed(World::installed());
+    world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
+
+    let run = world.run(&[&DOCTOR[..], &["--only", "FEWER-NODES", "-o", "json"]].concat());
+    assert_eq!(run.json()["findings"][0]["fix"], "mqctl upgrade prodmq", "{run}");
+
+    let run = refused(&world, &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
+    assert!(steps(&run).iter().any(|step| step == "changes add queue members"), "{run}");
 }

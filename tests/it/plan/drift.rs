@@ -164,10 +164,10 @@ fn reverts_an_image_changed_outside_helm() {
 fn reports_another_number_of_brokers() {
     assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @"
     status [exit 0]
-      drift         the StatefulSet has 5 brokers, the profile wants 3: mqctl scale prodmq 3
+      drift         the StatefulSet has 5 brokers, the profile wants 3: mqctl upgrade prodmq
     json: objects replicas: 3 / 5
-    plan [exit 78]
-    error: the StatefulSet has 5 brokers, the profile wants 3; nothing was changed
+    plan [exit 0]
+    json: objects replicas: 3 / 5
     ");
     assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(2))), @"
     status [exit 0]

@@ -89,7 +89,7 @@ const LIST: &[(&str, &[&str])] = &[
     ),
     ("chart: does not render with these values", &["rejects_a_chart_that_does_not_render"]),
     ("release: the name is taken by another chart", &["rejects_a_release_name_used_by_another_chart"]),
-    ("release: another user, version, fewer nodes", &["rejects_changes_that_existing_volumes_prevent"]),
+    ("release: another user or version", &["rejects_changes_that_existing_volumes_prevent"]),
     (
         "release of plain helm: not there, uninstalled",
         &["rejects_a_missing_release", "rejects_a_release_without_a_deployed_revision"],

@@ -13,10 +13,23 @@ use crate::tools::{erlang, kubectl};
 /// The time limit of one call in seconds. `place_members.erl` begins no further queue after half of it.
 const LIMIT: u32 = 180;
 
-/// Gives each quorum queue and stream one member on each of the first `size` brokers, and deletes all other members.
+/// The quorum queues and streams that `place_members` changes.
+#[derive(Clone, Copy)]
+pub(crate) enum Placement {
+    AllQueues,
+    /// Those with fewer members than they were declared with, although there are brokers for more.
+    QueuesWithTooFewMembers,
+}
+
+/// Gives quorum queues and streams one member on each of the first `size` brokers, and deletes all other members.
 /// `pod` is one of these brokers. The command fails as long as queues are left.
-pub(crate) fn place_members(target: &Target, pod: &str, size: u32) -> CommandSpec {
-    eval(target, pod, &format!("Size = {size}"), include_str!("place_members.erl"))
+pub(crate) fn place_members(target: &Target, pod: &str, size: u32, placement: Placement) -> CommandSpec {
+    let which = match placement {
+        Placement::AllQueues => "all",
+        Placement::QueuesWithTooFewMembers => "too_small",
+    };
+    let script = concat!(include_str!("../declared_size.erl"), include_str!("place_members.erl"));
+    eval(target, pod, &format!("Size = {size}, Which = {which}"), script)
 }
 
 /// Stops the broker in this pod, makes the cluster of the broker `peer` forget it, and renames its data folder. The

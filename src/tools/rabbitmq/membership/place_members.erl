@@ -1,4 +1,5 @@
 % Gives each quorum queue and stream one member on each broker whose ordinal is below `Size`, and no other member.
+% `Which` is `all`, or `too_small` for the queues that have fewer members than they were declared with.
 End = erlang:monotonic_time(second) + 90,
 Ordinal = fun(B) -> {match, [D]} = re:run(atom_to_list(B), "@[^.]*-([0-9]+)([.]|$)", [{capture, [1], list}]), list_to_integer(D) end,
 Staying = lists:sort([B || B <- Brokers(node()), Ordinal(B) < Size]),
@@ -38,7 +39,8 @@ Place = fun(Q) ->
   Before = fun(New) -> [B || B <- Staying, B < New orelse lists:member(B, Nodes(Q))] end,
   [Retry(fun() -> CatchUp(Q, Before(B)), Add(Fresh(Q), B) end, 8) || B <- Staying -- Nodes(Q)],
   [Retry(fun() -> CatchUp(Q, Staying), Delete(Fresh(Q), B) end, 8) || B <- Nodes(Q) -- Staying] end,
-Open = fun() -> [Q || Q <- rabbit_amqqueue:list(), IsReplicated(Q), lists:usort(Nodes(Q)) =/= Staying] end,
+IsChosen = fun(Q) -> Which =:= all orelse length(Nodes(Q)) < min(DeclaredSize(Q), Size) end,
+Open = fun() -> [Q || Q <- rabbit_amqqueue:list(), IsReplicated(Q), IsChosen(Q), lists:usort(Nodes(Q)) =/= Staying] end,
 Errors = [{Name(Q), Why} || Q <- Open(), erlang:monotonic_time(second) < End,
   {failed, Why} <- [try Place(Q) catch _:Reason -> {failed, Reason} end]],
 
@@ -47,4 +49,16 @@ catch Retry(fun() -> [] = Open(), ok end, 8),
 case Open() of
   [] -> ok;
   [First | _] = Left -> Fail("the members of ~b queues are not in place, such as `~ts`: ~0P",
-    [length(Left), Name(First), proplists:get_value(Name(First), Errors, unfinished), 12]) end.
+    [length(Left), Name(First), proplists:get_value(Name(First), Errors, unfinished), 12]) end,
+
+% No stream runs without a majority of the stream coordinator, which looks for new brokers only once a minute.
+Coordinators = [{rabbit_stream_coordinator, Broker} || Broker <- Staying,
+  is_pid(erpc:call(Broker, erlang, whereis, [rabbit_stream_coordinator], 20000))],
+GrowCoordinator = fun() ->
+  {ok, CoordinatorMembers, CoordinatorLeader} = ra:members(hd(Coordinators)),
+  case Staying -- [Broker || {_, Broker} <- CoordinatorMembers] of
+    [] -> ok;
+    Missing -> ra:cast_aux_command(CoordinatorLeader, maybe_resize_coordinator_cluster), {missing, Missing} end end,
+Coordinators =:= [] orelse (catch Retry(GrowCoordinator, 120)) =:= ok
+  orelse Fail("the stream coordinator does not have a member on each broker", []),
+ok.
