@@ -6,7 +6,7 @@
 use anyhow::Result;
 
 use super::probe_script::doctor_script;
-use super::read_nodes::{LOG_LINES, PodOutput, ProbeOutput, all_pods, probe_held_back_pod};
+use super::read_nodes::{PodOutput, ProbeOutput, all_pods, probe_held_back_pod};
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::{long_log, unread};
 use crate::cluster::helm_records::{self, HelmRecords};
@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::profile::Release;
 use crate::tools::kubectl::objects;
 use crate::tools::process::{CommandOutput, CommandSpec};
+use crate::tools::rabbitmq::broker_log::{self, LOG_LINES};
 use crate::tools::rabbitmq::character_codes;
 use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::timestamp::Timestamp;
@@ -67,10 +68,23 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         secrets.fold(text.to_owned(), |text, secrets| secrets.redact(&text))
     };
     long_log::fetch_complete(context, target, &unready(&state), &masked, &mut outputs.logs)?;
-    outputs.logs = outputs.logs.each_ref().map(|log| masked(&character_codes::long_log_as_text(log)));
+    outputs.logs = outputs.logs.each_ref().map(|logs| {
+        // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
+        let logs = without_cut_events(logs, &pods, &names.container);
+        masked(&character_codes::long_log_as_text(&logs))
+    });
     let now = context.tools.remember("time", Timestamp(context.now().as_second()));
     let answers = SnapshotInput { state, objects, outputs, now };
     Ok(Snapshot { target: target.clone(), ..Snapshot::new(answers, &input.release.profile, names, input.secrets) })
+}
+
+fn without_cut_events(logs: &str, pods: &[Pod], container: &str) -> String {
+    let of_pod = |pod: &Pod| {
+        let prefix = format!("[pod/{}/{container}] ", pod.name);
+        let lines: Vec<&str> = logs.lines().filter(|line| line.starts_with(&prefix)).collect();
+        broker_log::without_cut_event(&lines.join("\n")).into_owned() + "\n"
+    };
+    pods.iter().map(of_pod).collect()
 }
 
 /// Returns the call that reads the Helm records of an external chart. They contain what `helm list` prints, and also

@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use super::snapshot::BrokerSnapshot;
-use crate::recovery::last_run::{START, strip_colours};
+use crate::recovery::last_run::START;
 use crate::tools::pattern::{LogPattern, log_pattern};
+use crate::tools::rabbitmq::broker_log::strip_colours;
 use crate::tools::rabbitmq::log_stamp::Stamp;
 
 /// The maximum number of lines of one Erlang term. A longer term is the dump of a state.

@@ -2,6 +2,7 @@
 //! rules, it cannot ask the cluster whether the failure still exists. Pure.
 
 use crate::error::code::ErrorCode;
+use crate::tools::rabbitmq::broker_log;
 
 /// The texts that identify a failure in one line. `*` stands for any text. Causes come before their consequences.
 const SIGNS: &[(ErrorCode, &[&str])] = &[
@@ -80,22 +81,29 @@ const SIGNS: &[(ErrorCode, &[&str])] = &[
 const FIRST_WAIT: &str = "ms, 9 retries left";
 
 /// A known failure, and the first line that shows it.
-pub(crate) struct KnownFailure<'a> {
+pub(crate) struct KnownFailure {
     pub(crate) code: ErrorCode,
-    pub(crate) line: &'a str,
+    pub(crate) line: String,
 }
 
 /// Returns the known failures in the text, the most likely cause first.
-pub(crate) fn find(text: &str) -> Vec<KnownFailure<'_>> {
-    let first_line = |sign: &&str| {
-        let (start, end) = sign.split_once('*').unwrap_or((sign, ""));
-        text.match_indices(start).find_map(|(at, _)| {
-            let rest = text[at..].lines().next()?;
-            let line_start = text[..at].rfind('\n').map_or(0, |before| before + 1);
-            let is_failure = rest[start.len()..].contains(end) && !rest.contains(FIRST_WAIT);
-            is_failure.then(|| text[line_start..at + rest.len()].trim())
-        })
-    };
-    let found = SIGNS.iter().filter_map(|(code, signs)| Some((*code, signs.iter().find_map(first_line)?)));
-    found.map(|(code, line)| KnownFailure { code, line }).collect()
+pub(crate) fn find(text: &str) -> Vec<KnownFailure> {
+    // A refused login says nothing but that, whatever the name of its user contains.
+    let other_events = broker_log::without_refused_logins(text);
+    let found = SIGNS.iter().filter_map(|(code, signs)| {
+        let text = if *code == ErrorCode::CredPvc { text } else { &other_events };
+        let line = signs.iter().find_map(|sign| first_line(text, sign))?;
+        Some(KnownFailure { code: *code, line: line.to_owned() })
+    });
+    found.collect()
+}
+
+fn first_line<'a>(text: &'a str, sign: &str) -> Option<&'a str> {
+    let (start, end) = sign.split_once('*').unwrap_or((sign, ""));
+    text.match_indices(start).find_map(|(at, _)| {
+        let rest = text[at..].lines().next()?;
+        let line_start = text[..at].rfind('\n').map_or(0, |before| before + 1);
+        let is_failure = rest[start.len()..].contains(end) && !rest.contains(FIRST_WAIT);
+        is_failure.then(|| text[line_start..at + rest.len()].trim())
+    })
 }

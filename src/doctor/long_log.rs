@@ -7,10 +7,10 @@ use std::io::{ErrorKind, Read};
 use anyhow::Result;
 use memchr::memmem::Finder;
 
-use super::read_nodes::LOG_LINES;
 use crate::cluster::Pod;
 use crate::context::Context;
 use crate::tools::kubectl;
+use crate::tools::rabbitmq::broker_log::LOG_LINES;
 use crate::tools::rabbitmq::log_stamp::{self, Stamp};
 use crate::tools::target::Target;
 
@@ -113,17 +113,27 @@ fn each_block(output: &mut dyn Read, each: &mut dyn FnMut(&[u8])) {
     }
 }
 
+#[derive(Default)]
+struct KeptLine {
+    text: Vec<u8>,
+    is_relevant: bool,
+    /// Whether its event has an earlier line with a text. Without that line, it would pass for a message of the broker.
+    is_continuation: bool,
+}
+
 /// The errors and steps of a complete log, and its last lines. Its size in memory is limited.
 #[derive(Default)]
 struct LogExcerpt<'a> {
     prefix: &'a str,
-    first: Vec<Vec<u8>>,
-    later: VecDeque<Vec<u8>>,
-    /// The last lines, and whether each is relevant. It is a ring whose oldest line is at `oldest`.
-    last: Vec<(Vec<u8>, bool)>,
+    first: Vec<KeptLine>,
+    later: VecDeque<KeptLine>,
+    /// The last lines. It is a ring whose oldest line is at `oldest`.
+    last: Vec<KeptLine>,
     oldest: usize,
     event: Vec<u8>,
     lines_of_event: usize,
+    /// The stamp of the last line that had a stamp and a text.
+    last_stamp: Vec<u8>,
 }
 
 impl<'a> LogExcerpt<'a> {
@@ -133,33 +143,39 @@ impl<'a> LogExcerpt<'a> {
 
     fn take(&mut self, line: &[u8], is_step: bool, masked: &dyn Fn(&str) -> String) {
         let is_relevant = self.is_failure(line) || is_step;
+        let stamp = stamp_of_text(line);
+        let is_continuation = stamp == Some(self.last_stamp.as_slice());
+        if let Some(stamp) = stamp {
+            stamp.clone_into(&mut self.last_stamp);
+        }
+
         let slot = self.free_slot();
-        slot.1 = is_relevant;
-        slot.0.clear();
+        (slot.is_relevant, slot.is_continuation) = (is_relevant, is_continuation);
+        slot.text.clear();
         if line.len() <= BYTES_OF_LINE {
-            slot.0.extend_from_slice(line);
+            slot.text.extend_from_slice(line);
         } else {
             // Secrets are masked first, because half a secret would not be recognized.
             let line = masked(&String::from_utf8_lossy(line));
             let end = (0..=BYTES_OF_LINE).rev().find(|end| line.is_char_boundary(*end));
-            slot.0.extend_from_slice(&line.as_bytes()[..end.unwrap_or_default()]);
+            slot.text.extend_from_slice(&line.as_bytes()[..end.unwrap_or_default()]);
         }
     }
 
     /// Returns the place for the next line. It reuses the memory of the oldest line, unless that line is relevant.
-    fn free_slot(&mut self) -> &mut (Vec<u8>, bool) {
+    fn free_slot(&mut self) -> &mut KeptLine {
         if self.last.len() < LOG_LINES as usize {
-            self.last.push((Vec::new(), false));
+            self.last.push(KeptLine::default());
             let newest = self.last.len() - 1;
             return &mut self.last[newest];
         }
         let slot = &mut self.last[self.oldest];
         self.oldest = (self.oldest + 1) % LOG_LINES as usize;
-        if slot.1 && self.first.len() < MAX_EARLIER_LINES {
-            self.first.push(std::mem::take(&mut slot.0));
-        } else if slot.1 {
+        if slot.is_relevant && self.first.len() < MAX_EARLIER_LINES {
+            self.first.push(std::mem::take(slot));
+        } else if slot.is_relevant {
             let unused = if self.later.len() < MAX_EARLIER_LINES { None } else { self.later.pop_front() };
-            self.later.push_back(std::mem::replace(&mut slot.0, unused.unwrap_or_default()));
+            self.later.push_back(std::mem::replace(slot, unused.unwrap_or_default()));
         }
         slot
     }
@@ -182,10 +198,27 @@ impl<'a> LogExcerpt<'a> {
 
     fn to_text(&self) -> String {
         let (newer, older) = self.last.split_at(self.oldest);
-        let lines = self.first.iter().chain(&self.later).chain(older.iter().chain(newer).map(|(line, _)| line));
-        let parts: Vec<&[u8]> = lines.flat_map(|line| [self.prefix.as_bytes(), line, b"\n"]).collect();
+        let mut parts: Vec<&[u8]> = Vec::new();
+        let mut last_stamp = None;
+        for line in self.first.iter().chain(&self.later).chain(older).chain(newer) {
+            let stamp = stamp_of_text(&line.text);
+            if line.is_continuation && stamp != last_stamp {
+                continue;
+            }
+            last_stamp = stamp.or(last_stamp);
+            parts.extend([self.prefix.as_bytes(), &line.text, b"\n"]);
+        }
+
         String::from_utf8(parts.concat()).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
+}
+
+/// Returns the stamp of a line, without its colour, if a text follows it.
+fn stamp_of_text(line: &[u8]) -> Option<&[u8]> {
+    let (stamp, text) = line.split_at(Stamp::find(line)?.process.end);
+    let after_colour = if stamp.starts_with(b"\x1b") { memchr::memchr(b'm', stamp)? + 1 } else { 0 };
+    let is_blank = matches!(text.trim_ascii(), b"" | b"\x1b[0m");
+    (!is_blank).then(|| &stamp[after_colour..])
 }
 
 #[cfg(test)]
@@ -214,9 +247,9 @@ mod tests {
 
     #[test]
     fn keeps_each_step_and_lines_without_a_stamp() {
-        let steps = STEPS.lines().map(|step| format!("\x1b[0;32m{} {step}", info(0)));
+        let steps = STEPS.lines().map(|step| format!("\x1b[0;32m{} {step}", info(59)));
         let kept: Vec<String> = steps.chain(["Killed".to_owned()]).collect();
-        let log = kept.iter().flat_map(|line| std::iter::once(line.clone()).chain((0..1000).map(info)));
+        let log = kept.iter().flat_map(|line| std::iter::once(line.clone()).chain((0..1001).map(info)));
         let excerpt = excerpt(log);
         assert_eq!(excerpt[..excerpt.len() - LOG_LINES as usize], kept);
     }

@@ -14,14 +14,12 @@ use crate::recovery::node_reading::NodeReading;
 use crate::recovery::saved_readings::SavedReadings;
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::tools::rabbitmq::broker_log::{self, LOG_LINES};
 use crate::tools::rabbitmq::{self, BootPhase};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::FailedRead;
-
-/// The number of log lines to read of each pod. This is enough to see which peers went up and down before a long wait.
-pub(super) const LOG_LINES: u32 = 400;
 
 /// The release whose brokers are read.
 pub(crate) struct ReadRequest<'a> {
@@ -70,8 +68,10 @@ pub(super) struct PartialReading {
     pub(super) pod: Pod,
     pub(super) claim: String,
     pub(super) reading: Result<NodeReading, String>,
-    /// The last lines of the current or last container, then those of the container before it.
+    /// The last lines of the current or last container, then those of the container before it, without text from clients.
     pub(super) logs: [String; 2],
+    /// The same lines as the broker has logged them.
+    pub(super) untrusted_logs: [String; 2],
 }
 
 pub(super) fn is_current_outage(saved: &SavedReadings, found: &[PartialReading]) -> bool {
@@ -165,16 +165,18 @@ pub(super) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<Pod> 
 }
 
 pub(super) fn parse_outputs(names: &ResourceNames, pods: Vec<Pod>, outputs: &PodOutput) -> Vec<PartialReading> {
-    let one = |(n, pod): (usize, Pod)| PartialReading {
-        reading: match outputs.probes.get(n) {
+    let one = |(n, pod): (usize, Pod)| {
+        let reading = match outputs.probes.get(n) {
             Some(Some(output)) => NodeReading::parse(&output.text)
                 .map_err(|_| output.failure.reason.clone())
                 .and_then(NodeReading::require_expected_location),
             _ => Err(pod.state.to_string()),
-        },
-        logs: [0, 1].map(|which| kubectl::container_lines(&outputs.logs[which], &pod.name, &names.container)),
-        claim: names.claims[n].clone(),
-        pod,
+        };
+
+        let untrusted_logs =
+            outputs.logs.each_ref().map(|all| kubectl::container_lines(all, &pod.name, &names.container));
+        let logs = untrusted_logs.each_ref().map(|log| broker_log::trusted(log));
+        PartialReading { reading, logs, untrusted_logs, claim: names.claims[n].clone(), pod }
     };
     pods.into_iter().enumerate().map(one).collect()
 }

@@ -55,9 +55,12 @@ pub struct BrokerSnapshot {
     pub evidence: NodeEvidence,
     /// What the probe found in the broker's container.
     pub probe: ProbeResult,
+    /// The log of the container, without the text that clients can write into it.
     pub log: String,
-    /// The log of the container before the last restart.
+    /// The same of the container before the last restart.
     pub previous_log: String,
+    /// Both logs as they are. A finding may quote them, but must not depend on them.
+    pub untrusted_logs: [String; 2],
     /// The last time that the kubelet ended its container because a probe failed.
     pub probe_failure: Option<ProbeFailure>,
     /// The newest warning of Kubernetes about the pod.
@@ -227,6 +230,7 @@ impl BrokerSnapshot {
             probe_failure: ProbeFailure::find(&cluster.events, &reading.pod.name, &names.container),
             claim: claim.cloned(),
             pod: reading.pod.clone(),
+            untrusted_logs: reading.untrusted_logs.clone(),
             evidence: reading.into_evidence(saved),
             probe,
             log,

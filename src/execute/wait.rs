@@ -246,12 +246,12 @@ fn read_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<Vec<(String, Strin
     if booting.is_empty() {
         return Ok(Vec::new());
     }
-    let reply = run.run(&kubectl::logs(&run.plan.target, Some(400)))?;
+    let reply = run.run(&kubectl::logs(&run.plan.target, Some(rabbitmq::broker_log::LOG_LINES)))?;
     let mut logs = Vec::new();
     for pod in booting {
         let log = kubectl::container_lines(&reply.stdout, &pod.name, &run.plan.target.container);
         if let PodState::Booting(phase) = &mut pod.state {
-            *phase = rabbitmq::phase(&log, &pod.name);
+            *phase = rabbitmq::phase(&rabbitmq::broker_log::trusted(&log), &pod.name);
         }
         logs.push((pod.name.clone(), run.secrets.redact(&rabbitmq::character_codes::as_text(&log))));
     }

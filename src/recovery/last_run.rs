@@ -1,13 +1,12 @@
 //! What a broker's log says about the run before the outage: which peers it saw stop, and when it ended. Pure.
 
-use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
 use super::node_reading::PeerEvent;
-use crate::terminal::printable::after_colour;
 use crate::tools::pattern::{LogPattern, log_pattern};
+use crate::tools::rabbitmq::broker_log::strip_colours;
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::timestamp::Timestamp;
 
@@ -24,13 +23,14 @@ pub struct LastRun {
 
 static TIME: LazyLock<LogPattern> =
     LazyLock::new(|| log_pattern(r"[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}(:[0-9]{2}){2}\.[0-9]+\+[0-9]{2}:[0-9]{2}"));
-static PEER: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"rabbit on node '(?<node>[^']+)' (?<what>down|up)"));
+static PEER: LazyLock<LogPattern> =
+    LazyLock::new(|| log_pattern(r"^[^<]*<[0-9.]+> rabbit on node '(?<node>[^']+)' (?<what>down|up)\s*$"));
 /// The first words that a starting broker logs. They can be anywhere in a line: the console mixes banner and log.
 pub(crate) static START: LazyLock<LogPattern> =
     LazyLock::new(|| log_pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
 
 impl LastRun {
-    /// Reads the last run from the log of a container. Returns `None` if it never served clients.
+    /// Reads the last run from the result of `broker_log::trusted`. Returns `None` if it never served clients.
     pub fn from_log(log: &str) -> Option<Self> {
         let log = strip_colours(log);
         let start = log.lines().collect::<Vec<_>>().iter().rposition(|line| START.is_match(line));
@@ -46,19 +46,6 @@ impl LastRun {
             peer_events: run.iter().filter_map(|line| event(line)).collect(),
         })
     }
-}
-
-/// Returns the log without the colour codes of the console.
-pub(crate) fn strip_colours(log: &str) -> Cow<'_, str> {
-    if memchr::memchr(0x1b, log.as_bytes()).is_none() {
-        return Cow::Borrowed(log);
-    }
-    let mut parts = log.split('\x1b');
-    let first = parts.next().unwrap_or_default().to_owned();
-    Cow::Owned(parts.fold(first, |text, part| match after_colour(part) {
-        Some(rest) => text + rest,
-        None => text + "\x1b" + part,
-    }))
 }
 
 pub(crate) fn time(line: &str) -> Option<Timestamp> {

@@ -55,7 +55,7 @@ impl ShutdownOrder {
     pub fn from_nodes(nodes: &[NodeEvidence]) -> Self {
         let read: Vec<&NodeReading> = nodes.iter().filter_map(mnesia_reading).collect();
         let members = members(nodes, &read);
-        let before = transitive_closure(observed_stops(nodes, &read, &members));
+        let before = known_stops(nodes, &read, &members);
         let both = |(a, b): &&(String, String)| before.contains(&(b.clone(), a.clone()));
         let contradictions: BTreeSet<_> = before.iter().filter(both).cloned().collect();
         let before: BTreeSet<_> = before.difference(&contradictions).cloned().collect();
@@ -117,11 +117,33 @@ fn earliest_start(nodes: &[NodeEvidence]) -> Option<Timestamp> {
     nodes.iter().filter_map(|node| node.started).chain(rewritten).min()
 }
 
+/// Where a broker has recorded that a peer stopped.
+#[derive(Clone, Copy)]
+enum Record {
+    Volume,
+    Log,
+}
+
+/// Returns all pairs in which the first broker stopped before the second. Logs can complete the order that the volumes
+/// show. If they contradict it they are ignored, because they are text that clients can write into.
+fn known_stops(
+    nodes: &[NodeEvidence],
+    read: &[&NodeReading],
+    members: &BTreeSet<String>,
+) -> BTreeSet<(String, String)> {
+    let by_volumes = transitive_closure(observed_stops(nodes, read, members, Record::Volume));
+    let with_logs = transitive_closure(&by_volumes | &observed_stops(nodes, read, members, Record::Log));
+
+    let is_reversed = |(first, then): &(String, String)| by_volumes.contains(&(then.clone(), first.clone()));
+    if with_logs.difference(&by_volumes).any(is_reversed) { by_volumes } else { with_logs }
+}
+
 /// Returns every pair `(first, then)` in which the broker `then` itself saw `first` stop.
 fn observed_stops(
     nodes: &[NodeEvidence],
     read: &[&NodeReading],
     members: &BTreeSet<String>,
+    record: Record,
 ) -> BTreeSet<(String, String)> {
     let start = earliest_start(nodes);
     let started = nodes.iter().filter(|node| node.started.is_some()).count();
@@ -130,7 +152,11 @@ fn observed_stops(
     for reading in read {
         // A broker that waits alone rewrites its list without changing it.
         let alone = started == 1 && nodes.iter().any(|node| node.pod == reading.pod && node.started.is_some());
-        let seen = stopped_peers(reading, start, alone, members);
+        let mut seen = match record {
+            Record::Volume => stopped_peers(reading, start, alone, members),
+            Record::Log => logged_stops(reading, start),
+        };
+        seen.retain(|(pod, _)| members.contains(pod) && *pod != reading.pod);
         // A broker that booted after a peer saw it stop has run since.
         let holds = |(pod, at): &(String, Option<Timestamp>)| {
             booted(pod).zip(*at).is_none_or(|(b, at)| b <= at.plus(CLOCK_SKEW))
@@ -156,19 +182,31 @@ fn stopped_peers(
         let at = reading.member_list_time();
         gone.extend(members.iter().filter(|pod| !list.contains(pod)).map(|pod| (pod.clone(), at)));
     }
-    let logged = reading.last_run.iter().flat_map(|run| &run.peer_events);
-    let mut peer_events: Vec<&PeerEvent> =
-        reading.peer_events.iter().chain(logged).filter(|s| untouched(Some(s.at))).collect();
-    peer_events.sort_by_key(|event| event.at);
-    let last: BTreeMap<&String, &PeerEvent> = peer_events.into_iter().map(|event| (&event.peer, event)).collect();
-    gone.extend(last.into_iter().filter(|(_, event)| event.down).map(|(pod, event)| (pod.clone(), Some(event.at))));
+    let stops = last_events(&reading.peer_events, start).into_values().filter(|event| event.down);
+    gone.extend(stops.map(|event| (event.peer.clone(), Some(event.at))));
     // Without a log, Mnesia's list of stopped peers counts. It has no times, and is emptied if brokers wait together.
     if reading.peer_events.is_empty() && alone {
         let downs = reading.vm.as_ref().and_then(|vm| vm.downs.clone()).unwrap_or_default();
         gone.extend(downs.into_iter().map(|pod| (pod, None)));
     }
-    gone.retain(|(pod, _)| members.contains(pod) && *pod != reading.pod);
     gone
+}
+
+/// Returns the peers whose stop only the broker's log shows, and when. Mnesia's last record may not have reached the
+/// volume.
+fn logged_stops(reading: &NodeReading, start: Option<Timestamp>) -> Vec<(String, Option<Timestamp>)> {
+    let on_volume = last_events(&reading.peer_events, start);
+    let logged = last_events(reading.last_run.as_ref().map_or(&[][..], |run| &run.peer_events), start);
+
+    let is_newer = |event: &PeerEvent| on_volume.get(event.peer.as_str()).is_none_or(|known| known.at <= event.at);
+    let stops = logged.into_values().filter(|event| event.down && is_newer(event));
+    stops.map(|event| (event.peer.clone(), Some(event.at))).collect()
+}
+
+/// Returns the last event about each peer before `start`. The events are in the order of their times.
+fn last_events(events: &[PeerEvent], start: Option<Timestamp>) -> BTreeMap<&str, &PeerEvent> {
+    let untouched = events.iter().filter(|event| start.is_none_or(|start| event.at < start));
+    untouched.map(|event| (event.peer.as_str(), event)).collect()
 }
 
 /// Adds the indirect pairs: if A stopped before B, and B before C, then A stopped before C.
@@ -194,8 +232,9 @@ fn rank_of(pod: &str, outlived: usize, read: &[&NodeReading], start: Option<Time
     let reading = read.iter().find(|reading| reading.pod == pod);
     let untouched = |at: &Timestamp| start.is_none_or(|start| *at < start);
     let lived = reading.and_then(|reading| reading.changed()).filter(untouched);
+    // Any client can make a broker log a line, so the end of the log counts only if the volume has no time.
     let logged = reading.and_then(|reading| reading.last_run.as_ref()).map(|run| run.ended);
-    (outlived, reading.is_none(), std::cmp::Reverse(lived.max(logged)), pod.to_owned())
+    (outlived, reading.is_none(), std::cmp::Reverse(lived.or(logged)), pod.to_owned())
 }
 
 fn confidence(

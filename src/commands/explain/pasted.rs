@@ -56,7 +56,7 @@ impl Diagnosis {
         let text = format!("{}\n{input}", decoded.join("\n"));
         let failures = known_failures::find(&text).into_iter();
         let failures =
-            failures.map(|found| Finding { code: found.code, title: found.code.title(), evidence: quote(found.line) });
+            failures.map(|found| Finding { code: found.code, title: found.code.title(), evidence: quote(&found.line) });
         Self {
             failures: failures.collect(),
             decoded: decoded.iter().take(MAX_DECODED).map(|line| quote(line)).collect(),

@@ -22,6 +22,7 @@ use crate::profile::Release;
 use crate::profile::definitions::DefinitionsFile;
 use crate::terminal::{command_name, output};
 use crate::tools::process::CommandOutput;
+use crate::tools::rabbitmq::broker_log::{self, LOG_LINES};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::verdict::FailedRead;
@@ -140,10 +141,11 @@ fn read_boot_phases(context: &Context, target: &Target, pods: &mut [Pod]) -> Res
     if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {
         return Ok(());
     }
-    let logs = context.tools.run(&kubectl::logs(target, Some(400)), &SecretStore::default())?;
+    let logs = context.tools.run(&kubectl::logs(target, Some(LOG_LINES)), &SecretStore::default())?;
     for Pod { name, state, .. } in pods {
         if let PodState::Booting(phase) = state {
-            *phase = rabbitmq::phase(&kubectl::container_lines(&logs.stdout, name, &target.container), name);
+            let log = kubectl::container_lines(&logs.stdout, name, &target.container);
+            *phase = rabbitmq::phase(&broker_log::trusted(&log), name);
         }
     }
     Ok(())

@@ -30,7 +30,7 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     }
     let pods = names(&brokers);
     let log_line = snapshot.running().find_map(|broker| {
-        let user = &DENIED.captures(&broker.log)?["user"];
+        let user = &DENIED.captures(&broker.untrusted_logs[0])?["user"];
         Some(format!("log of {}: user {user} was refused", broker.name()))
     });
     Some(

@@ -10,6 +10,7 @@ use crate::plan::recover::start_first::FORCE_BOOT_MARKER;
 use crate::recovery::node_reading::{MetadataStore, NodeReading};
 use crate::tools::kubectl::objects::container::Container;
 use crate::tools::pattern::{LogPattern, log_pattern};
+use crate::tools::rabbitmq::log_stamp::Stamp;
 
 static FORCED: LazyLock<LogPattern> =
     LazyLock::new(|| log_pattern(r"Forcing node to start\.\.\.|Forcing boot of cluster instance"));
@@ -50,7 +51,7 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
         reading_with_file(broker).is_none()
             && (is_in_template(broker)
                 || forces_boot(&broker.container, broker.name(), is_conditional)
-                || FORCED.is_match(&broker.log))
+                || is_forced_by_script(&broker.log))
     };
     let brokers: Vec<&BrokerSnapshot> = snapshot.brokers.iter().filter(is_forced).collect();
     let place = if is_in_template(brokers.first()?) { "the StatefulSet" } else { "the pod or the image" };
@@ -62,6 +63,11 @@ fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
             .fix(format!("mqctl recover {name}")),
         None => finding.fix(format!("remove the force boot from the values, then: mqctl upgrade {name}")),
     })
+}
+
+/// The start script of an image or a chart prints these words, so their line has no stamp of the broker.
+fn is_forced_by_script(log: &str) -> bool {
+    log.lines().any(|line| FORCED.is_match(line) && Stamp::find(line.as_bytes()).is_none())
 }
 
 /// Returns whether the container forces a boot. If it has the variable, the variable decides, because the command of

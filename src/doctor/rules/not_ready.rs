@@ -140,7 +140,7 @@ fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
     if !reasons.is_empty() {
         return reasons;
     }
-    let logs = [&broker.log, &broker.previous_log];
+    let logs = &broker.untrusted_logs;
     let error = logs.iter().find_map(|log| failure::errors(log).pop());
     error.or_else(|| logs.iter().find_map(|log| failure::last(log))).into_iter().collect()
 }

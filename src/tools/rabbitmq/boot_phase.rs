@@ -49,8 +49,8 @@ impl fmt::Display for BootPhase {
     }
 }
 
-/// Returns the phase that the last matching line of the log shows. The texts may be anywhere in a line, because the
-/// console mixes the banner with the log.
+/// Returns the phase that the last matching line shows, in the result of `broker_log::trusted`. The texts may be
+/// anywhere in a line, because the console mixes the banner with the log.
 ///
 /// The broker that all others join logs that it selected itself. This does not count as joining.
 pub fn phase(log: &str, pod: &str) -> BootPhase {

@@ -17,6 +17,7 @@ pub use login::{change_password, not_tested, read_secrets};
 
 pub mod alarm;
 mod boot_phase;
+pub mod broker_log;
 pub(crate) mod character_codes;
 pub mod definitions;
 pub mod inventory;

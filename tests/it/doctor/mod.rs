@@ -3,6 +3,7 @@
 pub mod causes;
 pub mod findings;
 mod force_boot_leftovers;
+mod forged_logs;
 mod healthy;
 mod latent_problems;
 mod remedies;
