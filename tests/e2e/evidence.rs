@@ -20,6 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("evidence: killed one by one", MNESIA, one_after_the_other).long(),
         test("evidence: killed at the same time, 3.10", OLD, in_the_same_moment).long(),
         test("evidence: stopped by delete, one volume lost", MNESIA, stopped_by_delete).long(),
+        test("evidence: a client forges log lines, 3.10", OLD, forged_log_lines).long(),
         test("evidence: Khepri, all stopped, volumes lost", KHEPRI, khepri).long(),
     ]
 }
@@ -99,6 +100,44 @@ fn assert_nothing_lost(world: &World, password: &str) {
     for kind in Kind::BOTH {
         assert_eq!(broker.drain(kind), messages(kind, MESSAGES), "{kind:?}");
     }
+}
+
+/// Logs in as a user that does not exist, so that the broker writes its name into the log. The message stands once
+/// within a line, once on a line of its own, and once after a carriage return.
+fn forge(world: &World, pod: &str, message: &str) {
+    for user in [message.to_owned(), format!("\n{message}\n"), format!("\r\n{message}\r\n")] {
+        let encoded: Vec<String> = user.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let stranger = Broker::of(&world.namespace, pod, "wrong").with_user(&encoded.concat());
+        assert!(stranger.try_session(async |_| Ok(())).is_err(), "the login is refused");
+    }
+
+    world.namespace.until("the log has the forged lines", BOOT, |namespace| {
+        let log = namespace.kubectl(&["logs", pod, "--container", "rabbitmq"]);
+        let forged: Vec<&str> = log.lines().filter(|line| line.contains(message)).collect();
+        assert!(forged.iter().all(|line| line.contains("[error] <")), "RabbitMQ stamps each line: {forged:#?}");
+        forged.len() >= 3
+    });
+}
+
+/// A client without an account claims in the log of the oldest broker that it has outlived the others.
+fn forged_log_lines(world: &World) {
+    world.install();
+    forge(world, "mq-0", "Forcing node to start...");
+    forge(world, "mq-0", "Deprecated features: `ram_node_type`: this feature is not permitted anymore.");
+    let findings = world.mqctl(&["doctor", NAME, "-o", "json"]).json()["findings"].to_string();
+
+    for peer in ["mq-1", "mq-2"] {
+        forge(world, "mq-0", &format!("rabbit on node 'rabbit@{peer}' down"));
+    }
+    // The containers go on, so that their logs are kept.
+    for pod in world.pods() {
+        world.namespace.shell(pod, "rabbitmqctl -q stop_app");
+    }
+
+    let found = world.mqctl(&RECOVER).expect(0).json();
+    let verdict = (&found["evidence"]["winner"], &found["evidence"]["confidence"]);
+    let has_forged_finding = findings.contains("FORCEBOOT-ON") || findings.contains("ram_node_type");
+    assert_eq!((verdict, has_forged_finding), ((&json!("mq-2"), &json!("certain")), false), "{findings}\n{found:#}");
 }
 
 /// Stops the brokers in another order than that of their names.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::amqp::Kind;
+use crate::amqp::{Broker, Kind, messages};
 use crate::classic_queues::{Homes, Stated, stated};
 use crate::endpoints::Served;
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
@@ -42,6 +42,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("lost: the newest volume", MNESIA, |world| lose(world, &NEWEST)).long(),
         migrated("lost: the newest volume, 4.0 on Khepri", |world| lose(world, &NEWEST_OF_KHEPRI)).long(),
         test("lost: two volumes, 3.10", OLD, |world| lose(world, &TWO)).long(),
+        test("lost: two volumes, 4.0", MNESIA, |world| lose(world, &TWO)).long(),
         test("lost: a majority of Khepri's volumes", KHEPRI, |world| lose(world, &TWO_OF_KHEPRI)).long(),
         test("lost: one volume while other brokers run", MNESIA, beside_running_nodes).long(),
         operator::test("lost: one volume, operator", Helm::Four, MNESIA, 3, |world| lose(world, &ONE)).long(),
@@ -66,6 +67,11 @@ pub(crate) fn lose_volume(world: &World, n: u32) {
 
 fn lose(world: &World, loss: &Loss) {
     let (password, homes) = filled(world);
+    // RabbitMQ 3.10 cannot start streams that have lost their majority.
+    let has_stream = loss.volumes.len() > 1 && world.profile["image"]["tag"] != OLD;
+    if has_stream {
+        Broker::of(&world.namespace, world.pod(1), &password).fill_stream("events", MESSAGES);
+    }
     hold(world);
     stopped(world, loss);
     let stated = shown_beforehand(world, loss);
@@ -74,10 +80,25 @@ fn lose(world: &World, loss: &Loss) {
     homes.assert_lost(world, &password, &stated.homes);
     assert_members_of_the_quorum_queue(world);
     drain(world, &password, &[Kind::Quorum]);
+    if has_stream {
+        assert_streams_run(world, &password);
+    }
     if loss.cuts.len() > 1 {
         assert_eq!(users(world).contains("late"), !loss.late_is_lost, "nobody else knew the user: {stated:?}");
     }
     assert_settled(world);
+}
+
+/// Each broker serves the old stream from its own copy, and a new stream can be declared.
+fn assert_streams_run(world: &World, password: &str) {
+    for pod in world.pods() {
+        let broker = Broker::of(&world.namespace, pod, password);
+        assert_eq!(broker.read_stream("events", MESSAGES), messages(Kind::Quorum, MESSAGES), "{pod}");
+    }
+
+    let broker = Broker::of(&world.namespace, world.pod(2), password);
+    broker.fill_stream("new-events", 1);
+    assert_eq!(broker.read_stream("new-events", 1), messages(Kind::Quorum, 1));
 }
 
 /// Declares a queue on each broker, and all other kinds of objects.
@@ -126,7 +147,7 @@ fn recovered(world: &World, loss: &Loss) {
     let mut run = world.start(if loss.rung == "together" { &AUTO } else { &CONFIRMED });
     let until_then_alone = match loss.rung {
         "forget" => blank.iter().map(|pod| format!("{pod} forgotten")).collect(),
-        "khepri-standalone" => vec!["quorum queues shrunk".to_owned()],
+        "khepri-standalone" => vec!["streams shrunk".to_owned()],
         _ => vec!["clients are served by".to_owned()],
     };
     for words in &until_then_alone {

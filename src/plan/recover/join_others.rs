@@ -7,19 +7,17 @@ use crate::cluster::PodState;
 use crate::plan::{Condition, Step};
 use crate::recovery::strategy::{self, Strategy};
 use crate::tools::kubectl::recovery;
+use crate::tools::rabbitmq::membership::{self, Placement};
 
 impl Recovery<'_> {
     pub(super) fn start_others(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         match self.input.strategy {
-            Strategy::Forget => {
-                steps.extend(self.still_lost().iter().map(|pod| self.forget(pod)));
-                steps.extend(self.majority_lost().then(|| self.shrink()).flatten());
-            }
-            Strategy::KhepriStandalone => steps.extend(self.shrink()),
+            Strategy::Forget => steps.extend(self.still_lost().iter().map(|pod| self.forget(pod))),
             Strategy::ForceBoot => steps.push(self.remove_force_load(&self.input.way.first[0])),
-            Strategy::Together | Strategy::NewestFirst | Strategy::Repair => {}
+            Strategy::Together | Strategy::NewestFirst | Strategy::KhepriStandalone | Strategy::Repair => {}
         }
+        steps.extend(self.shrink());
         steps.extend(self.start_brokers_with_data());
         steps.push(if self.has_gate() { self.open_gate() } else { self.restore_ordinals() });
         if self.uses_force_boot() {
@@ -28,6 +26,7 @@ impl Recovery<'_> {
         }
         steps.push(self.all_ready());
         steps.extend(self.input.way.lost.iter().map(|pod| self.grow(pod)));
+        steps.extend(self.grow_streams());
         steps
     }
 
@@ -65,26 +64,55 @@ impl Recovery<'_> {
             .done(format!("{pod} forgotten"))
     }
 
-    /// Returns whether at least half of the brokers are lost. Quorum queues then have no leader that could remove the
-    /// lost members.
+    /// Returns whether the recovery goes on without half of the brokers or more. Quorum queues and streams then have no
+    /// leader that could remove the lost members.
     fn majority_lost(&self) -> bool {
-        self.input.way.lost.len() * 2 >= self.names.pods.len()
+        match self.input.strategy {
+            Strategy::KhepriStandalone => true,
+            Strategy::Forget => self.input.way.lost.len() * 2 >= self.names.pods.len(),
+            _ => false,
+        }
     }
 
-    /// Returns the step that shrinks quorum queues to the member that is left. Its errors are ignored, because RabbitMQ
-    /// 3.10 has no such call and needs none. The check of the queues at the end shows whether it worked. There is no
-    /// such step if an interrupted run has let lost members join again: they may have confirmed messages that this
-    /// member lacks.
-    fn shrink(&self) -> Option<Step> {
-        let (input, pod) = (self.input, &self.input.way.first[0]);
-        if input.noted.is_some() && input.way.lost.iter().any(|lost| strategy::has_rejoined(input.evidence, lost)) {
-            return None;
+    /// Returns the steps that shrink quorum queues and streams to the member that is left. There are none if an
+    /// interrupted run has let lost members join again: they may have confirmed messages that this member lacks.
+    fn shrink(&self) -> Vec<Step> {
+        let input = self.input;
+        let has_rejoined = |lost: &String| strategy::has_rejoined(input.evidence, lost);
+        if !self.majority_lost() || (input.noted.is_some() && input.way.lost.iter().any(has_rejoined)) {
+            return Vec::new();
         }
-        let detail = format!("to their member on {pod}, the only one with data");
-        let step = Step::destroys("shrink quorum queues", detail)
-            .try_run(recovery::shrink_queues(&input.release.target, pod))
-            .done("quorum queues shrunk");
-        Some(step)
+
+        // RabbitMQ 3.10 has no such call and needs none. The check of the queues at the end shows whether it worked.
+        let pod = &input.way.first[0];
+        let queues =
+            Step::destroys("shrink quorum queues", format!("to their member on {pod}, the only one with data"))
+                .try_run(recovery::shrink_queues(self.target, pod))
+                .done("quorum queues shrunk");
+
+        let lost: Vec<String> = input.way.lost.iter().map(|pod| input.evidence.name_of(pod)).collect();
+        let streams = Step::destroys("shrink streams", format!("they keep the messages that {pod} has"))
+            .notes(vec![format!("streams with members only on {} come back empty", input.way.lost.join(", "))])
+            .wait(Condition::Succeeds(membership::shrink_streams(self.target, pod, &lost)))
+            .done("streams shrunk");
+        vec![queues, streams]
+    }
+
+    /// Returns the steps that give the shrunk streams their members again, and read back that they have their messages.
+    fn grow_streams(&self) -> Vec<Step> {
+        if !self.majority_lost() {
+            return Vec::new();
+        }
+
+        let pod = &self.input.way.first[0];
+        let place = membership::place_members(self.target, pod, self.replicas(), Placement::QueuesWithTooFewMembers);
+        let grow = Step::changes("add stream members", "one at a time, each after the one before has all messages")
+            .wait(Condition::Succeeds(place))
+            .done("streams have their members again");
+        let verify = Step::reads("no stream is shorter", "than before the blank brokers joined")
+            .run(membership::verify_streams(self.target, pod))
+            .done("streams have kept their messages");
+        vec![grow, verify]
     }
 
     /// Returns the step that removes a `force_load` file of an interrupted run. The next start of that broker is not

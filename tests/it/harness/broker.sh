@@ -7,6 +7,7 @@ run_inside() {
     # shellcheck disable=SC2016 # a pattern, not a text
     case $line$stdin in
         *'rabbit_auth_backend_internal:add_user'*) come_and_go mover true ;;
+        *OffsetsFile* | *IsChosen*) echo ok ;;
         *change_password*) change_password ;;
         *connection_created*) census "$3" ;;
         *openUsers*) printf 'mqctl {"openUsers":[%s]}\n' "$(cat "$cluster/open-users" 2>/dev/null)" ;;

@@ -236,6 +236,7 @@ fn with_single_members(declared_size: u32) -> World {
         status["queueReport"] = json!({"total": 2, "impaired": cluster});
         world.object(&format!("answer.{pod}"), &status);
 
+        world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
         let with_queues = format!("\"login\":true,\"impaired\":{cluster}");
         world.write(&format!("cluster/probe.{pod}"), &doctor::probe(pod, true).replace("\"login\":true", &with_queues));
     }

@@ -92,7 +92,11 @@ pub fn story(run: &Transcript) -> String {
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
     for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
-        lines.push(text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" "));
+        let line = text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" ");
+        lines.push(match line.split_once("global:set_lock({mqctl_membership") {
+            Some((bindings, _)) => format!("{bindings}(a script for the members of queues)"),
+            None => line,
+        });
     }
     lines.join("\n")
 }
@@ -308,11 +312,43 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     "#);
 }
 
-#[test]
-fn starts_the_only_khepri_volume_alone() {
+const STANDALONE: [&str; 6] = ["recover", "prodmq", "--strategy", "khepri-standalone", "--confirm", "prodmq"];
+
+fn with_one_khepri_volume() -> World {
     let world = trap();
     PODS[..2].iter().for_each(|pod| blank(&world, pod));
     khepri(&world, "prodmq-2");
+    world
+}
+
+#[test]
+fn names_the_streams_that_the_only_volume_cannot_keep() {
+    let run = with_one_khepri_volume().run(&[&STANDALONE[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(run.stdout.contains("streams with members only on prodmq-0, prodmq-1 come back empty"), "{run}");
+}
+
+#[test]
+fn holds_blank_brokers_back_until_the_streams_run_without_them() {
+    let world = with_one_khepri_volume();
+    world.respond("kubectl * exec * <*DeleteLostMembers*", 70, "", "1 streams do not run without the lost brokers");
+
+    let run = world.run(&[&STANDALONE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
+    assert!(run.stderr.contains("1 streams do not run"), "{run}");
+    assert!(world.path("cluster/configmap.prodmq-hold").exists(), "{run}");
+}
+
+#[test]
+fn is_not_back_with_a_truncated_stream() {
+    let world = with_one_khepri_volume();
+    world.respond("kubectl * exec * <*IsShorter*", 70, "", "1 streams have lost messages, such as `/ events`");
+
+    let run = world.run(&STANDALONE).assert_exit(1);
+    assert!(run.stderr.contains("`/ events`") && !run.stdout.contains("is back"), "{run}");
+}
+
+#[test]
+fn starts_the_only_khepri_volume_alone() {
+    let world = with_one_khepri_volume();
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
@@ -325,7 +361,7 @@ fn starts_the_only_khepri_volume_alone() {
       -   repair         refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 6 to change, 2 to destroy
+    test/rabbitmq/prodmq: recover: 7 to change, 3 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
@@ -333,10 +369,13 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s prodmq-2 ready
        0.0s clients are served by prodmq-2
        0.0s quorum queues shrunk
+       0.0s streams shrunk
        0.0s the start gate is open
        0.0s (3 brokers become ready)
        0.0s quorum queues have prodmq-0 again
        0.0s quorum queues have prodmq-1 again
+       0.0s streams have their members again
+       0.0s streams have kept their messages
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -348,11 +387,14 @@ fn starts_the_only_khepri_volume_alone() {
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval Lost = [base64:decode("cmFiYml0QHByb2RtcS0wLnByb2RtcS1oZWFkbGVzcy5yYWJiaXRtcS5zdmMuY2x1c3Rlci5sb2NhbA=="), base64:decode("cmFiYml0QHByb2RtcS0xLnByb2RtcS1oZWFkbGVzcy5yYWJiaXRtcS5zdmMuY2x1c3Rlci5sb2NhbA==")],  global:set_lock({mqctl_membership, self()}, [node()]), Fail = fun(Format, Args) -> exit(unicode:characters_to_binary(io_lib:format(Format, Args))) end,  Retry = fun Retry(F, Tries) -> try ok = F() catch _:_ when Tries > 0 -> timer:sleep(250), Retry(F, Tries - 1) end end, Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q)) of M when is_map(M) -> maps:keys(M); L -> L end end, IsStream = fun(Q) -> amqqueue:get_type(Q) =:= rabbit_stream_queue end, IsReplicated = fun(Q) -> IsStream(Q) orelse amqqueue:get_type(Q) =:= rabbit_quorum_queue end, Text = fun(X) -> case unicode:characters_to_list(X) of L when is_list(L) -> X; _ -> base64:encode(X) end end, Name = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), iolist_to_binary([Text(V), " ", Text(N)]) end,  Brokers = fun(On) -> try erpc:call(On, rabbit_nodes, list_members, [], 20000) catch error:{exception, undef, _} -> erpc:call(On, rabbit_nodes, all, [], 20000) end end,  Streams = fun() -> [Queue || Queue <- rabbit_amqqueue:list(), IsStream(Queue)] end,  StreamId = fun(Stream) -> maps:get(name, amqqueue:get_type_state(Stream)) end, LastOffset = fun(Stream) -> Writer = amqqueue:get_pid(Stream), {Offset, _} = maps:get(node(Writer), osiris_writer:query_replication_state(Writer)), Offset end,  DataFolder = try rabbit:data_dir() catch error:undef -> rabbit_mnesia:dir() end, OffsetsFile = filename:join(filename:dirname(DataFolder), "mqctl-stream-offsets"),    Coordinator = {rabbit_stream_coordinator, node()}, IsLost = fun(Broker) -> lists:member(atom_to_binary(Broker, utf8), Lost) end, HasCopy = fun(Stream) -> not lists:all(IsLost, Nodes(Stream)) end,  ShrinkCoordinator = fun() -> {ok, Members, _} = ra:members({local, Coordinator}), lists:any(IsLost, [Broker || {_, Broker} <- Members]) andalso (ok = ra_server_proc:force_shrink_members_to_current_member(Coordinator)), Retry(fun() -> {ok, _, _} = ra:members(Coordinator), ok end, 8) end,   DeleteLostMembers = fun(Stream) -> [{ok, ok, _} = rabbit_stream_coordinator:delete_replica(StreamId(Stream), Broker) || Broker <- Nodes(Stream), IsLost(Broker)] end, Runs = fun(Stream) -> not lists:any(IsLost, Nodes(Stream)) andalso is_integer(catch LastOffset(Stream)) end, Waiting = fun() -> [Name(Stream) || Stream <- Streams(), HasCopy(Stream), not Runs(Stream)] end,  Shrink = fun() -> [Fail("~s runs again", [Broker]) || Broker <- nodes(), IsLost(Broker)], ShrinkCoordinator(), [DeleteLostMembers(Stream) || Stream <- Streams(), HasCopy(Stream)],  catch Retry(fun() -> [] = Waiting(), ok end, 120), case Waiting() of [] -> ok; [First | _] = All -> Fail("~b streams do not run without the lost brokers, such as `~ts`", [length(All), First]) end,  Offsets = maps:from_list([{StreamId(Stream), LastOffset(Stream)} || Stream <- Streams(), HasCopy(Stream)]), ok = file:write_file(OffsetsFile, term_to_binary(Offsets), [sync]) end,   case is_pid(whereis(rabbit_stream_coordinator)) andalso erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1) of true -> Shrink(); false -> ok end.
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local all
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval Size = 3, Which = too_small,  global:set_lock({mqctl_membership, self()}, [node()]), Fail = fun(Format, Args) -> exit(unicode:characters_to_binary(io_lib:format(Format, Args))) end,  Retry = fun Retry(F, Tries) -> try ok = F() catch _:_ when Tries > 0 -> timer:sleep(250), Retry(F, Tries - 1) end end, Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q)) of M when is_map(M) -> maps:keys(M); L -> L end end, IsStream = fun(Q) -> amqqueue:get_type(Q) =:= rabbit_stream_queue end, IsReplicated = fun(Q) -> IsStream(Q) orelse amqqueue:get_type(Q) =:= rabbit_quorum_queue end, Text = fun(X) -> case unicode:characters_to_list(X) of L when is_list(L) -> X; _ -> base64:encode(X) end end, Name = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), iolist_to_binary([Text(V), " ", Text(N)]) end,  Brokers = fun(On) -> try erpc:call(On, rabbit_nodes, list_members, [], 20000) catch error:{exception, undef, _} -> erpc:call(On, rabbit_nodes, all, [], 20000) end end,  DeclaredSize = fun(Queue) -> {Argument, Default} = case amqqueue:get_type(Queue) of rabbit_quorum_queue -> {<<"x-quorum-initial-group-size">>, application:get_env(rabbit, quorum_cluster_size, 3)}; rabbit_stream_queue -> {<<"x-initial-cluster-size">>, 3}; _ -> {none, 1} end, case lists:keyfind(Argument, 1, amqqueue:get_arguments(Queue)) of {_, _, Declared} when is_integer(Declared), Declared > 0 -> Declared; _ -> Default end end,   End = erlang:monotonic_time(second) + 90, Ordinal = fun(B) -> {match, [D]} = re:run(atom_to_list(B), "@[^.]*-([0-9]+)([.]|$)", [{capture, [1], list}]), list_to_integer(D) end, Staying = lists:sort([B || B <- Brokers(node()), Ordinal(B) < Size]), length(Staying) =:= Size orelse Fail("the cluster has ~b of ~b brokers", [length(Staying), Size]), Fresh = fun(Q) -> {ok, Now} = rabbit_amqqueue:lookup(amqqueue:get_name(Q)), Now end,   Add = fun(Q, B) -> {resource, V, queue, N} = amqqueue:get_name(Q), case {IsStream(Q), erlang:function_exported(rabbit_quorum_queue, add_member, 5)} of {true, _} -> rabbit_stream_queue:add_replica(V, N, B); {_, true} -> rabbit_quorum_queue:add_member(V, N, B, voter, 20000); _ -> rabbit_quorum_queue:add_member(V, N, B, 20000) end end,  Delete = fun(Q, B) -> {resource, V, queue, N} = amqqueue:get_name(Q), case IsStream(Q) of true -> rabbit_stream_queue:delete_replica(V, N, B); false -> {Id, _} = amqqueue:get_pid(Q), {ok, _, Leader} = ra:members({Id, node()}), Leader =:= {Id, B} andalso ra:transfer_leadership(Leader, {Id, lists:nth(rand:uniform(Size), Staying)}), rabbit_quorum_queue:delete_member(V, N, B) end end,   Positions = fun(Q) -> case IsStream(Q) of true -> maps:map(fun(_, {Offset, _}) -> Offset end, osiris_writer:query_replication_state(amqqueue:get_pid(Q))); false -> {Id, _} = Recorded = amqqueue:get_pid(Q), {ok, All, {_, Leader}} = ra:members(case lists:member(node(), Nodes(Q)) of true -> {Id, node()}; false -> Recorded end), maps:from_list([begin {ok, {{Index, _}, _}, _} = ra:local_query(M, fun erlang:is_tuple/1, 5000), {B, Index} end || {_, B} = M <- All, lists:member(B, [Leader | Staying])]) end end,  CatchUp = fun(Q, Members) -> Goal = lists:max(maps:values(Positions(Fresh(Q)))), Retry(fun() -> At = Positions(Fresh(Q)), case [B || B <- Members, maps:get(B, At, -2) < Goal] of [] -> ok; Late -> {not_in_sync, Late} end end, 20) end,    Place = fun(Q) -> Before = fun(New) -> [B || B <- Staying, B < New orelse lists:member(B, Nodes(Q))] end, [Retry(fun() -> CatchUp(Q, Before(B)), Add(Fresh(Q), B) end, 8) || B <- Staying -- Nodes(Q)], [Retry(fun() -> CatchUp(Q, Staying), Delete(Fresh(Q), B) end, 8) || B <- Nodes(Q) -- Staying] end, IsChosen = fun(Q) -> Which =:= all orelse length(Nodes(Q)) < min(DeclaredSize(Q), Size) end, Open = fun() -> [Q || Q <- rabbit_amqqueue:list(), IsReplicated(Q), IsChosen(Q), lists:usort(Nodes(Q)) =/= Staying] end, Errors = [{Name(Q), Why} || Q <- Open(), erlang:monotonic_time(second) < End, {failed, Why} <- [try Place(Q) catch _:Reason -> {failed, Reason} end]],   catch Retry(fun() -> [] = Open(), ok end, 8), case Open() of [] -> ok; [First | _] = Left -> Fail("the members of ~b queues are not in place, such as `~ts`: ~0P", [length(Left), Name(First), proplists:get_value(Name(First), Errors, unfinished), 12]) end,   Coordinators = [{rabbit_stream_coordinator, Broker} || Broker <- Staying, is_pid(erpc:call(Broker, erlang, whereis, [rabbit_stream_coordinator], 20000))], GrowCoordinator = fun() -> {ok, CoordinatorMembers, CoordinatorLeader} = ra:members(hd(Coordinators)), case Staying -- [Broker || {_, Broker} <- CoordinatorMembers] of [] -> ok; Missing -> ra:cast_aux_command(CoordinatorLeader, maybe_resize_coordinator_cluster), {missing, Missing} end end, Coordinators =:= [] orelse (catch Retry(GrowCoordinator, 120)) =:= ok orelse Fail("the stream coordinator does not have a member on each broker", []), ok.
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval ok,  global:set_lock({mqctl_membership, self()}, [node()]), Fail = fun(Format, Args) -> exit(unicode:characters_to_binary(io_lib:format(Format, Args))) end,  Retry = fun Retry(F, Tries) -> try ok = F() catch _:_ when Tries > 0 -> timer:sleep(250), Retry(F, Tries - 1) end end, Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q)) of M when is_map(M) -> maps:keys(M); L -> L end end, IsStream = fun(Q) -> amqqueue:get_type(Q) =:= rabbit_stream_queue end, IsReplicated = fun(Q) -> IsStream(Q) orelse amqqueue:get_type(Q) =:= rabbit_quorum_queue end, Text = fun(X) -> case unicode:characters_to_list(X) of L when is_list(L) -> X; _ -> base64:encode(X) end end, Name = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), iolist_to_binary([Text(V), " ", Text(N)]) end,  Brokers = fun(On) -> try erpc:call(On, rabbit_nodes, list_members, [], 20000) catch error:{exception, undef, _} -> erpc:call(On, rabbit_nodes, all, [], 20000) end end,  Streams = fun() -> [Queue || Queue <- rabbit_amqqueue:list(), IsStream(Queue)] end,  StreamId = fun(Stream) -> maps:get(name, amqqueue:get_type_state(Stream)) end, LastOffset = fun(Stream) -> Writer = amqqueue:get_pid(Stream), {Offset, _} = maps:get(node(Writer), osiris_writer:query_replication_state(Writer)), Offset end,  DataFolder = try rabbit:data_dir() catch error:undef -> rabbit_mnesia:dir() end, OffsetsFile = filename:join(filename:dirname(DataFolder), "mqctl-stream-offsets"),  Noted = case file:read_file(OffsetsFile) of {ok, Bytes} -> binary_to_term(Bytes); {error, enoent} -> #{} end, IsShorter = fun(Stream) -> case maps:find(StreamId(Stream), Noted) of {ok, Offset} -> LastOffset(Stream) < Offset; error -> false end end,  case [Name(Stream) || Stream <- Streams(), IsShorter(Stream)] of [] -> file:delete(OffsetsFile), ok; [First | _] = All -> Fail("~b streams have lost messages, such as `~ts`; to accept that, delete the file ~ts", [length(All), First, OffsetsFile]) end.
     (mqctl deletes the saved progress)
     "#);
 }

@@ -1,4 +1,4 @@
-//! Changes which brokers have members of the queues, and removes a broker from its cluster. Both commands can be
+//! Changes which brokers have members of the queues, and removes a broker from its cluster. All commands can be
 //! repeated.
 
 use base64::Engine as _;
@@ -35,10 +35,26 @@ pub(crate) fn place_members(target: &Target, pod: &str, size: u32, placement: Pl
 /// Stops the broker in this pod, makes the cluster of the broker `peer` forget it, and renames its data folder. The
 /// command fails and the broker runs on if it has a member of a queue, or a classic queue that is not in `lost`.
 pub(crate) fn leave(target: &Target, pod: &str, peer: &str, lost: &[&QueueMembers]) -> CommandSpec {
-    let binary = |text: &str| format!("base64:decode(\"{}\")", STANDARD.encode(text));
     let lost: Vec<String> = lost.iter().map(|queue| binary(&format!("{} {}", queue.vhost, queue.name))).collect();
     let bindings = format!("Peer = binary_to_atom({}), Lost = [{}]", binary(peer), lost.join(", "));
     eval(target, pod, &bindings, include_str!("leave.erl"))
+}
+
+/// Removes the brokers in `lost` from the stream coordinator and from each stream that has another member. The command
+/// fails until these streams run. `pod` has a volume with data.
+pub(crate) fn shrink_streams(target: &Target, pod: &str, lost: &[String]) -> CommandSpec {
+    let lost: Vec<String> = lost.iter().map(|broker| binary(broker)).collect();
+    let script = concat!(include_str!("stream_offsets.erl"), include_str!("shrink_streams.erl"));
+    eval(target, pod, &format!("Lost = [{}]", lost.join(", ")), script)
+}
+
+/// Fails if a stream has fewer messages than it had after `shrink_streams` in the same pod.
+pub(crate) fn verify_streams(target: &Target, pod: &str) -> CommandSpec {
+    eval(target, pod, "ok", concat!(include_str!("stream_offsets.erl"), include_str!("verify_streams.erl")))
+}
+
+fn binary(text: &str) -> String {
+    format!("base64:decode(\"{}\")", STANDARD.encode(text))
 }
 
 fn eval(target: &Target, pod: &str, bindings: &str, script: &str) -> CommandSpec {
