@@ -151,7 +151,7 @@ fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
 
     let starts_brokers = match &change.state.stateful_set {
         Some(set) => set.replicas < profile.replicas,
-        None => !change.state.claims.is_empty(),
+        None => change.state.pods.is_empty() && !change.state.claims.is_empty(),
     };
     let reports = change.answers().filter_map(|(_, answer)| answer.as_ref().ok()?.queue_report.as_ref());
     let mut clusters = reports.filter_map(|report| report.impaired.as_ref());

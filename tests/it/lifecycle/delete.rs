@@ -115,7 +115,7 @@ fn install_restores_a_deleted_release_without_the_secrets_file() {
     let secret = world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials");
     world.remove(SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade"]);
+    assert_eq!(run.changing_verbs(), ["upgrade", "exec"]);
     assert_eq!(world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"), secret);
 }
 

@@ -295,3 +295,12 @@ fn doctor_leaves_new_brokers_to_upgrade() {
     let run = refused(&world, &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
     assert!(steps(&run).iter().any(|step| step == "changes add queue members"), "{run}");
 }
+
+#[test]
+fn install_on_kept_volumes_adds_missing_members() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+
+    let run = refused(&world, &["install", "prodmq", "--dry-run", "-o", "json"], 0);
+    assert_eq!(steps(&run).last().unwrap(), "changes add queue members");
+}

@@ -139,7 +139,8 @@ fn prints_the_status_as_json() {
           "phase": "Bound",
           "size": "8Gi"
         }
-      ]
+      ],
+      "warnings": []
     }
     "#);
 }
