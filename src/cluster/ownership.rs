@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::Target;
 use super::preview::{refused, with_helm_metadata};
+use crate::tools::helm::hooks;
 use crate::tools::helm::manifest_diff::object_name;
 use crate::tools::kubectl::objects::{self, annotation};
 use crate::tools::process::{CommandRunner, StdinPart};
@@ -18,8 +19,6 @@ use crate::tools::{helm, kubectl};
 const RELEASE: &str = "meta.helm.sh/release-name";
 const NAMESPACE: &str = "meta.helm.sh/release-namespace";
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// The annotation of objects that Helm creates as hooks.
-pub(super) const HOOK: &str = "helm.sh/hook";
 
 /// The owner of an object that does not belong to this release.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +78,7 @@ pub(crate) fn fetch_conflicts(tools: &CommandRunner, target: &Target, desired: &
         let (kind, name) = (objects::kind(object), objects::name(object));
         let is_in_namespace = object["metadata"]["namespace"].as_str().is_none_or(|name| name == target.namespace);
         // Helm recreates the objects of hooks each time, regardless of their owner.
-        if is_in_namespace && annotation(object, HOOK).is_none() && !kind.is_empty() && !name.is_empty() {
+        if is_in_namespace && annotation(object, hooks::ANNOTATION).is_none() && !kind.is_empty() && !name.is_empty() {
             names.push(format!("{}/{name}", kind.to_lowercase()));
         }
     }

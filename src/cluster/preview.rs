@@ -5,7 +5,7 @@ use anyhow::Result;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::ownership::{self, HOOK};
+use super::ownership;
 use super::{Existence, StatefulSet, Target};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -213,8 +213,11 @@ pub(crate) fn dry_run_install(target: &Target, namespace: Existence, objects: &[
     let lacks_namespace = namespace == Existence::Missing;
     let place =
         if lacks_namespace { Target { namespace: "default".to_owned(), ..target.clone() } } else { target.clone() };
-    let mut checked: Vec<Value> =
-        objects.iter().filter(|object| object["metadata"]["annotations"][HOOK].is_null()).cloned().collect();
+    let mut checked: Vec<Value> = objects
+        .iter()
+        .filter(|object| object["metadata"]["annotations"][helm::hooks::ANNOTATION].is_null())
+        .cloned()
+        .collect();
     checked.extend(with_stateful_sets(objects).iter().filter(|object| object["kind"] == "StatefulSet").map(first_pod));
     if lacks_namespace {
         for metadata in checked.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {

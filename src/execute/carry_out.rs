@@ -4,14 +4,14 @@ use anyhow::Result;
 
 use super::consent::require_consent;
 use super::lease::{self, ReleaseLease};
-use super::run;
+use super::{hooks, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::outcome_of;
 use crate::execute::execution::{Execution, ExecutionReport};
 use crate::plan::lint::LintWarning;
 use crate::plan::rebuild::LostMessages;
-use crate::plan::{Impact, Plan};
+use crate::plan::{Impact, Plan, Step};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt::Interactivity;
 use crate::terminal::{command_name, output};
@@ -22,6 +22,7 @@ impl Context {
     /// without steps, only prints the plan. Commands call this instead of handling `--dry-run`, confirmation and output
     /// themselves.
     pub(crate) fn run_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
+        let plan = &hooks::add_to(self, plan)?;
         if self.globals.dry_run || plan.steps.is_empty() {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
             if !self.globals.dry_run {
@@ -48,6 +49,7 @@ impl Context {
             }
             return Ok(ExitCode::Success);
         }
+        let plan = &hooks::add_to(self, plan)?;
         if plan.impact() > Impact::Additive {
             self.show(plan);
         }
@@ -119,6 +121,7 @@ impl Context {
         let (changes, destroys) = (plan.count(Impact::Modifying), plan.count(Impact::Destructive));
         let (path, verb) = (plan.target.path(), plan.verb);
         let mut lines = vec![format!("{path}: {verb}: {changes} to change, {destroys} to destroy")];
+        lines.extend(plan.steps.iter().flat_map(Step::consent_lines));
         lines.extend(plan.diffs().map(str::to_owned));
         lines.extend(plan.notes.forecast.iter().map(LintWarning::in_one_line));
         lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));

@@ -11,6 +11,7 @@ pub(crate) mod execution;
 pub(crate) mod export_first;
 pub(crate) mod external_address;
 pub(crate) mod health;
+mod hooks;
 pub(crate) mod lease;
 pub(crate) mod operator;
 mod queue_check;

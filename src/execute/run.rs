@@ -6,8 +6,8 @@ use std::time::Instant;
 use anyhow::{Context as _, Result};
 
 use super::{
-    backup, certificate, create_secret, definitions, external_address, health, operator, queue_check, queue_repair,
-    read_volumes, transfer, wait,
+    backup, certificate, create_secret, definitions, external_address, health, hooks, operator, queue_check,
+    queue_repair, read_volumes, transfer, wait,
 };
 use crate::chart;
 use crate::error::Failure;
@@ -71,7 +71,7 @@ fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     for action in &step.actions {
         run.context.stop_if_interrupted()?;
         run.lock.require_held()?;
-        run_action(run, action)?;
+        run_action(run, action).map_err(|error| hooks::explain_failure(run, step, action, error))?;
     }
     run.context.stop_if_interrupted()
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::install::note_boot;
-use super::{Action, Plan, Step, upgrade};
+use super::{Action, Impact, Plan, Step, upgrade};
 use crate::cluster::{ClusterState, StatefulSet};
 use crate::error::Failure;
 use crate::plan::release_change::ReleaseChange;
@@ -37,13 +37,14 @@ impl Import {
 
     pub(super) fn unverified_step(&self, target: &Target, pod: &str) -> Step {
         let file = self.definitions.file.file_name().unwrap_or_default().to_string_lossy();
-        let when = match &self.diff {
-            None => "; after the first boot",
-            Some(diff) if diff.may_delete_messages() => "; a policy may delete messages",
-            Some(_) => DELETES_NOTHING,
+        let (impact, remark) = match (self.harm, &self.diff) {
+            (Some(harm), _) => (Impact::Destructive, format!("; {harm}")),
+            (None, None) => (Impact::Modifying, "; after the first boot".to_owned()),
+            (None, Some(_)) => (Impact::Modifying, DELETES_NOTHING.to_owned()),
         };
-        Step::changes("import definitions", format!("{file}: {}{when}", self.summary))
+        Step::new(impact, "import definitions", format!("{file}: {}{remark}", self.summary))
             .notes(self.diff.iter().flat_map(DefinitionsDiff::lines).chain(self.left_out.lines()).collect())
+            .effects(self.access.clone())
             .action(action(target, pod, &self.definitions))
     }
 }

@@ -6,9 +6,9 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
-    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, distribution, drift, expected_health, expose, notes,
-    object_changes, pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout, store_credentials,
-    upgrade, upgrade_path, users,
+    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, default_queue_type, distribution, drift, expected_health,
+    expose, notes, object_changes, pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout,
+    store_credentials, upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -219,6 +219,9 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     notes.extend(notes::unseen(change).map(|one| format!("~ {}", one.message)));
     notes.extend(replaced_secrets::why(change));
     let mut step = with_chart(Step::changes(title, detail).notes(notes), change);
+    if let Some(preview) = change.preview() {
+        default_queue_type::declare_effects(&mut step, &preview.changes);
+    }
     if change.scaled() && !distribution::needs_shutdown(change) {
         // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set, unless both numbers
         // are equal.

@@ -22,6 +22,7 @@ pub(crate) mod adopt_objects;
 pub mod certificate;
 mod claim;
 mod credentials_secret;
+mod default_queue_type;
 pub mod delete;
 mod distribution;
 pub mod drift;
@@ -155,6 +156,12 @@ impl Plan {
                 "step": n + 1, "title": step.title, "detail": step.detail,
                 "danger": step.word().to_lowercase(), "calls": step.calls(&self.target),
             });
+            if !step.effects.is_empty() {
+                json["effects"] = json!(step.effects);
+            }
+            if !step.hooks.is_empty() {
+                json["hooks"] = json!(step.hooks);
+            }
             if let Some(diff) = &step.diff {
                 json["diff"] = diff.as_str().into();
             }
@@ -196,7 +203,8 @@ impl Plan {
         for (n, step) in self.steps.iter().enumerate() {
             let line = format!("{:>3}  {:<8}  {:<width$}  {}", n + 1, step.word(), step.title, step.detail);
             lines.push(line.trim_end().to_owned());
-            lines.extend(step.notes.iter().map(|note| format!("               {note}")));
+            let below = step.notes.iter().cloned().chain(step.consent_lines());
+            lines.extend(below.map(|line| format!("               {line}")));
         }
         lines.push(String::new());
         lines.extend(self.diffs().map(|diff| format!("{diff}\n")));

@@ -7,6 +7,7 @@ use super::import_definitions::DELETES_NOTHING;
 use super::{Action, Impact, Plan, Step, count, upgrade};
 use crate::profile::definitions::changes::Change;
 use crate::profile::definitions::content::summarize;
+use crate::tools::rabbitmq::connections::Connections;
 use crate::tools::rabbitmq::definitions::{self, Identity, QueueContent};
 use crate::tools::target::Target;
 use crate::tools::units::show_messages;
@@ -16,6 +17,9 @@ pub(crate) struct Surplus {
     pub(crate) entries: Vec<Identity>,
     /// The queues of `entries`, and all queues in its virtual hosts.
     pub(crate) queues: Vec<QueueContent>,
+    pub(crate) connections: Connections,
+    /// The descriptions of the policies without which messages are less safe, each with the reason.
+    pub(crate) needed_policies: Vec<(String, String)>,
     /// The virtual hosts with deletion protection.
     pub(crate) protected_vhosts: Vec<String>,
 }
@@ -29,11 +33,10 @@ pub(crate) struct Pruning {
 }
 
 impl Pruning {
-    pub(crate) fn new(target: &Target, pod: &str, surplus: Surplus, backup: PathBuf) -> std::io::Result<Self> {
-        let Surplus { mut entries, queues, protected_vhosts } = surplus;
-        let mut warnings = keep_protected_vhosts(&mut entries, &protected_vhosts);
-        warnings.extend(keep_used_vhosts(&mut entries, &queues));
-        let deletion = if entries.is_empty() { None } else { Some(deletion(target, pod, entries, &queues)?) };
+    pub(crate) fn new(target: &Target, pod: &str, mut surplus: Surplus, backup: PathBuf) -> std::io::Result<Self> {
+        let mut warnings = keep_protected_vhosts(&mut surplus.entries, &surplus.protected_vhosts);
+        warnings.extend(keep_used_vhosts(&mut surplus.entries, &surplus.queues));
+        let deletion = if surplus.entries.is_empty() { None } else { Some(deletion(target, pod, &surplus)?) };
         Ok(Self { backup: upgrade::backup_step(target, pod, backup), deletion, warnings })
     }
 
@@ -75,28 +78,74 @@ fn keep_used_vhosts(surplus: &mut Vec<Identity>, queues: &[QueueContent]) -> Vec
 }
 
 /// Returns the step that deletes the entries. It names all of them in its diff, which pipelines and JSON show too.
-fn deletion(target: &Target, pod: &str, entries: Vec<Identity>, queues: &[QueueContent]) -> std::io::Result<Step> {
-    let contents: HashMap<&[String], &QueueContent> = queues.iter().map(|queue| (&queue.names[..], queue)).collect();
+fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> std::io::Result<Step> {
+    let entries = &surplus.entries;
+    let deleted_queues = surplus.queue_losses();
+
     let (mut lines, mut in_use) = (Vec::new(), Vec::new());
-    for entry in &entries {
-        let loss = if entry.kind == "queues" { loss(contents.get(entry.names.as_slice()).copied()) } else { None };
+    for entry in entries {
+        let loss = surplus.loss(entry, &deleted_queues);
         in_use.extend(loss.is_some().then_some(entry));
         let mut change = Change::removal(entry);
         change.fields.extend(loss);
         lines.push(change.to_string());
     }
+
     let summary = summarize(&|kind| entries.iter().filter(|entry| entry.kind == kind).count());
-    let (impact, detail) = match in_use.len() {
-        0 => (Impact::Modifying, summary.clone()),
-        n => (Impact::Destructive, format!("{summary}; messages of {} are lost", count(n, "queue"))),
-    };
-    let step = Step { diff: Some(lines.join("\n")), ..Step::new(impact, "delete definitions", detail) };
-    let step = step.run(definitions::delete(target, pod, &entries, &in_use)?).done(format!("deleted {summary}"));
-    Ok(step.action(Action::VerifyDeleted { entries, pod: pod.to_owned() }))
+    let mut detail = vec![summary.clone()];
+    let (queues, others): (Vec<&Identity>, Vec<&Identity>) = in_use.iter().partition(|entry| entry.kind == "queues");
+    if !queues.is_empty() {
+        detail.push(format!("messages of {} are lost", count(queues.len(), "queue")));
+    }
+    if !others.is_empty() {
+        detail
+            .push(format!("{} may be in use", summarize(&|kind| others.iter().filter(|one| one.kind == kind).count())));
+    }
+
+    let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
+    let step = Step { diff: Some(lines.join("\n")), ..Step::new(impact, "delete definitions", detail.join("; ")) };
+    let step = step.run(definitions::delete(target, pod, entries, &in_use)?).done(format!("deleted {summary}"));
+    Ok(step.action(Action::VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() }))
+}
+
+/// What is lost with each queue that is deleted, by virtual host and name.
+type QueueLosses<'a> = HashMap<&'a [String], Option<String>>;
+
+impl Surplus {
+    fn queue_losses(&self) -> QueueLosses<'_> {
+        let contents: HashMap<&[String], &QueueContent> =
+            self.queues.iter().map(|queue| (&queue.names[..], queue)).collect();
+        let deleted = self.entries.iter().filter(|entry| entry.kind == "queues").map(|entry| entry.names.as_slice());
+        deleted.map(|names| (names, queue_loss(contents.get(names).copied()))).collect()
+    }
+
+    /// Returns what messages or clients can lose with the entry, or `None` if it is certainly unused.
+    fn loss(&self, entry: &Identity, deleted_queues: &QueueLosses<'_>) -> Option<String> {
+        if let Some(clients) = entry.clients() {
+            return self.connections.describe_use(&clients).map(str::to_owned);
+        }
+        match (entry.kind, entry.names.as_slice()) {
+            ("queues", names) => deleted_queues.get(names)?.clone(),
+            // RabbitMQ does not record the use of a binding, and it confirms a message that it cannot route. So a
+            // publisher that connects once a day would lose its messages without an error.
+            ("bindings", [vhost, _, destination_type, destination, _]) => {
+                let names = [vhost.clone(), destination.clone()];
+                let goes_with_queue = destination_type == "queue" && deleted_queues.contains_key(&names[..]);
+                (!goes_with_queue).then(|| "messages that only this binding routes are dropped".to_owned())
+            }
+            ("parameters", [_, component, _]) if component == "shovel" || component.starts_with("federation") => {
+                Some("stops moving messages".to_owned())
+            }
+            _ => {
+                let needed = self.needed_policies.iter().filter(|(policy, _)| *policy == entry.description);
+                needed.map(|(_, reason)| reason.clone()).reduce(|all, reason| format!("{all}; {reason}"))
+            }
+        }
+    }
 }
 
 /// Returns what is lost with a queue, or `None` if the queue is certainly empty and unused.
-fn loss(content: Option<&QueueContent>) -> Option<String> {
+fn queue_loss(content: Option<&QueueContent>) -> Option<String> {
     match content.and_then(|queue| queue.counts) {
         None => Some("unknown number of messages".to_owned()),
         Some((0, 0)) => None,

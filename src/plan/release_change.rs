@@ -137,7 +137,7 @@ impl ReleaseChange<'_> {
 
     /// Returns the values for the profile of one step of the change.
     pub(crate) fn values_of(&self, profile: &Profile) -> Value {
-        chart_values(profile, self.state, self.import.is_some_and(|import| import.has_untyped_queues))
+        chart_values(profile, self.state)
     }
 
     /// Returns whether the existing StatefulSet creates its pods in parallel. `None` if there is none.
@@ -156,12 +156,11 @@ impl ReleaseChange<'_> {
     }
 }
 
-/// Returns the values for the chart, with the immutable settings of the existing release. `has_untyped_queues` says
-/// whether the profile's definitions have queues without a type.
-pub(crate) fn chart_values(profile: &Profile, state: &ClusterState, has_untyped_queues: bool) -> Value {
+/// Returns the values for the chart, with the immutable settings of the existing release.
+pub(crate) fn chart_values(profile: &Profile, state: &ClusterState) -> Value {
     let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
-    // The chart cannot look up the volumes in a dry run, and it does not see the definitions.
-    if let Some(kind) = state.initial_queue_type().or(has_untyped_queues.then_some("classic"))
+    // The chart cannot look up the volumes in a dry run.
+    if let Some(kind) = state.initial_queue_type()
         && values[INITIAL_QUEUE_TYPE].as_str().is_none_or(str::is_empty)
         && profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
     {

@@ -8,6 +8,7 @@ use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::plan::recover::repair_queues::QueueCheck;
 use crate::plan::{ExpectedHealth, transfer};
 use crate::profile::definitions::DefinitionsFile;
+use crate::tools::helm::hooks::Hook;
 use crate::tools::kubectl::lease::create_with;
 use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::rabbitmq::definitions::Identity;
@@ -181,6 +182,10 @@ pub struct Step {
     pub done: String,
     /// Lines that are printed below the step, such as the fields that change.
     pub notes: Vec<String>,
+    /// Effects on clients and permissions. Unlike the notes, pipelines and JSON show them too.
+    pub effects: Vec<String>,
+    /// The Helm hooks that the step runs.
+    pub hooks: Vec<Hook>,
     /// The text diff, if the step replaces a text file.
     pub diff: Option<String>,
 }
@@ -188,7 +193,17 @@ pub struct Step {
 impl Step {
     pub(crate) fn new(impact: Impact, title: impl Into<String>, detail: impl Into<String>) -> Self {
         let (title, detail) = (title.into(), detail.into());
-        Self { done: title.clone(), title, detail, impact, actions: Vec::new(), notes: Vec::new(), diff: None }
+        Self {
+            done: title.clone(),
+            title,
+            detail,
+            impact,
+            actions: Vec::new(),
+            notes: Vec::new(),
+            effects: Vec::new(),
+            hooks: Vec::new(),
+            diff: None,
+        }
     }
 
     /// Returns a step that changes the cluster or a file.
@@ -234,6 +249,16 @@ impl Step {
     pub(crate) fn notes(mut self, notes: Vec<String>) -> Self {
         self.notes = notes;
         self
+    }
+
+    pub(crate) fn effects(mut self, effects: Vec<String>) -> Self {
+        self.effects = effects;
+        self
+    }
+
+    /// Returns the lines that every form of the plan shows, because the consent must cover them.
+    pub(crate) fn consent_lines(&self) -> impl Iterator<Item = String> {
+        self.effects.iter().cloned().chain(self.hooks.iter().map(|hook| format!("runs Helm hook {hook}")))
     }
 
     /// Returns the word for the impact. A read-only step that waits is shown as `waits`.

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::drift::DriftKind;
 use super::release_change::ReleaseChange;
-use super::{Step, count};
+use super::{Impact, Step, count};
 use crate::cluster::users::UserState;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::tools::rabbitmq::connections::{ClientFilter, may_restrict};
 use crate::tools::rabbitmq::users::{self, ApplicationUser, ExistingUser, UserReport, VhostPermission};
 
 /// Returns the step for the users that are missing or different. It covers all users if no broker has answered.
@@ -21,20 +22,25 @@ pub(super) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure>
     if let Some(problem) = report.and_then(|report| report.problem.as_ref()) {
         return Err(Failure::before_changes(ExitCode::Mismatch, problem.message()).hint(problem.hint(target)));
     }
-    let mut notes = report.map_or_else(Vec::new, |report| new_vhosts(desired, report));
+    let mut effects = report.map_or_else(Vec::new, |report| new_vhosts(desired, report));
     let mut changed = Vec::new();
     for user in desired {
         let lines = describe_user(user, report, &users::owner_tag(target));
         if !lines.is_empty() {
             changed.push(user.clone());
-            notes.extend(lines);
+            effects.extend(lines);
         }
     }
     if changed.is_empty() {
         return Ok(None);
     }
+
+    let restrictions: Vec<String> = changed.iter().flat_map(|user| restrictions_in_use(user, report)).collect();
+    let impact = if restrictions.is_empty() { Impact::Modifying } else { Impact::Destructive };
+    effects.extend(restrictions);
+
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
-    let step = Step::changes(format!("write {}", count(names.len(), "user")), "needs no restart").notes(notes);
+    let step = Step::new(impact, format!("write {}", count(names.len(), "user")), "needs no restart").effects(effects);
     Ok(Some(step.run(users::write(&changed, passwords)).done(format!("users written: {}", names.join(", ")))))
 }
 
@@ -73,6 +79,26 @@ fn new_vhosts(desired: &[ApplicationUser], report: &UserReport) -> Vec<String> {
     Vec::from_iter(missing.map(|vhost| format!("+ virtual host `{vhost}`")).collect::<BTreeSet<_>>())
 }
 
+/// Returns a line for each virtual host in which connected clients of the user may lose access.
+fn restrictions_in_use(user: &ApplicationUser, report: Option<&UserReport>) -> Vec<String> {
+    let Some(report) = report else { return Vec::new() };
+    let existing = report.existing.iter().filter(|other| other.name == user.name);
+
+    let mut lines = Vec::new();
+    for old in existing.flat_map(|existing| &existing.permissions) {
+        let is_restricted = user.permissions.iter().find(|new| new.vhost == old.vhost).is_none_or(|new| {
+            may_restrict(&old.configure, &new.configure)
+                || may_restrict(&old.write, &new.write)
+                || may_restrict(&old.read, &new.read)
+        });
+        let clients = ClientFilter { user: Some(user.name.clone()), vhost: Some(old.vhost.clone()) };
+        if is_restricted && let Some(usage) = report.connections.describe_use(&clients) {
+            lines.push(format!("! user `{}` may lose access in `{}`, and {usage}", user.name, old.vhost));
+        }
+    }
+    lines
+}
+
 /// Returns the lines of the plan for one user. There are none if the brokers have it as desired.
 fn describe_user(user: &ApplicationUser, report: Option<&UserReport>, owner: &str) -> Vec<String> {
     let existing = report.and_then(|report| report.existing.iter().find(|other| other.name == user.name));
@@ -89,7 +115,20 @@ fn describe_user(user: &ApplicationUser, report: Option<&UserReport>, owner: &st
         lines.push(format!("{sign} user `{name}`: password from Secret {}{tags}", user.secret));
     }
     lines.extend(describe_permissions(user, existing.map_or(&[], |existing| &existing.permissions)));
+
+    // A new password hands over all that the user may do, so the plan shows the unchanged rest too.
+    if let Some(existing) = existing.filter(|_| !lines.is_empty()) {
+        if !user.tags.is_empty() && describe_tags(user, existing, owner).is_none() {
+            lines.push(format!("= user `{name}`: tags [{}]", user.tags.join(", ")));
+        }
+        let kept = user.permissions.iter().filter(|permission| existing.permissions.contains(permission));
+        lines.extend(kept.map(|one| format!("= user `{name}` in `{}`: {}", one.vhost, patterns(one))));
+    }
     lines
+}
+
+fn patterns(permission: &VhostPermission) -> String {
+    format!("configure '{}', write '{}', read '{}'", permission.configure, permission.write, permission.read)
 }
 
 fn describe_tags(user: &ApplicationUser, existing: &ExistingUser, owner: &str) -> Option<String> {
@@ -104,8 +143,6 @@ fn describe_tags(user: &ApplicationUser, existing: &ExistingUser, owner: &str) -
 
 fn describe_permissions(user: &ApplicationUser, existing: &[VhostPermission]) -> Vec<String> {
     let subject = |one: &VhostPermission| format!("user `{}` in `{}`", user.name, one.vhost);
-    let patterns =
-        |one: &VhostPermission| format!("configure '{}', write '{}', read '{}'", one.configure, one.write, one.read);
     let mut lines = Vec::new();
     for new in &user.permissions {
         match existing.iter().find(|old| old.vhost == new.vhost) {

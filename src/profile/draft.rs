@@ -6,7 +6,9 @@ use std::path::Path;
 use serde_json::{Map, Value};
 use similar::TextDiff;
 
+use super::default_queue_type::{self, DefaultQueueType};
 use super::{ChartLookupFn, Credentials, Image, InvalidProfile, Profile, Storage, read_with};
+use crate::chart::EmbeddedChart;
 use crate::tools::yaml;
 
 /// A field that `mqctl init` asks for or has a flag for.
@@ -78,6 +80,7 @@ pub struct ProfileDraft {
 pub struct InitAnswers {
     fields: BTreeMap<InitField, String>,
     imported: Option<ImportedRelease>,
+    queue_type: Option<DefaultQueueType>,
     last_lines: String,
 }
 
@@ -108,8 +111,18 @@ impl InitAnswers {
 
     /// Adds the part of the profile that describes a release.
     #[must_use]
-    pub fn with_release(mut self, imported: ImportedRelease) -> Self {
+    pub fn with_release(mut self, mut imported: ImportedRelease) -> Self {
+        if EmbeddedChart::from_reference(&imported.chart).is_some() {
+            let value = imported.values.remove(default_queue_type::KEY);
+            self.queue_type = value.and_then(|value| value.as_str()?.parse().ok());
+        }
         self.imported = Some(imported);
+        self
+    }
+
+    #[must_use]
+    pub(crate) fn with_queue_type(mut self, queue_type: DefaultQueueType) -> Self {
+        self.queue_type = Some(queue_type);
         self
     }
 
@@ -141,6 +154,9 @@ impl InitAnswers {
     fn hidden_examples(&self) -> Vec<&'static str> {
         let mut hidden = vec!["#   version", "#   dialect"];
         hidden.push(if self.get(InitField::Tag).is_some() { "# version" } else { "#   tag" });
+        if self.queue_type.is_none() {
+            hidden.push("# defaultQueueType");
+        }
         // The values of an imported release may contain the same settings.
         if self.imported.is_some() {
             hidden.extend([
@@ -172,6 +188,9 @@ impl InitAnswers {
                 (None, None) => {}
             }
         }
+        if let Some(queue_type) = self.queue_type {
+            set(&mut lines, default_queue_type::KEY, queue_type.as_str(), true);
+        }
         let mut values = String::new();
         if let Some(imported) = &self.imported {
             if imported.release != name {
@@ -193,7 +212,8 @@ impl InitAnswers {
         lines.retain(|(line, _)| !hidden.iter().any(|start| line.starts_with(start)));
         let lines = lines.iter().map(|(line, comment)| {
             let below = if line == "values:" { values.as_str() } else { "" };
-            format!("{line:<36} # {}\n{below}", comment.replace("NAME", name))
+            let comment = comment.replace("NAME", name).replace('\n', &format!("\n{:36} # ", "#"));
+            format!("{line:<36} # {comment}\n{below}")
         });
         let head = format!(
             "# The RabbitMQ cluster `{name}`. This file contains no secrets, so you can commit it.\n\
@@ -223,7 +243,7 @@ fn set(lines: &mut [(String, &str)], path: &str, value: &str, is_active: bool) {
 }
 
 /// The lines of a new profile, each with a comment. NAME stands for the name of the profile.
-const LINES: [(&str, &str); 36] = [
+const LINES: [(&str, &str); 37] = [
     ("format: 1", "version of the file format"),
     ("# release: NAME", "Helm release; StatefulSet, Services and pods are named after it"),
     ("namespace: rabbitmq", "mqctl creates it if it does not exist"),
@@ -243,6 +263,13 @@ const LINES: [(&str, &str); 36] = [
     ("#   limits: {memory: 1Gi}", "a broker blocks publishers at about half of this"),
     ("# plugins: [rabbitmq_mqtt]", "in addition to management and Prometheus; the Service gets their ports"),
     ("# configuration: heartbeat = 30", "lines of rabbitmq.conf; write several lines below `configuration: |`"),
+    (
+        "# defaultQueueType: classic",
+        "for durable queues that clients declare without a type\n\
+         classic: stored on one broker, and unavailable while that broker is down\n\
+         quorum: replicated, but drops a message after 20 redeliveries, and refuses\n\
+         x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session",
+    ),
     ("# tls:", "TLS listeners beside the plain ones; default: none"),
     ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls; or instead generate: true"),
     ("# storage:", "volume of each broker"),

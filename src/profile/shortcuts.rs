@@ -1,5 +1,5 @@
-//! Shortcuts: the fields `resources`, `plugins`, `configuration` and `tls`, each of which stands for a value of the
-//! chart. Pure.
+//! Shortcuts: the fields `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls`, each of which stands
+//! for a value of the chart. Pure.
 
 use serde_json::Value;
 

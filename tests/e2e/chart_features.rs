@@ -31,7 +31,7 @@ fn protocols() {
     world.set_field("/values/stream", json!({"brokers": [{}, {}, {}]}));
     world.install();
     let credentials = world.credentials();
-    assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
+    assert_eq!(declare_untyped(&world, credentials.password()), "classic");
 
     let addresses = ["mq", "mq-stream-0", "mq-stream-1", "mq-stream-2"].map(|name| load_balancer(&world, name));
     create_certificate(&world, &addresses);
@@ -39,7 +39,7 @@ fn protocols() {
     world.set_field("/tls", json!({"secret": "certificate"}));
     world.set_field("/values/stream/brokers", addresses[1..].iter().map(|host| json!({"host": host})).collect());
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    assert_eq!(declare_untyped(&world, credentials.password()), "quorum", "MQTT keeps the default of the virtual host");
+    assert_eq!(declare_untyped(&world, credentials.password()), "classic");
     let mut clients = client("protocols");
     clients.arg(world.work().join("tls.crt")).args(&addresses).env("PASSWORD", credentials.password());
     assert_eq!(World::run(&mut clients).expect(0).stdout, "1883\n8883\n15675\n15676\n5552\n5551\n");
@@ -147,20 +147,24 @@ fn assert_metrics(world: &World) {
 /// Uses RabbitMQ 4.0.5, because it applies a new default to existing virtual hosts.
 fn queue_type() {
     let mut world = World::new("queue type", Helm::Four, MNESIA, 1);
-    // With this value, the claims are the same as those of earlier charts.
-    world.set_field("/values/initialQueueType", json!("classic"));
+    world.set_field("/defaultQueueType", json!("quorum"));
     world.install();
     let credentials = world.credentials();
-    assert_eq!(declare_untyped(&world, credentials.password()), "classic");
-    world.set_field("/values/initialQueueType", json!(""));
+    assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
+
+    world.set_field("/defaultQueueType", json!("classic"));
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(64);
+
+    world.profile.as_object_mut().expect("a profile").remove("defaultQueueType");
+    world.set_field("/values/defaultQueueType", json!(""));
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     world.delete();
     world.install();
-    assert_eq!(declare_untyped(&world, credentials.password()), "classic");
+    assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
 
     world.mqctl(&["chart", "export", "chart"]).expect(0);
     world.helm(&["upgrade", NAME, "chart", "--reuse-values", "--set", "initialQueueType=", "--wait"]).expect(0);
-    assert_eq!(declare_untyped(&world, credentials.password()), "classic");
+    assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
     assert_metrics(&world);
 }
 
@@ -173,7 +177,7 @@ fn declare_untyped(world: &World, password: &str) -> String {
 }
 
 /// Prepares a program of `tests/clients`. It keeps the user's environment, which configures the package managers.
-fn client(name: &str) -> Command {
+pub(crate) fn client(name: &str) -> Command {
     let mut command = Command::new(format!("{REPOSITORY}/tests/clients/run"));
     command.arg(name);
     command

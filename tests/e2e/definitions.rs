@@ -143,7 +143,7 @@ fn exports_keep_numbers_and_null(world: &World) {
 
 fn prune_keeps_a_protected_vhost(world: &World) {
     world.namespace.shell(POD, "rabbitmqctl enable_vhost_deletion_protection shop");
-    let prune = definitions(world, &["sync", NAME, "--prune", "--yes"], 0).everything();
+    let prune = definitions(world, &["sync", NAME, "--prune", "--confirm", NAME], 0).everything();
     assert!(prune.contains("virtual host `shop` stays with its content"), "{prune}");
     assert!(world.namespace.shell(POD, "rabbitmqctl -q list_queues --vhost shop name").contains("orders"));
 }
@@ -227,7 +227,7 @@ fn killed_runs_end_complete(world: &World) {
     assert!(plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"), "{plan}");
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
     assert!(rebuild.contains("replaces the values of the backup for policy `shop short`"), "{rebuild}");
-    let sync = ["definitions", "sync", NAME, "--prune", "--yes"];
+    let sync = ["definitions", "sync", NAME, "--prune", "--confirm", NAME];
     for words in ["definitions saved", "imported 1 policy", "deleted 1 virtual host"] {
         kill_after(world, &sync, words);
     }

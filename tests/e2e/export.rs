@@ -129,7 +129,8 @@ fn helmfile(world: &mut World) {
     assert_as_installed(world, &file);
     assert_eq!(world.namespace.object("pod", "mq-0")["metadata"]["annotations"]["no-template"], "{{ .Name }}");
 
-    // On RabbitMQ 4, the chart would choose quorum queues if it could not look up the volumes.
+    // The chart would record the new type on the claims if it could not look up the volumes.
+    world.set_field("/defaultQueueType", json!("quorum"));
     world.set_field("/image/tag", json!(MNESIA));
     let argo = ["--helm-repository", "oci://registry.example/charts"];
     assert!(export(world, "argo", &argo).contains("initialQueueType: classic\n"));

@@ -30,7 +30,9 @@ mod chart_features;
 mod classic_queues;
 mod cluster;
 mod comment_api;
+mod consent;
 mod definitions;
+mod deprecated;
 mod dialect_life;
 mod dialects;
 mod doctor;
@@ -120,6 +122,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(upgrade::tests());
     tests.extend(drift::tests());
     tests.extend(definitions::tests());
+    tests.extend(consent::tests());
     tests.extend(pipelines::tests());
     tests.extend(pipeline_runners::tests());
     tests.extend(rotate::tests());
@@ -138,6 +141,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(evidence::tests());
     tests.extend(doctor::tests());
     tests.extend(causes::tests());
+    tests.extend(deprecated::tests());
     tests.extend(bundle::tests());
     tests.extend(healthy::tests());
     tests.extend(recover::tests());

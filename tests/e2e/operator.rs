@@ -276,7 +276,7 @@ fn absent(world: &mut World) {
 fn there_and_back(world: &mut World) {
     world.set_field("/chart", json!("builtin"));
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
-    world.set_field("/values/defaultQueueType", json!("classic"));
+    world.set_field("/defaultQueueType", json!("classic"));
     let password = with_messages(world);
     world.mqctl(&["migrate", NAME, "--to-chart", "operator", "--yes"]).expect(0);
     world.mqctl(&["migrate", NAME, "--retire", "--yes"]).expect(0);

@@ -132,7 +132,7 @@ extraContainerResources:
 
 # classic or quorum, for durable queues that clients declare without a type. "" takes initialQueueType.
 defaultQueueType: ""
-# Immutable. "" takes what existing volumes record; for new volumes, quorum on RabbitMQ 4 and classic before.
+# Immutable. "" takes what existing volumes record; for new volumes, defaultQueueType or else classic.
 initialQueueType: ""
 
 # For stream clients outside the cluster, each broker gets a Service and advertises its address.

@@ -20,7 +20,8 @@ use crate::execute::{backup, definitions, lease};
 use crate::plan::import_definitions::{self, RestoreInput};
 use crate::plan::preconditions::require_ready_pod;
 use crate::plan::{Plan, rebuild};
-use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
+use crate::profile::default_queue_type::DefaultQueueType;
+use crate::profile::definitions::{Definitions, DefinitionsFile, Document};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
 use crate::tools::rabbitmq::queue_states::{self, QueueState};
@@ -141,16 +142,17 @@ fn prepare_import(
     context.require_tools()?;
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
-    let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
+    let diff = pending::compare(context, &release.target, &pod, &checked.content, &exported)?;
     let mut surplus =
         if handling == OnSurplus::Ignore { Vec::new() } else { checked.content.surplus(&exported, &release.profile) };
     if handling == OnSurplus::Report && !surplus.is_empty() {
         let names: Vec<String> = surplus.drain(..).map(|entry| entry.description).collect();
         output::print_status(&format!("only the brokers have {}; --prune deletes such definitions", named(&names)));
     }
-    let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus, &exported)?;
+    let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus, &checked.content, &exported)?;
     drop(exported);
-    if state.initial_queue_type() == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues() {
+    let queue_type = release.profile.default_queue_type().map(DefaultQueueType::as_str).or(state.initial_queue_type());
+    if queue_type == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues() {
         output::print_status(
             "warning: new queues without `x-queue-type` may become quorum queues, which is the default of this release\n\
              hint: \"metadata\": {\"default_queue_type\": \"classic\"}   # in each virtual host of the file, for classic queues",

@@ -8,7 +8,10 @@ use crate::plan::Plan;
 use crate::plan::preconditions::require_ready_pod;
 use crate::plan::prune_definitions::{Pruning, Surplus};
 use crate::plan::release_change::ReleaseChange;
-use crate::profile::definitions::{DefinitionsDiff, DefinitionsFile, Document, Import};
+use crate::profile::definitions::{
+    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document, Import,
+};
+use crate::tools::rabbitmq::connections::Connections;
 use crate::tools::rabbitmq::definitions::{self, Identity};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -32,7 +35,7 @@ impl PendingDefinitions {
         }
         let checked = DefinitionsFile::new(super::profile_file(profile)?, profile).examine(profile)?;
         if change.state.secret_annotations.booted.is_none() {
-            return Ok(Self { import: Some(checked.import()?), ..Self::default() });
+            return Self::first_import(context, change, checked);
         }
         if prunes {
             checked.failure().map_or(Ok(()), Err)?;
@@ -47,10 +50,30 @@ impl PendingDefinitions {
                 return Ok(Self { warnings: vec![warning], ..Self::default() });
             }
         };
-        let diff = DefinitionsDiff::for_restore(&checked.content, &exported);
+        let diff = compare(context, target, pod, &checked.content, &exported)?;
         let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
-        let (pruning, warnings) = (fetch_pruning(context, target, pod, surplus, &exported)?, diff.warnings());
+        let pruning = fetch_pruning(context, target, pod, surplus, &checked.content, &exported)?;
+        let warnings = diff.warnings();
         Ok(Self { import: checked.import_only(diff)?, pruning, warnings })
+    }
+
+    /// Imports the whole file. The brokers may have messages and clients all the same: those of a release that mqctl
+    /// has taken over, or of volumes from an earlier installation.
+    fn first_import(context: &Context, change: &ReleaseChange<'_>, checked: CheckedDefinitions) -> Result<Self> {
+        let (state, target) = (change.state, &change.release.target);
+        let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
+        context.stop_if_interrupted()?;
+
+        let (import, warnings) = match exported {
+            Some((pod, Ok(exported))) => {
+                let diff = compare(context, target, pod, &checked.content, &exported)?;
+                (Import { harm: diff.harm(), ..checked.import()? }, diff.harm_warnings())
+            }
+            // The volumes are new, or belong to a first installation that was interrupted before its boot.
+            None if !state.has_existing_data() || state.release.is_some() => (checked.import()?, Vec::new()),
+            _ => (checked.import_into_unknown()?, Vec::new()),
+        };
+        Ok(Self { import: Some(import), pruning: None, warnings })
     }
 
     /// Adds the deletion and the warnings. The import is part of the plan already.
@@ -62,12 +85,34 @@ impl PendingDefinitions {
     }
 }
 
-/// Asks the broker what the queues contain. Returns `None` if there is nothing to delete.
+/// Compares the file with the export. Asks the broker for its clients if the import restricts a permission.
+pub(super) fn compare(
+    context: &Context,
+    target: &Target,
+    pod: &str,
+    file: &Definitions,
+    exported: &Document,
+) -> Result<DefinitionsDiff> {
+    let mut diff = DefinitionsDiff::for_restore(file, exported);
+    if diff.restricts_permissions() {
+        diff.consider(&fetch_connections(context, target, pod)?);
+    }
+    Ok(diff)
+}
+
+fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Connections> {
+    let reply = context.tools.run(&Connections::command(target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    Ok(Connections::parse(&reply))
+}
+
+/// Asks the broker which of the entries are in use. Returns `None` if there is nothing to delete.
 pub(super) fn fetch_pruning(
     context: &Context,
     target: &Target,
     pod: &str,
     surplus: Vec<Identity>,
+    file: &Definitions,
     exported: &Document,
 ) -> Result<Option<Pruning>> {
     if surplus.is_empty() {
@@ -79,7 +124,18 @@ pub(super) fn fetch_pruning(
         context.stop_if_interrupted()?;
         queues = definitions::read_queues(&reply)?;
     }
+
+    let affects_clients = surplus.iter().any(|entry| entry.clients().is_some());
+    let connections = if affects_clients { fetch_connections(context, target, pod)? } else { Connections::default() };
+    let needed_policies = file.needed_policies(exported, &surplus);
+
     let backup = backup::file(context, target)?;
-    let surplus = Surplus { entries: surplus, queues, protected_vhosts: exported.protected_vhosts() };
+    let surplus = Surplus {
+        entries: surplus,
+        queues,
+        connections,
+        needed_policies,
+        protected_vhosts: exported.protected_vhosts(),
+    };
     Ok(Some(Pruning::new(target, pod, surplus, backup)?))
 }

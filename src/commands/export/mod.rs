@@ -18,7 +18,6 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change;
 use crate::profile::Release;
-use crate::profile::definitions::DefinitionsFile;
 use crate::terminal::{command_name, output};
 use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::tools::process::Program;
@@ -41,7 +40,7 @@ pub(crate) fn run(args: &ExportRelease, context: &Context) -> Result<ExitCode> {
     rendering::require_secret_references(&release.profile)?;
     let destination = Destination::find(context, args, &release.profile)?;
     let state = if args.offline { None } else { Some(read_cluster(context, &release).map_err(with_offline_hint)?) };
-    let mut values = chart_values(&release, state.as_ref())?;
+    let mut values = release_change::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
     // Argo CD and kubectl cannot look up the volumes. The other tools can, which is better than a guess.
     let is_pinned = state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
@@ -66,13 +65,6 @@ fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {
         failure.hints.push("for a new installation, --offline exports without the cluster".to_owned());
     }
     error
-}
-
-/// Returns the values that `install` would pass to Helm.
-fn chart_values(release: &Release, state: Option<&ClusterState>) -> Result<Value> {
-    let definitions = DefinitionsFile::from_profile(&release.profile).map(|file| file.read()).transpose()?;
-    let has_untyped_queues = definitions.is_some_and(|definitions| definitions.has_untyped_queues());
-    Ok(release_change::chart_values(&release.profile, state.unwrap_or(&ClusterState::default()), has_untyped_queues))
 }
 
 fn print(context: &Context, format: ExportFormat, export: &Export<'_>) {

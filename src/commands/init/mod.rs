@@ -15,7 +15,9 @@ use crate::credentials::{self};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::init::{self, Files, InitInput};
+use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
+use crate::profile::existing::ExistingFile;
 use crate::profile::{self, InvalidProfile, Release, existing};
 use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
@@ -35,11 +37,19 @@ pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
     let mut options = install_options::fetch(&context.tools, &target);
     context.stop_if_interrupted()?;
     let answers = questions::others(answers, &mut options, context.may_ask())?;
-    let draft = draft(&answers, &path)?;
-    let target = Target { namespace: draft.profile.namespace.to_string(), ..target };
+    let plain = draft(&answers, &path)?;
+    let target = Target { namespace: plain.profile.namespace.to_string(), ..target };
+    let mut state = read_state(context, &Release::new(plain.profile.clone(), target.clone()), &mut options)?;
+
+    // The clients of an existing release depend on the default queue type that it has. A profile without the field
+    // means the same, so the field alone is no reason to replace an existing file.
+    let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
+    let draft = match existing::compare(&plain)? {
+        ExistingFile::Same => plain,
+        _ => draft(&answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)), &path)?,
+    };
     let release = Release::new(draft.profile.clone(), target);
     let profile = &release.profile;
-    let mut state = read_state(context, &release, &mut options)?;
     let mut found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut state)?;
     let input = InitInput {
         files: read_files(&draft, may_replace(args, context))?,

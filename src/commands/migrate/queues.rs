@@ -12,6 +12,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::plan::migrate::QueueChange;
 use crate::profile::Profile;
+use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::definitions::queue_types::{self, QueueTypes, RELAXED_CHECKS};
 use crate::tools::rabbitmq::inventory::ClusterInventory;
 use crate::tools::rabbitmq::versions::Series;
@@ -19,7 +20,7 @@ use crate::tools::units::named;
 
 /// The first series in which all versions have a default queue type and `RELAXED_CHECKS`.
 const CONVERTS: Series = Series(3, 12);
-/// The first series without mirrored queues. From this series on, the built-in chart defaults to quorum queues.
+/// The first series without mirrored queues.
 const NO_MIRRORS: Series = Series(4, 0);
 
 /// Returns whether this command, or the migration that it resumes, has `--queues quorum`.
@@ -35,8 +36,15 @@ pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quor
         let mut more = Value::Null;
         crate::chart::set(&mut more, shortcuts.configuration, format!("{lines}{RELAXED_CHECKS}\n").into());
         values.extend(more.as_object().cloned().unwrap_or_default());
-    } else if new.chart == ChartRef::Builtin && !mentions(values, "default_queue_type") {
-        values.insert("defaultQueueType".to_owned(), "classic".into());
+    }
+
+    if new.chart == ChartRef::Builtin && !mentions(values, "default_queue_type") {
+        // The migration converts the virtual hosts in any case. Quorum as the default of the brokers too would refuse
+        // some MQTT subscriptions, and does not work in all versions of RabbitMQ 3.
+        let supports_quorum =
+            Series::parse(&new.image.tag).is_some_and(|series| series >= NO_MIRRORS) && !mentions(values, "mqtt");
+        let kind = if to_quorum && supports_quorum { DefaultQueueType::Quorum } else { DefaultQueueType::Classic };
+        values.insert(default_queue_type::KEY.to_owned(), kind.as_str().into());
     }
 }
 

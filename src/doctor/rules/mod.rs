@@ -13,6 +13,7 @@ mod certificate;
 mod cluster;
 mod cookie;
 mod deletion;
+mod deprecated;
 mod disk;
 mod dns;
 mod force_boot;
@@ -68,7 +69,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Release(dns::no_headless_service)),
     (Layer::Start, Release(dns::unresolved_peers)),
     (Layer::Start, Broker(rejected::upgrade_lock)),
-    (Layer::Start, Broker(rejected::denied_at_start)),
+    (Layer::Start, Broker(deprecated::denied_at_start)),
     (Layer::Start, Broker(rejected::feature_flag)),
     (Layer::Boot, Broker(disk::full)),
     (Layer::Boot, Broker(dns::unresolved_host)),
@@ -85,7 +86,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Several(queues::queues)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Release(access::password)),
-    (Layer::Access, Release(rejected::denied_to_clients)),
+    (Layer::Access, Several(deprecated::denied_to_clients)),
     (Layer::Access, Several(certificate::refused_by_clients)),
     (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
     (Layer::Deletion, Broker(deletion::stuck_pod)),

@@ -1,9 +1,8 @@
-//! Rules for brokers that refuse to start, or refuse clients, because of an earlier start or an upgrade.
+//! Rules for brokers that refuse to start because of an earlier start or an upgrade.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use crate::chart::settings::{Place, Setting, lines};
 use crate::doctor::failure;
 use crate::doctor::finding::{Finding, plural};
 use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
@@ -12,13 +11,6 @@ use crate::tools::pattern::{LogPattern, log_pattern};
 use crate::tools::rabbitmq::versions::Series;
 
 static LOCK: LazyLock<LogPattern> = LazyLock::new(|| log_pattern("schema_upgrade_lock|previous_upgrade_failed"));
-static DENIED: LazyLock<LogPattern> = LazyLock::new(|| {
-    log_pattern(
-        r"`(?<feature>\w+)`: can't deny deprecated feature|failed_to_deny_deprecated_features,\[(?<features>[^\]]*)\]",
-    )
-});
-static NOT_PERMITTED: LazyLock<LogPattern> =
-    LazyLock::new(|| log_pattern(r"Deprecated features: `(?<feature>\w+)`: .*\bnot permitted\b"));
 static UNSUPPORTED: LazyLock<LogPattern> =
     LazyLock::new(|| log_pattern(r"Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting"));
 static REQUIRED: LazyLock<LogPattern> =
@@ -26,7 +18,7 @@ static REQUIRED: LazyLock<LogPattern> =
 
 /// Returns why the last start of a stopped broker failed, if one of the reasons matches `cause`. Those that match come
 /// first.
-fn reasons(broker: &BrokerSnapshot, cause: &LogPattern) -> Option<Vec<String>> {
+pub(super) fn reasons(broker: &BrokerSnapshot, cause: &LogPattern) -> Option<Vec<String>> {
     if broker.runs() {
         return None;
     }
@@ -36,17 +28,17 @@ fn reasons(broker: &BrokerSnapshot, cause: &LogPattern) -> Option<Vec<String>> {
 }
 
 /// Returns the names that the groups of a pattern match in these lines.
-fn matches<'a>(pattern: &LogPattern, lines: &'a [String]) -> BTreeSet<&'a str> {
+pub(super) fn matches<'a>(pattern: &LogPattern, lines: &'a [String]) -> BTreeSet<&'a str> {
     let found = lines.iter().flat_map(|line| pattern.captures_iter(line));
     let names = found.filter_map(|found| found.iter().skip(1).flatten().next().map(|name| name.as_str()));
     names.flat_map(|list| list.split(',')).map(str::trim).collect()
 }
 
-fn quoted(names: &BTreeSet<&str>) -> String {
+pub(super) fn quoted(names: &BTreeSet<&str>) -> String {
     names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
 
-fn failed_start(code: ErrorCode, title: String, reasons: &[String]) -> Finding {
+pub(super) fn failed_start(code: ErrorCode, title: String, reasons: &[String]) -> Finding {
     Finding::error(code, title).evidence_lines(reasons.iter().map(|reason| format!("log: {reason}")))
 }
 
@@ -62,47 +54,6 @@ pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
             .fix(format!("mqctl recover {}", snapshot.profile.name))
             .risk("none for a first start; after an upgrade, keep the folder NODE-upgrade-backup until you see all queues"),
     )
-}
-
-/// Symptom: each start ends with `failed_to_deny_deprecated_features`.
-/// Cause: this version denies a feature that queues of the cluster use.
-/// Source: RabbitMQ documentation, Deprecated Features.
-pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons(broker, &DENIED)?;
-    let features = matches(&DENIED, &reasons);
-    let (pod, names) = (broker.name(), quoted(&features));
-    let title = format!("{pod} does not start: its version does not permit {names}, which queues use");
-    Some(permitting(snapshot, failed_start(ErrorCode::Deprecated, title, &reasons), &features))
-}
-
-/// Symptom: clients cannot declare some queues.
-/// Cause: this version denies a feature that these queues need.
-/// Source: RabbitMQ documentation, Deprecated Features.
-pub(super) fn denied_to_clients(snapshot: &Snapshot) -> Option<Finding> {
-    let (mut pods, mut errors) = (Vec::new(), Vec::new());
-    for broker in snapshot.running() {
-        let logged = NOT_PERMITTED.may_match(&broker.log).then(|| failure::errors(&broker.log));
-        let denied = logged.into_iter().flatten().filter(|error| NOT_PERMITTED.is_match(error));
-        let before = errors.len();
-        errors.extend(denied);
-        if errors.len() > before {
-            pods.push(broker.name());
-        }
-    }
-    let evidence = format!("log of {}: {}", pods.last()?, errors.last()?);
-    let features = matches(&NOT_PERMITTED, &errors);
-    let title = format!("clients are refused: this version does not permit {}", quoted(&features));
-    let finding = Finding::warning(ErrorCode::Deprecated, title).subjects(pods).evidence(evidence);
-    Some(permitting(snapshot, finding, &features))
-}
-
-fn permitting(snapshot: &Snapshot, finding: Finding, features: &BTreeSet<&str>) -> Finding {
-    let permits: Vec<String> =
-        features.iter().map(|feature| format!("deprecated_features.permit.{feature} = true")).collect();
-    let setting = Setting::new(Place::Configuration, &[], permits.join("\n"));
-    finding
-        .fix(snapshot.upgrade_with(&lines(snapshot.profile.keys(), &[setting])))
-        .risk("none; but a later version removes the feature, so change the clients before that")
 }
 
 /// Symptom: each start ends with `required feature flag not enabled`, or with `unsupported; aborting`.

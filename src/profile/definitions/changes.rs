@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::diff::{is_same, pairs, tags};
-use super::{Definitions, KINDS, Kind};
+use super::{Definitions, KINDS, Kind, access};
 use crate::tools::rabbitmq::definitions::Identity;
 use crate::tools::secret::detector::contains_secret;
 
@@ -31,13 +31,14 @@ pub(crate) enum ChangeKind {
 }
 
 impl Change {
-    pub(crate) fn new(kind: ChangeKind, object: String) -> Self {
-        Self { kind, object, fields: Vec::new() }
-    }
-
-    /// Returns an added or removed entry. For a binding it includes the arguments, which are part of its identity.
-    fn of_entry(change: ChangeKind, kind: &Kind, entry: &Value) -> Self {
-        Self { kind: change, ..Self::removal(&kind.identify(entry)) }
+    /// Returns an added or removed entry. For a binding it includes the arguments, which are part of its identity. For
+    /// a new user or permission it includes what the entry allows.
+    pub(super) fn of_entry(change: ChangeKind, kind: &Kind, entry: &Value) -> Self {
+        let mut described = Self { kind: change, ..Self::removal(&kind.identify(entry)) };
+        if change == ChangeKind::Added {
+            described.fields.extend(access::grants(kind, entry));
+        }
+        described
     }
 
     pub(crate) fn removal(entry: &Identity) -> Self {

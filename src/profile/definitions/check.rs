@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::content::{invalid, parse, read_document};
 use super::faults::{self, Fault};
-use super::{Definitions, DefinitionsDiff, DefinitionsFile, Document, Import, KINDS, LeftOut, position};
+use super::{
+    Definitions, DefinitionsDiff, DefinitionsFile, Document, Import, KINDS, LeftOut, access, limits, position,
+};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{InvalidProfile, Profile};
@@ -119,14 +121,8 @@ impl CheckedDefinitions {
             return Err(failure);
         }
         let (summary, left_out) = (self.content.summary(), self.content.left_out.clone());
-        Ok(Import {
-            warnings: self.warnings(),
-            has_untyped_queues: self.content.has_untyped_queues(),
-            definitions: self.definitions,
-            summary,
-            left_out,
-            diff: None,
-        })
+        let (warnings, access) = (self.warnings(), access::lines(&self.content.document, '+', |_, _| true));
+        Ok(Import { warnings, definitions: self.definitions, summary, left_out, access, harm: None, diff: None })
     }
 
     /// Returns an import of the entries in `diff`, or `None` if the broker has all entries.
@@ -144,7 +140,20 @@ impl CheckedDefinitions {
             self.definitions.only = Some(Arc::new(names));
         }
         let import = self.import()?;
-        Ok(Some(Import { diff: Some(diff), left_out: LeftOut::default(), ..import }))
+        let (access, harm) = (diff.access().to_vec(), diff.harm());
+        Ok(Some(Import { diff: Some(diff), access, harm, left_out: LeftOut::default(), ..import }))
+    }
+
+    /// Returns the first import into volumes that have data, while no broker can report its queues.
+    ///
+    /// # Errors
+    /// The file has mistakes. The error lists all of them.
+    pub(crate) fn import_into_unknown(self) -> Result<Import, Failure> {
+        let limits = self.content.limit_warnings();
+        let mut import = self.import()?;
+        import.harm = (!limits.is_empty()).then_some(limits::HARM);
+        import.warnings.extend(limits);
+        Ok(import)
     }
 }
 

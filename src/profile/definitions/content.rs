@@ -39,8 +39,11 @@ pub struct DefinitionsFile {
 pub struct Import {
     pub definitions: DefinitionsFile,
     pub summary: String,
-    pub has_untyped_queues: bool,
     pub left_out: LeftOut,
+    /// The tags and the permission patterns of each user that the import adds or changes.
+    pub access: Vec<String>,
+    /// What the import may do to existing messages and clients. The plan then needs the release's name.
+    pub harm: Option<&'static str>,
     /// Entries that the broker lacks or has with other values. `None` for the first import.
     pub diff: Option<DefinitionsDiff>,
     /// Problems of entries that RabbitMQ imports, but that do not work afterwards.

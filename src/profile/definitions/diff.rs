@@ -7,7 +7,9 @@ use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
 use super::left_out::{is_built_in, restricts};
-use super::{Definitions, Document, KINDS, Kind, limits};
+use super::{Definitions, Document, KINDS, Kind, access, limits};
+use crate::tools::rabbitmq::connections::Connections;
+use crate::tools::rabbitmq::definitions::Identity;
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
 use crate::tools::units::named;
@@ -15,7 +17,7 @@ use crate::tools::units::named;
 /// The names of the entries that an import would add or change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DefinitionsDiff {
-    added: Vec<String>,
+    added: Vec<Change>,
     changed: Vec<Change>,
     /// Existing queues and exchanges with other properties, which no import can change.
     conflicts: Vec<Change>,
@@ -25,6 +27,12 @@ pub struct DefinitionsDiff {
     managed: Vec<Change>,
     /// A warning for each added or changed policy that can delete existing messages.
     limits: Vec<String>,
+    /// A line for each user and permission that is added or changed, and for what these users keep.
+    access: Vec<String>,
+    /// Permissions that may refuse what their user can do now.
+    restricted: Vec<Identity>,
+    /// A warning for each of `restricted` whose user is connected.
+    cut_off: Vec<String>,
 }
 
 /// More entries than this are counted, not listed.
@@ -37,40 +45,105 @@ impl DefinitionsDiff {
         let mut diff = Self::default();
         // An import into 3.10 does not change the default queue type of an existing virtual host.
         let can_change_vhosts = exported.version().and_then(Series::parse) >= Series::parse("4.0");
+        let mut changed_users = BTreeSet::new();
         for kind in KINDS.iter().filter(|kind| exported.has_list(kind.key)) {
-            let existing = exported.index(kind);
+            let index = exported.index(kind);
             for entry in content.document.entries(kind.key).filter(|entry| !is_implicit(kind, entry)) {
-                let name = kind.describe(&entry);
-                let others = existing.find(&name);
+                let others = index.find(&kind.describe(&entry));
                 // The bindings of a headers exchange differ only in their arguments.
-                match others.iter().find(|other| kind.key != "bindings" || has_same_properties(&entry, other)) {
-                    None => diff.added.push(name),
-                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => continue,
-                    Some(other) if differs(kind, &entry, other) => diff.add_change(content, kind, &entry, other),
-                    Some(_) => continue,
+                let existing = others.iter().find(|other| kind.key != "bindings" || has_same_properties(&entry, other));
+                let is_imported = match existing {
+                    None => {
+                        diff.added.push(Change::of_entry(ChangeKind::Added, kind, &entry));
+                        true
+                    }
+                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => false,
+                    Some(other) => differs(kind, &entry, other) && diff.add_change(content, kind, &entry, other),
+                };
+                if !is_imported {
+                    continue;
                 }
-                diff.limits.extend(limits::warning(kind, &entry, exported));
+
+                diff.limits.extend(limits::warning(kind, &entry, existing, exported));
+                if let Some(user) = access::user(kind, &entry) {
+                    changed_users.insert(user.to_owned());
+                    diff.add_access(kind, &entry, existing);
+                }
             }
+        }
+
+        if !diff.is_empty() {
+            diff.access.extend(access::kept(exported, &changed_users, &diff.names()));
+            diff.limits.extend(limits::displaced_by_import(&content.document, exported));
         }
         diff
     }
 
-    fn add_change(&mut self, content: &Definitions, kind: &Kind, desired: &Value, existing: &Value) {
-        let list = match kind.key {
-            "queues" | "exchanges" => &mut self.conflicts,
-            "users" if content.managed_users.iter().any(|name| desired["name"] == *name) => &mut self.managed,
-            _ if desired["user"] == content.own_user && restricts(desired) => &mut self.kept,
-            _ => &mut self.changed,
+    /// Returns whether an import applies the change.
+    fn add_change(&mut self, content: &Definitions, kind: &Kind, desired: &Value, existing: &Value) -> bool {
+        let (list, is_imported) = match kind.key {
+            "queues" | "exchanges" => (&mut self.conflicts, false),
+            "users" if content.managed_users.iter().any(|name| desired["name"] == *name) => (&mut self.managed, false),
+            _ if desired["user"] == content.own_user && restricts(desired) => (&mut self.kept, false),
+            _ => (&mut self.changed, true),
         };
         list.push(Change::between(kind, existing, &completed(desired, existing)));
+        is_imported
     }
 
-    pub(crate) fn may_delete_messages(&self) -> bool {
-        !self.limits.is_empty()
+    fn add_access(&mut self, kind: &Kind, desired: &Value, existing: Option<&Value>) {
+        let line = match existing {
+            None => Change::of_entry(ChangeKind::Added, kind, desired).to_string(),
+            Some(existing) => {
+                let result = completed(desired, existing);
+                format!(
+                    "{}; now {}",
+                    Change::between(kind, existing, &result),
+                    access::grants(kind, &result).join(", ")
+                )
+            }
+        };
+        self.access.push(line);
+
+        if access::may_take_access(kind, desired, existing) {
+            self.restricted.push(kind.identify(desired));
+        }
+    }
+
+    pub(crate) fn restricts_permissions(&self) -> bool {
+        !self.restricted.is_empty()
+    }
+
+    /// Finds the restricted permissions that clients use.
+    pub(crate) fn consider(&mut self, connections: &Connections) {
+        for permission in &self.restricted {
+            if let Some(usage) = permission.clients().and_then(|clients| connections.describe_use(&clients)) {
+                self.cut_off.push(format!("{} may allow less than before, and {usage}", permission.description));
+            }
+        }
+    }
+
+    /// Returns what the import may do to messages and clients, in a few words.
+    pub(crate) fn harm(&self) -> Option<&'static str> {
+        match (self.limits.is_empty(), self.cut_off.is_empty()) {
+            (true, true) => None,
+            (false, true) => Some(limits::HARM),
+            (true, false) => Some("clients may lose access"),
+            (false, false) => Some("a policy may delete messages, and clients may lose access"),
+        }
+    }
+
+    /// Returns the reasons for `harm`.
+    pub(crate) fn harm_warnings(&self) -> Vec<String> {
+        [&self.limits[..], &self.cut_off].concat()
+    }
+
+    pub(super) fn access(&self) -> &[String] {
+        &self.access
     }
 
     pub(crate) fn adds_queues(&self) -> bool {
-        self.added.iter().any(|name| name.starts_with("queue "))
+        self.added.iter().any(|change| change.object.starts_with("queue "))
     }
 
     /// Returns the existing queues and exchanges that differ from the file.
@@ -89,13 +162,12 @@ impl DefinitionsDiff {
             ),
         ];
         let found = reasons.into_iter().filter(|(names, _)| !names.is_empty());
-        found.map(|(names, reason)| format!("{reason} {}", named(&names))).chain(self.limits.iter().cloned()).collect()
+        found.map(|(names, reason)| format!("{reason} {}", named(&names))).chain(self.harm_warnings()).collect()
     }
 
     /// Returns all differences, also those that no import removes.
     pub(crate) fn into_changes(self) -> Vec<Change> {
-        let added = self.added.into_iter().map(|name| Change::new(ChangeKind::Added, name));
-        added.chain(self.changed).chain(self.conflicts).chain(self.kept).chain(self.managed).collect()
+        self.added.into_iter().chain(self.changed).chain(self.conflicts).chain(self.kept).chain(self.managed).collect()
     }
 
     /// Returns the number of entries that an import would add or change.
@@ -108,13 +180,12 @@ impl DefinitionsDiff {
     }
 
     pub(crate) fn names(&self) -> BTreeSet<String> {
-        self.added.iter().chain(self.changed.iter().map(|change| &change.object)).cloned().collect()
+        self.added.iter().chain(&self.changed).map(|change| change.object.clone()).collect()
     }
 
     /// Returns the entries that the broker lacks, and the entries that it has with other values.
     pub(crate) fn summaries(&self) -> [Option<String>; 2] {
-        let changed = objects(&self.changed);
-        [&self.added, &changed].map(|names| {
+        [objects(&self.added), objects(&self.changed)].map(|names| {
             let more = names.len().saturating_sub(LISTED);
             let more = (more > 0).then(|| format!("{more} more"));
             let all: Vec<String> = names.iter().take(LISTED).cloned().chain(more).collect();
@@ -122,12 +193,15 @@ impl DefinitionsDiff {
         })
     }
 
-    /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed one.
+    /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed one. Users and
+    /// permissions are left out: they are in `access`, which is never shortened.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let added = self.added.iter().map(|name| format!("+ {name}"));
-        let all = self.len();
-        let more = (all > LISTED).then(|| format!("and {} more", all - LISTED));
-        added.chain(self.changed.iter().map(Change::to_string)).take(LISTED).chain(more).collect()
+        let is_access = |change: &&Change| {
+            KINDS.iter().any(|kind| kind.grants_access() && change.object.starts_with(&format!("{} `", kind.word)))
+        };
+        let others: Vec<&Change> = self.added.iter().chain(&self.changed).filter(|one| !is_access(one)).collect();
+        let more = (others.len() > LISTED).then(|| format!("and {} more", others.len() - LISTED));
+        others.into_iter().take(LISTED).map(Change::to_string).chain(more).collect()
     }
 }
 
@@ -271,7 +345,8 @@ mod tests {
 
     fn changes(desired: &Value, existing: &Value) -> Vec<String> {
         let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
-        DefinitionsDiff::for_restore(&content, &existing.into()).lines()
+        let diff = DefinitionsDiff::for_restore(&content, &existing.into());
+        diff.added.iter().chain(&diff.changed).map(Change::to_string).collect()
     }
 
     #[test]

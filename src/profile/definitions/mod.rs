@@ -9,6 +9,7 @@ pub use diff::DefinitionsDiff;
 pub use document::Document;
 pub use left_out::LeftOut;
 
+mod access;
 pub(crate) mod changes;
 mod check;
 pub mod content;

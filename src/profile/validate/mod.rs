@@ -20,7 +20,7 @@ use std::path::Path;
 
 use super::errors::Diagnostics;
 use super::shortcuts::dropped_plugins;
-use super::{Credentials, FORMAT, Image, Profile, Storage, Warning, listeners, name_of};
+use super::{Credentials, FORMAT, Image, Profile, Storage, Warning, default_queue_type, listeners, name_of};
 use crate::tools::units::{self, ParseError, Quantity, ReleaseName};
 use crate::tools::yaml::sanitize;
 use chart::{ChartLookupFn, ResolvedChart, chart};
@@ -54,6 +54,7 @@ pub(super) fn check(
     let mut values = values::without_reserved_keys(file, &chart, errors);
     let release_name = release.as_ref().map_or("", ReleaseName::as_str);
     let shortcuts = shortcuts::apply(file, release_name, &chart, &mut values, errors);
+    shortcuts::check_queue_type(file, &chart, &values, errors);
     let settings = ProfileSettings {
         username,
         release: release_name,
@@ -217,6 +218,7 @@ fn warnings(profile: &Profile) -> Vec<Warning> {
     warnings.extend(image_layout::warning(profile));
     warnings.extend(values::warnings(profile));
     warnings.extend(dropped_plugins(profile));
+    warnings.extend(default_queue_type::mqtt_warning(profile));
     warnings.extend(listeners::warnings(profile));
     warnings
 }

@@ -11,6 +11,7 @@ use super::custom_chart::CustomKeys;
 use super::shortcuts::line_for_guess;
 use super::tls::RawTls;
 use crate::chart::{EmbeddedChart, builtin_contents};
+use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::exposure::Exposure;
 use crate::profile::{SecretSource, Timeouts};
@@ -36,6 +37,7 @@ pub(crate) struct RawProfile<'a> {
     pub(super) resources: Option<&'a Map<String, Value>>,
     pub(super) plugins: Vec<&'a str>,
     pub(super) configuration: Option<&'a str>,
+    pub(super) default_queue_type: Option<DefaultQueueType>,
     pub(super) tls: RawTls<'a>,
     pub(super) replicas: Option<i64>,
     pub(super) class: Option<&'a str>,
@@ -50,7 +52,7 @@ pub(crate) struct RawProfile<'a> {
     pub(super) timeouts: Timeouts,
 }
 
-pub(crate) const KEYS: [&str; 20] = [
+pub(crate) const KEYS: [&str; 21] = [
     "format",
     "release",
     "namespace",
@@ -63,6 +65,7 @@ pub(crate) const KEYS: [&str; 20] = [
     "resources",
     "plugins",
     "configuration",
+    "defaultQueueType",
     "tls",
     "storage",
     "credentials",
@@ -102,6 +105,7 @@ pub(super) enum Text<'t> {
 }
 
 const SIZE: Text<'static> = Text::Form("a size such as 8Gi");
+const QUEUE_TYPE: Text<'static> = Text::Form(default_queue_type::EXPECTED);
 const TIME: Text<'static> = Text::Form("a time such as 10m, 90s or 1h30m");
 
 impl<'a> RawProfile<'a> {
@@ -134,6 +138,7 @@ impl<'a> RawProfile<'a> {
             version_tag: top.version_tag(errors),
             resources: top.section("resources", &RESOURCES, errors).map,
             plugins: top.plugins(errors),
+            default_queue_type: top.parsed(default_queue_type::KEY, QUEUE_TYPE, str::parse, errors),
             configuration: top.text(
                 "configuration",
                 Text::Form("lines of rabbitmq.conf below `configuration: |`"),

@@ -1,5 +1,5 @@
-//! Turns `resources`, `plugins`, `configuration` and `tls` into values of the chart, and `version` into an image tag.
-//! The checks of `values:` run afterwards, so they cover these fields too.
+//! Turns `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls` into values of the chart, and `version`
+//! into an image tag. The checks of `values:` run afterwards, so they cover these fields too.
 
 use serde_json::{Map, Value, json};
 
@@ -7,6 +7,7 @@ use super::known_names::plugin_mistake;
 use super::raw::{RawProfile, Section, Text};
 use crate::chart::families::table::{Path, PluginFormat};
 use crate::chart::{self, ChartRef};
+use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
 use crate::profile::shortcuts::{Shortcut, is_version};
 use crate::profile::tls::generated_secret;
@@ -89,7 +90,7 @@ struct RequestedValue {
     content: Option<Value>,
 }
 
-fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> [RequestedValue; 6] {
+fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> [RequestedValue; 7] {
     let table = chart.shortcuts();
     let generated = file.tls.certificate.is_generated.then(|| generated_secret(release));
     // For another chart, the error about the Secret covers the whole section.
@@ -121,6 +122,7 @@ fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> [Requ
             path: table.map(|table| table.configuration).ok_or("the chart's value for rabbitmq.conf"),
             content: file.configuration.map(Value::from),
         },
+        queue_type_value(file, chart),
         RequestedValue {
             field: if generated.is_some() { &["tls", "generate"] } else { &["tls", "secret"] },
             path: table.map_or(Err("the chart's values for TLS"), |table| table.tls_secret),
@@ -129,6 +131,35 @@ fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> [Requ
         tls_flag(&["tls", "plainListeners"], file.tls.plain_listeners),
         tls_flag(&["tls", "betweenNodes"], file.tls.between_nodes),
     ]
+}
+
+fn queue_type_value(file: &RawProfile, chart: &ChartRef) -> RequestedValue {
+    const PATH: Path = &[default_queue_type::KEY];
+    let is_builtin = *chart == ChartRef::Builtin;
+
+    // Other charts leave the type to RabbitMQ, so they need no value for classic.
+    let requested = file.default_queue_type.filter(|kind| is_builtin || *kind != DefaultQueueType::Classic);
+    RequestedValue {
+        field: PATH,
+        path: if is_builtin { Ok(PATH) } else { Err("`default_queue_type = quorum` into the chart's rabbitmq.conf") },
+        content: requested.map(|kind| kind.as_str().into()),
+    }
+}
+
+/// Refuses a `defaultQueueType` that a line of the chart's configuration would silently override.
+pub(super) fn check_queue_type(
+    file: &RawProfile,
+    chart: &ChartRef,
+    values: &Map<String, Value>,
+    errors: &mut Diagnostics,
+) {
+    let lines = chart.shortcuts().and_then(|table| chart::find_in(values, table.configuration)?.as_str());
+    if let (Some(field), Some(line)) = (file.default_queue_type, lines.and_then(default_queue_type::in_configuration))
+        && field.as_str() != line
+    {
+        let text = "the configuration sets another `default_queue_type`; keep only one of them";
+        errors.at_key(&[default_queue_type::KEY], text);
+    }
 }
 
 /// Keys that users try for a common setting, and what the profile needs instead.

@@ -13,6 +13,7 @@ pub struct ChartSource {
     pub version: Option<String>,
 }
 
+pub mod hooks;
 pub mod manifest_diff;
 pub mod record;
 pub mod removed_apis;

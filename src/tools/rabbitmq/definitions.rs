@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
+use super::connections::{ClientFilter, with_connections};
 use super::{marked_line, one_line, with_all_queues};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -44,6 +45,19 @@ pub struct Identity {
     /// The arguments of a binding.
     pub arguments: Map<String, Value>,
     pub description: String,
+}
+
+impl Identity {
+    /// Returns the clients that can fail without this entry. `None` if its use does not depend on connections.
+    pub(crate) fn clients(&self) -> Option<ClientFilter> {
+        let name = |position: usize| self.names.get(position).cloned();
+        match self.kind {
+            "users" => Some(ClientFilter { user: name(0), vhost: None }),
+            "permissions" | "topic_permissions" => Some(ClientFilter { user: name(1), vhost: name(0) }),
+            "vhosts" | "exchanges" => Some(ClientFilter { user: None, vhost: name(0) }),
+            _ => None,
+        }
+    }
 }
 
 /// What one queue contains.
@@ -200,8 +214,8 @@ const DELETE: &str = r#"
     lists:foreach(Delete, Parameters ++ lists:reverse(Others))
 "#;
 
-/// Deletes the entries, last one first. Fails at a queue with messages or consumers, unless it is in `in_use`, and at a
-/// virtual host that still has queues.
+/// Deletes the entries, last one first. Fails at a queue with messages or consumers and at an entry with connected
+/// clients, unless it is in `in_use`. Also fails at a virtual host that still has queues.
 pub(crate) fn delete(
     target: &Target,
     pod: &str,
@@ -211,10 +225,12 @@ pub(crate) fn delete(
     let with_use = |entry: &Identity| {
         let mut value = json!(entry);
         value["inUse"] = in_use.contains(&entry).into();
+        value["clients"] = json!(entry.clients());
         value
     };
     let packed = pack(&entries.iter().map(with_use).collect::<Value>())?;
-    Ok(evaluate(target, pod, StdinPart::Text(packed.to_string()), &with_all_queues(&[COUNT, DELETE].concat())))
+    let code = with_connections(&[COUNT, include_str!("require_no_clients.erl"), DELETE].concat());
+    Ok(evaluate(target, pod, StdinPart::Text(packed.to_string()), &with_all_queues(&code)))
 }
 
 /// Fails if the answer to an export is a crash that will happen again. Seen on 3.10.8, whose CLI then exits with 0.

@@ -19,6 +19,7 @@ pub mod alarm;
 mod boot_phase;
 pub mod broker_log;
 pub(crate) mod character_codes;
+pub(crate) mod connections;
 pub mod definitions;
 pub mod inventory;
 pub(crate) mod log_stamp;
@@ -102,7 +103,12 @@ fn one_line(code: &str) -> StdinPart {
 
 /// Returns the script after the definition of `AllQueues`, in one line and without comments.
 fn with_all_queues(script: &str) -> String {
-    let lines = include_str!("all_queues.erl").lines().chain(script.lines()).map(str::trim);
+    without_comments(&[include_str!("all_queues.erl"), script].concat())
+}
+
+/// Returns the script in one line. A comment would swallow the rest of that line.
+fn without_comments(script: &str) -> String {
+    let lines = script.lines().map(str::trim);
     lines.filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
 }
 

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use zeroize::Zeroizing;
 
+use super::connections::{Connections, with_connections};
 use super::{first_words, marked_line, one_line};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
@@ -57,6 +58,7 @@ pub struct VhostPermission {
 pub(crate) struct UserReport {
     pub(crate) existing: Vec<ExistingUser>,
     pub(crate) vhosts: Vec<String>,
+    pub(crate) connections: Connections,
     pub(crate) problem: Option<UserProblem>,
 }
 
@@ -174,7 +176,8 @@ const CHECK: &str = r#"
 "#;
 
 const REPORT: &str = r"
-    Print(#{problem => hd(Problems ++ [null]), vhosts => rabbit_vhost:list_names(), existing => [
+    Print(#{problem => hd(Problems ++ [null]), vhosts => rabbit_vhost:list_names(),
+        connections => lists:usort(Connections()), existing => [
         #{name => Name, tags => Tags(Name), permissions => Permissions(Name), login => Login(Name)}
         || Name <- Names, Exists(Name)]})
 ";
@@ -204,7 +207,7 @@ const WRITE: &str = r#"
 
 /// Asks the broker in this pod about these users, and changes nothing.
 pub(crate) fn question(pod: &str, users: &[ApplicationUser], passwords: &Arc<Passwords>) -> CommandSpec {
-    kubectl::eval_erlang(&passwords.target, pod, script(REPORT, users, passwords))
+    kubectl::eval_erlang(&passwords.target, pod, script(&with_connections(REPORT), users, passwords))
 }
 
 /// Creates or changes these users, and creates their virtual hosts.

@@ -27,14 +27,57 @@ fn volumes_decide_the_default_queue_type() {
 }
 
 #[test]
-fn definitions_without_queue_types_keep_classic_queues() {
+fn init_writes_the_default_queue_type_with_its_effects() {
+    let world = World::new();
+    world.run(&["init", "shop", "--yes"]).assert_exit(0);
+    let text = std::fs::read_to_string(world.path("work/profiles/shop.yaml")).unwrap();
+    assert!(text.contains("\ndefaultQueueType: classic "), "{text}");
+    assert!(text.contains("drops a message after 20 redeliveries"), "{text}");
+}
+
+#[test]
+fn init_writes_the_default_queue_type_of_existing_volumes() {
     let world = World::with_secrets();
-    world.profile("prodmq", &format!("{PROFILE}definitions: {}\n", world.path("queues.json").display()));
-    for (arguments, expected) in [(json!({}), Some("classic")), (json!({"x-queue-type": "classic"}), None)] {
-        let queue = json!({"name": "q", "vhost": "/", "durable": true, "auto_delete": false, "arguments": arguments});
-        std::fs::write(world.path("queues.json"), json!({"queues": [queue]}).to_string()).unwrap();
-        assert_eq!(initial_queue_type(&world).as_deref(), expected);
-    }
+    let mut volume = claim("data-prodmq-0");
+    volume["metadata"]["annotations"] = json!({"mqctl/initial-queue-type": "quorum"});
+    world.object("persistentvolumeclaim.data-prodmq-0", &volume);
+
+    world.remove("work/profiles/prodmq.yaml");
+    world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
+    let text = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
+    assert!(text.contains("\ndefaultQueueType: quorum "), "{text}");
+}
+
+#[test]
+fn mqtt_keeps_the_default_queue_type_and_gets_a_warning() {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}defaultQueueType: quorum\nplugins: [rabbitmq_mqtt]\n"));
+
+    let run = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(run.calls.iter().any(|call| call.stdin.contains(r#""defaultQueueType":"quorum""#)), "{run}");
+    assert!(run.stdout.contains("the brokers refuse MQTT subscriptions with QoS 1"), "{run}");
+}
+
+#[test]
+fn rejects_a_default_queue_type_that_the_configuration_overrides() {
+    let world = World::with_secrets();
+    let fields = "defaultQueueType: classic\nconfiguration: default_queue_type = quorum\n";
+    world.profile("prodmq", &format!("{PROFILE}{fields}"));
+
+    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
+    assert!(run.stderr.contains("sets another `default_queue_type`"), "{run}");
+}
+
+#[test]
+fn another_default_queue_type_needs_the_name_of_the_release() {
+    let world = changed(&DEPLOYED.replace("heartbeat = 60", "heartbeat = 60\\ndefault_queue_type = quorum"));
+
+    let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(plan.stdout.contains("the default queue type changes from classic to quorum"), "{plan}");
+    assert!(plan.stdout.contains("drop a message after 20 redeliveries"), "{plan}");
+
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
+    world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
 }
 
 #[test]

@@ -84,11 +84,14 @@ fn upgrade_writes_only_users_that_differ() {
     respond(&user);
     let plan = world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(2);
     assert_snapshot!(plan.stdout.split_once("\n\n").unwrap().1, @"
-    1  changes   write 1 user  needs no restart
+    1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+    2  DESTROYS  write 1 user          needs no restart
                  ~ user `orders`: password from Secret apps; the old one stops working
                  ~ user `orders`: tags [mqctl:rabbitmq/old] -> [administrator]
                  ~ user `orders` in `shop`: configure '', write '', read '.*' -> configure '', write '', read '^((a|b))'
                  - user `orders` in `/`: configure '', write '', read '.*'
+                 ! user `orders` may lose access in `shop`, and clients may be connected
+                 ! user `orders` may lose access in `/`, and clients may be connected
     ");
 }
 

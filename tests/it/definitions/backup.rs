@@ -121,15 +121,14 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     test / rabbitmq / prodmq     import b.json
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; a policy may delete messages
-                   + user `shop`
+      2  changes   import definitions    b.json: 1 user, 1 policy, 1 queue, 2 bindings; nothing is deleted
                    + queue `/ idle`
-                   + binding `/ amq.headers queue orders `
+                   + binding `/ amq.headers queue orders `: arguments {"region":"south"}
                    ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
+                   + user `shop`: tags []
       3  reads     compare               the brokers with the file
 
     warning: left out: 1 user: the password of `guest` is well known
-    warning: policy `/ limit` sets max-length 1000, so RabbitMQ may delete messages that are in `orders` now
     "#);
 
     world.object("definitions.json", &backup());
@@ -139,8 +138,8 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     $ mqctl definitions import prodmq --file b.json --yes   [exit 0]
     prodmq has the definitions of b.json: 1 virtual host, 1 user, 1 policy, 2 queues, 2 bindings; 1 left out
     test/rabbitmq/prodmq: definitions import: 1 to change, 0 to destroy
+    + user `shop`: tags []
     warning: left out: 1 user: the password of `guest` is well known
-    warning: policy `/ limit` sets max-length 1000, so RabbitMQ may delete messages that are in `orders` now
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s imported 1 user, 1 policy, 1 queue, 2 bindings
        0.0s brokers compared with the file
@@ -154,7 +153,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
 fn import_fails_if_the_brokers_still_differ() {
     let mut existing = backup();
     existing["policies"][0]["pattern"] = "other".into();
-    let run = with_brokers(&existing).run(&IMPORT).assert_exit(1);
+    let run = with_brokers(&existing).run(&[&IMPORT[..], &["--confirm", "prodmq"]].concat()).assert_exit(1);
     assert!(run.stderr.contains("missing or different after the import: policy `/ limit`"), "{run}");
 }
 

@@ -38,14 +38,13 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     assert_snapshot!(plan.stdout, @r#"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; a policy may delete messages
+      1  changes   import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
                    + virtual host `reports`
-                   + user `reports`
-                   + permission `reports reports`
                    ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
+                   + user `reports`: tags []
+                   + permission `reports reports`: configure "", write ".*", read ".*"
 
     warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
-    warning: policy `/ limit` sets max-length 1000, so RabbitMQ may delete messages that are in `letters`, `own` now
     "#);
     let mut after = wished.clone();
     after["users"][1] = clerk;

@@ -68,6 +68,7 @@ fn imports_definitions_on_the_first_install_only() {
       from outside         mqctl expose prodmq
       password             mqctl credentials show prodmq --reveal
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
+    + user `shop`: tags []
        0.0s Secret prodmq-mqctl-credentials written
        0.0s helm release installed
        0.0s (3 brokers become ready)

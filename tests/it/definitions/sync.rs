@@ -84,21 +84,22 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   delete definitions    1 virtual host, 1 user, 1 permission, 1 queue, 1 binding
+      2  DESTROYS  delete definitions    1 virtual host, 1 user, 1 permission, 1 queue, 1 binding; 1 binding may be in use
 
     - virtual host `old`
     - user `clerk`
     - permission `/ clerk`
     - queue `old mails`
-    - binding `/ amq.topic queue orders #`
+    - binding `/ amq.topic queue orders #`: messages that only this binding routes are dropped
 
     warning: virtual host `busy` stays, because it contains queues of clients
     ");
-    let run = world.run(&PRUNE).assert_exit(1);
+    let confirmed = [&PRUNE[..], &["--confirm", "prodmq"]].concat();
+    let run = world.run(&confirmed).assert_exit(1);
     assert!(run.stderr.contains("the brokers still have virtual host `old`, user `clerk`"), "{run}");
     world.object("definitions.json", &declared());
     world.respond_once("*export_definitions*", &existing().to_string());
-    assert!(world.run(&PRUNE).assert_exit(0).stderr.contains("deleted 1 virtual host, 1 user"));
+    assert!(world.run(&confirmed).assert_exit(0).stderr.contains("deleted 1 virtual host, 1 user"));
 }
 
 #[test]
@@ -169,5 +170,145 @@ fn never_restricts_the_user_of_the_profile() {
     for warning in ["mqctl keeps the existing permission `shop user`", "keeps its full access to the virtual host `/`"]
     {
         assert!(run.stderr.contains(warning), "{run}");
+    }
+}
+
+fn user(name: &str, tags: &[&str]) -> Value {
+    json!({"name": name, "password_hash": HASH, "tags": tags})
+}
+
+fn policy(name: &str, priority: u32, definition: &Value) -> Value {
+    json!({"vhost": "/", "name": name, "pattern": "^orders$", "priority": priority, "definition": definition})
+}
+
+/// Returns the declared queue together with these entries.
+fn declared_with(entries: &Value) -> Value {
+    let mut definitions = entries.clone();
+    definitions["queues"] = declared()["queues"].clone();
+    for kind in ["users", "permissions", "topic_permissions", "policies", "parameters", "exchanges", "bindings"] {
+        if definitions[kind].is_null() {
+            definitions[kind] = json!([]);
+        }
+    }
+    definitions
+}
+
+fn connect(world: &World, user: &str) {
+    let connections = json!([{"user": user, "vhost": "/"}]).to_string();
+    world.respond("*Connected = *", 0, &format!("mqctl {}", STANDARD.encode(connections)), "");
+}
+
+#[track_caller]
+fn assert_needs_name(world: &World, args: &[&str], reason: &str) {
+    let run = world.run(args).assert_exit(64);
+    assert!(run.stderr.contains(reason) && run.stderr.contains("--confirm prodmq"), "{run}");
+    assert!(run.calls.iter().all(|call| !call.stdin.contains("Delete = fun") && !call.stdin.contains("import_raw")));
+}
+
+#[test]
+fn pruning_what_clients_may_use_needs_the_name_of_the_release() {
+    let binding = json!({"vhost": "/", "source": "amq.topic", "destination": "orders", "destination_type": "queue", "routing_key": "#"});
+    let exchange = json!({"vhost": "/", "name": "sales", "type": "topic", "durable": true});
+    let shovel = json!({"vhost": "/", "component": "shovel", "name": "archive", "value": {}});
+    for (entries, reason) in [
+        (json!({"bindings": [binding]}), "only this binding routes are dropped"),
+        (json!({"exchanges": [exchange]}), "- exchange `/ sales`: clients are connected"),
+        (json!({"users": [user("clerk", &[])]}), "- user `clerk`: clients are connected"),
+        (json!({"permissions": [permission("/", "clerk", ".*")]}), "- permission `/ clerk`: clients are connected"),
+        (json!({"parameters": [shovel]}), "stops moving messages"),
+    ] {
+        let world = with_file(&declared(), &declared_with(&entries));
+        connect(&world, "clerk");
+        assert_needs_name(&world, &PRUNE, reason);
+        assert_needs_name(&world, &["upgrade", "prodmq", "--prune", "--yes"], reason);
+    }
+}
+
+#[test]
+fn a_user_counts_as_unused_only_if_the_broker_says_so() {
+    let existing = declared_with(&json!({"users": [user("clerk", &[])]}));
+    let world = with_file(&declared(), &existing);
+    connect(&world, "another");
+    let plan = world.run(&["plan", "prodmq", "--prune"]).assert_exit(0).stdout;
+    assert!(plan.contains("changes   delete definitions"), "{plan}");
+
+    let world = with_file(&declared(), &existing);
+    world.respond("*Connected = *", 1, "", "timeout");
+    assert_needs_name(&world, &PRUNE, "- user `clerk`: clients may be connected");
+}
+
+#[test]
+fn a_policy_that_can_delete_messages_needs_the_name_of_the_release() {
+    let ttl = policy("short", 0, &json!({"message-ttl": 1}));
+    let operator = json!({"vhost": "/", "component": "operator_policy", "name": "cap",
+        "value": {"pattern": ".*", "definition": {"max-length": 5}}});
+    for (entries, reason) in [
+        (json!({"policies": [ttl]}), "sets message-ttl 1"),
+        (json!({"policies": [policy("few", 0, &json!({"delivery-limit": 1}))]}), "sets delivery-limit 1"),
+        (json!({"parameters": [operator]}), "sets max-length 5"),
+    ] {
+        let world = with_file(&declared_with(&entries), &declared_with(&json!({})));
+        assert_needs_name(&world, &SYNC, reason);
+        assert_needs_name(&world, &["upgrade", "prodmq", "--yes"], reason);
+        assert_needs_name(&world, &["definitions", "import", "prodmq", "--file", "profiles/d.json", "--yes"], reason);
+    }
+}
+
+#[test]
+fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
+    let (ttl, plain) =
+        (policy("short", 0, &json!({"message-ttl": 1})), policy("plain", 9, &json!({"queue-version": 2})));
+    let existing = declared_with(&json!({"policies": [ttl, plain]}));
+    let world = with_file(&declared_with(&json!({"policies": [ttl]})), &existing);
+    assert_needs_name(&world, &PRUNE, "- policy `/ plain`: with message-ttl 1, RabbitMQ may drop messages of `orders`");
+
+    let existing = declared_with(&json!({"policies": [policy("dead", 0, &json!({"dead-letter-exchange": "dead"}))]}));
+    let world = with_file(&declared_with(&json!({"policies": [plain]})), &existing);
+    assert_needs_name(&world, &SYNC, "policy `/ dead` is replaced: with no dead-letter-exchange");
+}
+
+#[test]
+fn restricting_a_connected_user_needs_the_name_of_the_release() {
+    let with = |pattern| {
+        declared_with(&json!({"users": [user("clerk", &[])], "permissions": [permission("/", "clerk", pattern)]}))
+    };
+    let world = with_file(&with("^a"), &with(".*"));
+    connect(&world, "clerk");
+    assert_needs_name(&world, &SYNC, "permission `/ clerk` may allow less than before, and clients are connected");
+
+    let world = with_file(&with(".*"), &with("^a"));
+    connect(&world, "clerk");
+    assert!(!world.run(&["plan", "prodmq"]).assert_exit(0).stdout.contains("DESTROYS"));
+}
+
+#[test]
+fn every_form_of_the_plan_shows_what_new_users_may_do() {
+    // More users than a plan lists of other entries.
+    let mut users: Vec<Value> = (0..30).map(|number| user(&format!("app{number}"), &[])).collect();
+    users.push(user("metrics", &["administrator"]));
+    let file = declared_with(&json!({"users": users, "permissions": [permission("/", "metrics", ".*")]}));
+    let expected = [
+        r#"+ user `metrics`: tags ["administrator"]"#,
+        r#"+ permission `/ metrics`: configure ".*", write ".*", read ".*""#,
+    ];
+
+    let running = with_file(&file, &declared_with(&json!({})));
+    let new = World::with_secrets();
+    new.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
+    new.write("work/profiles/d.json", &file.to_string());
+
+    for (world, verb) in [(running, "upgrade"), (new, "install")] {
+        let text = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+        let pipeline = world.run(&[verb, "prodmq"]).assert_exit(64).stderr;
+        let plan: Value = serde_json::from_str(&world.run(&["plan", "prodmq", "-o", "json"]).stdout).unwrap();
+        let steps = plan["steps"].as_array().unwrap();
+        let effects =
+            steps.iter().find(|step| step["title"] == "import definitions").unwrap()["effects"].as_array().unwrap();
+        for line in expected {
+            assert!(
+                text.contains(line) && pipeline.contains(line) && effects.contains(&json!(line)),
+                "{text}\n{pipeline}"
+            );
+        }
     }
 }

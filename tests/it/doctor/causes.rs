@@ -54,6 +54,45 @@ fn reports_clients_that_need_a_denied_feature() {
     );
 }
 
+fn with_errors(lines: &[&str]) -> Scenario {
+    let mut scenario = recorded("healthy-khepri");
+    for line in lines {
+        scenario.logs[0] += &format!("\n2026-03-02 09:00:01.1+00:00 [error] <0.900.0> {line}");
+    }
+    scenario
+}
+
+#[test]
+fn never_advises_to_permit_a_global_prefetch() {
+    let denial = "Deprecated features: `global_qos`: Feature `global_qos` is deprecated.";
+    let page = with_errors(&[denial, "By default, this feature is not permitted anymore."]).page();
+    assert!(page.contains("apply it to each consumer, and refuse no client"), "{page}");
+    assert!(!page.contains("permit.global_qos = true}"), "{page}");
+}
+
+#[test]
+fn reports_consumers_that_a_permitted_global_prefetch_breaks() {
+    let page = with_errors(&[
+        "Error on AMQP connection <0.900.0> (10.0.0.1:4711 -> 10.0.0.2:5672, vhost: '/', user: 'user', state: running), channel 1:",
+        " operation basic.consume caused a connection exception not_implemented: \"queue 'tasks' in vhost '/' does not support global qos\"",
+    ])
+    .page();
+    assert!(page.contains("consumers are refused") && page.contains("permit.global_qos = false"), "{page}");
+}
+
+#[test]
+fn ignores_a_denied_feature_that_no_client_uses() {
+    let denial =
+        "Deprecated features: `management_metrics_collection`: Feature `management_metrics_collection` is deprecated.";
+    assert_eq!(with_errors(&[denial, "Its use is not permitted per the configuration"]).codes(), []);
+}
+
+#[test]
+fn never_advises_to_permit_a_removed_feature() {
+    let page = crashed(&DENIED.replace("transient_nonexcl_queues", "classic_queue_mirroring")).page();
+    assert!(page.contains("`classic_queue_mirroring`") && !page.contains("deprecated_features.permit"), "{page}");
+}
+
 #[test]
 fn reports_the_lock_file_of_a_schema_upgrade() {
     let scenario = crashed(

@@ -30,6 +30,7 @@ run_inside() {
         *stoppedVhosts*) queue_states ;;
         *force_standalone_khepri_boot* | *'kill -TERM 1'*) all_come_up ;;
         *forget_cluster_node* | *'try rabbit_nodes:list_members'* | *'touch /tmp/go'*) ;;
+        *'Connected = '*) echo 'mqctl W10=' ;; # an empty list
         *import_raw*) import_definitions ;;
         *export_definitions*) definitions "$3" ;;
         *enable_feature_flag*) ;;

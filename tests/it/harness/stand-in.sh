@@ -334,6 +334,7 @@ respond() {
         helm-list) helm_list ;;
         helm-version) echo v3.19.0 ;;
         helm-get) if [ -f "$cluster/manifest" ]; then cat "$cluster/manifest"; fi ;;
+        helm-status) if [ -f "$cluster/status" ]; then cat "$cluster/status"; else echo '{"version":2}'; fi ;;
         helm-template) template "$@" ;;
         helm-show) show "$2" "$3" ;;
         helm-upgrade) upgrade "$@" ;;

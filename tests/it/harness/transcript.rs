@@ -27,7 +27,8 @@ pub struct Recorded {
 }
 
 /// Subcommands of helm, kubectl and git that change nothing.
-const READS: [&str; 9] = ["list", "history", "get", "exec", "logs", "version", "ls-files", "template", "show"];
+const READS: [&str; 10] =
+    ["list", "status", "history", "get", "exec", "logs", "version", "ls-files", "template", "show"];
 
 impl Recorded {
     pub fn read(folder: &Path) -> Self {

@@ -83,6 +83,10 @@ fn creates_a_profile_from_flags() {
     #   limits: {memory: 1Gi}            # a broker blocks publishers at about half of this
     # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
     # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
+    defaultQueueType: classic            # for durable queues that clients declare without a type
+                                         # classic: stored on one broker, and unavailable while that broker is down
+                                         # quorum: replicated, but drops a message after 20 redeliveries, and refuses
+                                         # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
     # tls:                               # TLS listeners beside the plain ones; default: none
     #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls; or instead generate: true
     storage:                             # volume of each broker
@@ -172,7 +176,9 @@ fn keeps_an_existing_profile_with_other_content() {
     error: `profiles/prodmq.yaml` already exists and differs; nothing was changed
     --- profiles/prodmq.yaml
     +++ these answers
-    @@ -2,4 +2 @@
+    @@ -1,5 +1,3 @@
+    +defaultQueueType: classic
+     format: 1
      namespace: rabbitmq
     -replicas: 5
     -values:
@@ -193,7 +199,9 @@ fn keeps_an_existing_profile_with_other_content() {
 
     --- profiles/prodmq.yaml
     +++ these answers
-    @@ -2,4 +2 @@
+    @@ -1,5 +1,3 @@
+    +defaultQueueType: classic
+     format: 1
      namespace: rabbitmq
     -replicas: 5
     -values:
@@ -208,13 +216,15 @@ fn force_replaces_the_profile_after_consent() {
     run.assert_unchanged();
     assert!(run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"), "{run}");
     let run = world.run(&["init", "prodmq", "--force", "--yes"]).assert_exit(0);
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --force --yes   [exit 0]
     profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
     --- profiles/prodmq.yaml
     +++ these answers
-    @@ -2,4 +2 @@
+    @@ -1,5 +1,3 @@
+    +defaultQueueType: classic
+     format: 1
      namespace: rabbitmq
     -replicas: 5
     -values:
@@ -267,6 +277,8 @@ fn never_replaces_existing_secrets() {
 #[test]
 fn takes_secrets_from_the_cluster() {
     let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}defaultQueueType: classic\n"));
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");

@@ -79,7 +79,7 @@ fn writes_each_answer_to_the_profile() {
         assert!(heard.contains(said), "{said}: {heard}");
     }
     let text = read(&world, FILE);
-    let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nimage:\n  tag: 4.0.5-management\nreplicas: 5\nstorage:\n  class: fast\n  size: 20Gi\ncredentials:\n  username: shop";
+    let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nimage:\n  tag: 4.0.5-management\nreplicas: 5\ndefaultQueueType: classic\nstorage:\n  class: fast\n  size: 20Gi\ncredentials:\n  username: shop";
     assert_eq!(fields(&text).join("\n"), expected, "{heard}");
     world.run(&["plan", "prodmq"]).assert_exit(0);
 }
@@ -94,7 +94,7 @@ fn enter_accepts_each_default() {
     let (heard, code) = talk.end();
     assert_eq!(
         (code, fields(&read(&world, FILE)).join("\n").as_str()),
-        (0, "format: 1\nnamespace: rabbitmq\ncontext: test"),
+        (0, "format: 1\nnamespace: rabbitmq\ncontext: test\ndefaultQueueType: classic"),
         "{heard}"
     );
     assert!(heard.contains("namespace rabbitmq"), "the namespace is offered in the plan: {heard}");
@@ -114,7 +114,10 @@ fn explains_a_question_and_goes_back_after_a_warning() {
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
-    assert_eq!(fields(&read(&world, FILE)), ["format: 1", "namespace: shop", "storage:", "  class: fast"]);
+    assert_eq!(
+        fields(&read(&world, FILE)),
+        ["format: 1", "namespace: shop", "defaultQueueType: classic", "storage:", "  class: fast"]
+    );
 }
 
 #[test]
@@ -235,7 +238,7 @@ fn asks_questions_without_a_cluster() {
     let (heard, code) = talk.end();
     assert_eq!(
         (code, fields(&read(&world, FILE)).join("\n").as_str()),
-        (0, "format: 1\nnamespace: rabbitmq"),
+        (0, "format: 1\nnamespace: rabbitmq\ndefaultQueueType: classic"),
         "{heard}"
     );
 }

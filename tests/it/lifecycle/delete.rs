@@ -21,21 +21,22 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     stderr |    0.0s prodmq-0 stopped
     stderr |    0.0s release uninstalled
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
-    2. reads kubectl TARGET create '--validate=false' --filename - --output json
+    2. reads helm status prodmq --output json HELM_TARGET
+    3. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (13 access reviews)
-    3. reads kubectl TARGET get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
-    4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    4. reads kubectl TARGET get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
+    5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    5. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    6. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    7. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
-    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    9. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
-    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    11. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
-    12. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    13. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    14. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    8. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
+    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    10. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
+    11. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    12. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
+    13. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    14. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    15. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");

@@ -240,12 +240,15 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
       repository: rabbitmq               # without the tag; the built-in chart needs the layout of the official image
       tag: 4.3.6-management              # RabbitMQ 3.10 to 4.3; takes the place of `version`
     replicas: 3                          # number of brokers, 1 to 9; use an odd number
+    defaultQueueType: classic            # for durable queues that clients declare without a type
+                                         # classic: stored on one broker, and unavailable while that broker is down
+                                         # quorum: replicated, but drops a message after 20 redeliveries, and refuses
+                                         # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
     storage:                             # volume of each broker
       size: 8Gi                          # at least 64Mi
     credentials:                         # sources of the secrets, never the secrets themselves
       username: user                     # first user of the brokers
     values:                              # other values of the chart
-      defaultQueueType: classic
       plugins:
       - rabbitmq_management
       - rabbitmq_prometheus

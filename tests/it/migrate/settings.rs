@@ -58,7 +58,6 @@ fn enables_official_plugins_and_names_downloaded_ones() {
     warning: not carried over: plugin `rabbitmq_delayed_message_exchange`: use an image that contains it, and add it to `plugins`
 
     values:                              # other values of the chart
-      defaultQueueType: classic
       plugins:
       - rabbitmq_management
       - rabbitmq_prometheus
@@ -79,7 +78,6 @@ fn generates_a_certificate_if_the_old_chart_did() {
         ssl_options.cacertfile = /mqctl/tls/ca.crt
         ssl_options.fail_if_no_peer_cert = false
         ssl_options.verify = verify_peer
-      defaultQueueType: classic
       plugins:
       - rabbitmq_management
       - rabbitmq_prometheus

@@ -1,6 +1,7 @@
 //! `mqctl upgrade` and the plan of a change: comparisons, early errors, and the order of steps.
 
 pub mod helm_records;
+mod hooks;
 mod imported_release;
 mod pending;
 mod pod_management_policy;

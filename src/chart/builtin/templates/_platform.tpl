@@ -44,8 +44,8 @@ metadata:
 {{- list $container | toYaml -}}
 {{- end }}
 
-{{/* The default queue type with which the volumes were created. It must not change by itself: a broker refuses a client
-that declares an existing classic queue without a type once the default is quorum. The claims record it. */}}
+{{/* The default queue type with which the volumes were created. The claims record it, so that it also holds for values
+that name none: a broker refuses a client that declares an existing queue without a type once the default is another. */}}
 {{- define "mqctl-rabbitmq.initialQueueType" -}}
 {{- if .Values.initialQueueType -}}
 {{- .Values.initialQueueType -}}
@@ -54,22 +54,19 @@ that declares an existing classic queue without a type once the default is quoru
 {{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim -}}
 {{- dig "metadata" "annotations" "mqctl/initial-queue-type" "classic" . -}}
 {{- else -}}
-{{- and (regexMatch `^[4-9]\b` .Values.image.tag) (not (contains "mqtt" (include "mqctl-rabbitmq.plugins" .))) | ternary "quorum" "classic" -}}
+{{- .Values.defaultQueueType | default "classic" -}}
 {{- end -}}
 {{- end -}}
 {{- end }}
 
-{{/* `default_queue_type` of the brokers. With quorum, they refuse MQTT subscriptions with QoS 1 and a clean session. Seen on
-4.0.5 and 4.3.6. Since 4.2, each virtual host stores its default, so the brokers can do without theirs. */}}
+{{/* `default_queue_type` of the brokers. With quorum, they refuse MQTT subscriptions with QoS 1 and a clean session (seen on
+4.0.5 and 4.3.6). Either type then fails some clients, so the user has to choose. */}}
 {{- define "mqctl-rabbitmq.brokerQueueType" -}}
 {{- $type := .Values.defaultQueueType | default (include "mqctl-rabbitmq.initialQueueType" .) -}}
-{{- if or .Values.defaultQueueType (eq $type "classic") (not (contains "mqtt" (include "mqctl-rabbitmq.plugins" .))) -}}
-{{- $type -}}
-{{- else if regexMatch `^(3|4\.[01])\b` .Values.image.tag -}}
-{{- fail "MQTT with QoS 1 and clean sessions does not work while quorum queues are the default: upgrade to RabbitMQ 4.2 before you add MQTT, or set defaultQueueType" -}}
-{{- else -}}
-classic
+{{- if and (not .Values.defaultQueueType) (eq $type "quorum") (contains "mqtt" (include "mqctl-rabbitmq.plugins" .)) -}}
+{{- fail "quorum is the default queue type of this release, so the brokers refuse MQTT subscriptions with QoS 1 and a clean session: set defaultQueueType to classic, or to quorum if no client subscribes like that" -}}
 {{- end -}}
+{{- $type -}}
 {{- end }}
 
 {{/* The labels of this release's metrics, for PromQL. */}}

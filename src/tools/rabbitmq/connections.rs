@@ -1,0 +1,59 @@
+//! Which users are connected to which virtual hosts. A change that affects such a client needs the release's name.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+
+use super::{marked_line, without_comments};
+use crate::tools::kubectl;
+use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::tools::target::Target;
+
+/// Returns the script after the definition of the Erlang function `Connections`.
+pub(super) fn with_connections(script: &str) -> String {
+    without_comments(&[include_str!("connections.erl"), script].concat())
+}
+
+/// Selects connections. `None` selects every user, or every virtual host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ClientFilter {
+    pub(crate) user: Option<String>,
+    pub(crate) vhost: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Connection {
+    user: String,
+    vhost: String,
+}
+
+/// The connections of a cluster. The default is unknown.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct Connections(Option<Vec<Connection>>);
+
+impl Connections {
+    pub(crate) fn command(target: &Target, pod: &str) -> CommandSpec {
+        let code = with_connections(include_str!("connections_report.erl"));
+        kubectl::eval_erlang(target, pod, vec![StdinPart::Text(code)])
+    }
+
+    pub(crate) fn parse(reply: &CommandOutput) -> Self {
+        Self(marked_line(reply).and_then(|line| serde_json::from_slice(&STANDARD.decode(line).ok()?).ok()))
+    }
+
+    /// Returns why these clients count as connected, or `None` if certainly none of them is.
+    pub(crate) fn describe_use(&self, filter: &ClientFilter) -> Option<&'static str> {
+        let Some(connections) = &self.0 else { return Some("clients may be connected") };
+        let is_selected = |connection: &Connection| {
+            filter.user.as_ref().is_none_or(|user| *user == connection.user)
+                && filter.vhost.as_ref().is_none_or(|vhost| *vhost == connection.vhost)
+        };
+        connections.iter().any(is_selected).then_some("clients are connected")
+    }
+}
+
+/// Returns whether the new pattern of a permission may refuse a name that the old one accepts. Regular expressions
+/// cannot be compared, so only the obvious cases count as safe.
+pub(crate) fn may_restrict(old: &str, new: &str) -> bool {
+    old != new && !matches!(old, "" | "^$") && new != ".*"
+}
