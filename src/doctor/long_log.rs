@@ -24,8 +24,7 @@ const MAX_EARLIER_LINES: usize = 2000;
 /// The number of bytes that are read and searched at once. A pipe holds as many.
 const BLOCK: usize = 64 << 10;
 
-/// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them. `benches/run` passes
-/// the same file to ripgrep.
+/// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them.
 const STEPS: &str = include_str!("log_steps.txt");
 
 /// Replaces the logs of these pods with the relevant lines of the complete logs, if there are more lines than were

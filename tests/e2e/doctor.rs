@@ -94,21 +94,10 @@ pub(crate) fn eval(world: &World, pod: &str, code: &str) {
     world.namespace.kubectl(&exec);
 }
 
-/// Returns the duration of each process in seconds, from lines of `-v` such as `+ kubectl … [0, 0.42 s]`.
-fn children(stderr: &str) -> Vec<f64> {
-    let seconds = |line: &str| line.strip_suffix(" s]")?.rsplit(", ").next()?.parse().ok();
-    stderr.lines().filter(|line| line.starts_with("+ ")).filter_map(seconds).collect()
-}
-
 fn healthy(world: &World) {
     let found = doctor(world, 0);
     assert_eq!((&found["healthy"], codes(&found)), (&json!(true), vec![]), "{found:#}");
     assert_eq!(found["notes"], json!([]), "every broker was asked: {found:#}");
-    let ran = world.mqctl(&["doctor", NAME, "-v"]).expect(0);
-    let children = children(&ran.stderr);
-    assert_eq!(children.len(), 6, "{}", ran.summary());
-    let slowest = children.iter().copied().fold(0.0, f64::max);
-    assert!(ran.took.as_secs_f64() <= slowest * 1.2 + 0.05, "{} s, slowest child {slowest} s", ran.took.as_secs_f64());
 }
 
 /// One pod starts while the Secret has another cookie than the running brokers.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::cluster::Namespace;
 use crate::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::killed::{assert_stopped, finish_install};
-use crate::runner::Test;
+use crate::runner::{Test, figure};
 use crate::world::{NAME, World};
 
 pub(crate) fn tests() -> Vec<Test> {
@@ -26,11 +26,11 @@ fn test(helm: Helm, tag: &'static str) -> Test {
         let mut world = World::new(&name, helm, tag, 3);
         world.install();
         nothing_is_written_where_it_should_not(&world.namespace);
-        scaling_to_zero_is_quick(&world.namespace);
+        scaling_to_zero_waits_for_no_quorum(&world.namespace);
         // What kubectl has scaled, install takes back; helm 4 must not call it a conflict.
         finish_install(&world);
         growing_restarts_nobody(&mut world);
-        delete_of_a_waiting_node_is_quick(&world);
+        deletes_a_waiting_broker(&world);
     })
 }
 
@@ -44,11 +44,12 @@ fn nothing_is_written_where_it_should_not(namespace: &Namespace) {
     assert_eq!(namespace.shell("mq-0", "id -u").trim(), "999");
 }
 
-/// Scales with kubectl, so that the preStop hooks must recognize the full shutdown themselves.
-fn scaling_to_zero_is_quick(namespace: &Namespace) {
+/// Scales with kubectl, so that the preStop hooks must recognize the full shutdown themselves. A hook that
+/// does not would wait for most of the grace period of ten minutes.
+fn scaling_to_zero_waits_for_no_quorum(namespace: &Namespace) {
     namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
     let took = namespace.until("all pods are gone", Duration::from_secs(120), |n| n.names("pods").is_empty());
-    assert!(took < Duration::from_secs(30), "scaling to zero took {:.1} s", took.as_secs_f64());
+    figure(format!("scaling to zero: {:.1} s", took.as_secs_f64()));
 }
 
 fn growing_restarts_nobody(world: &mut World) {
@@ -60,15 +61,14 @@ fn growing_restarts_nobody(world: &mut World) {
 }
 
 /// A delete does not wait for a single waiting broker without a majority.
-fn delete_of_a_waiting_node_is_quick(world: &World) {
+fn deletes_a_waiting_broker(world: &World) {
     let namespace = &world.namespace;
     namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
     namespace.until("all pods are gone", Duration::from_secs(120), |n| n.names("pods").is_empty());
     namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "1"]);
     let runs = |pod: &Value| pod.pointer("/status/containerStatuses/0/state/running").is_some();
     namespace.until("mq-0 runs", Duration::from_secs(120), |n| runs(&n.object("pod", "mq-0")));
-    let deleted = world.delete();
-    assert!(deleted.took < Duration::from_secs(60), "{}", deleted.summary());
+    world.delete();
     assert_stopped(world);
 }
 

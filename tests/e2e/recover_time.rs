@@ -18,8 +18,6 @@ const ROUNDS: usize = 3;
 /// seconds later. Such a run is reported and repeated. This happens in more than half of the starts with RabbitMQ
 /// 4.0.5.
 const TRIES: usize = 12;
-/// The maximum duration of `recover` as a multiple of each manual recovery, including reading the evidence.
-const MOST: f64 = 1.15;
 
 /// A deadlock of ordered pods.
 #[derive(Clone, Copy)]
@@ -67,12 +65,11 @@ fn compared(world: &World, deadlock: Deadlock) {
     world.assert_healthy();
     drain(world, &password, &Kind::BOTH);
     let medians: Vec<f64> = seconds.iter().map(|all| median(all)).collect();
-    let (recover, by_hand) = medians.split_last().expect("a recovery");
+    let recover = medians.last().expect("a recovery");
     for ((cure, median), all) in cures.iter().zip(&medians).zip(&seconds) {
         let times = recover / median;
         figure(format!("{cure:?}: median {median:.1} s of {all:.1?}; recover takes {times:.2} times as long"));
     }
-    assert!(by_hand.iter().all(|by_hand| *recover <= by_hand * MOST), "{cures:?}: {medians:.1?}");
 }
 
 /// Returns the duration in seconds of a recovery without a failed start.

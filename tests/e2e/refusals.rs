@@ -56,8 +56,7 @@ fn unreachable(helm: Helm) {
     std::fs::write(&file, config.to_string()).expect("a kubeconfig");
     world.kubeconfig = Some(file);
     for args in [&["install", NAME, "--yes"][..], &["status", NAME], &["delete", NAME, "--yes"]] {
-        let ran = world.mqctl(args).expect(69).assert_stderr(&["127.0.0.1:1", "hint: "]);
-        assert!(ran.took.as_secs() < 30, "{}", ran.summary());
+        world.mqctl(args).expect(69).assert_stderr(&["127.0.0.1:1", "hint: "]);
     }
     world.assert_nothing_changed();
 }

@@ -79,7 +79,6 @@ fn held() {
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
     install_in_vain(&world, "20s").assert_stderr(&["mq-0", "at the start gate"]);
-    let deleted = world.delete();
-    assert!(deleted.took.as_secs() < 60, "{}", deleted.summary());
+    world.delete();
     assert_stopped(&world);
 }

@@ -9,9 +9,9 @@ SOURCES=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 if [ "${MQCTL_E2E_MINIMAL:-}" = 1 ]; then # only what the demo needs
   RABBITMQ_PARTS=(rabbitmq-sid) TEST_TOOLS=()
 elif can_download; then
-  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 helmfile shellcheck ripgrep)
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-conda rabbitmq-sid) TEST_TOOLS=(helm3 helmfile shellcheck)
 else
-  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck ripgrep)
+  RABBITMQ_PARTS=(rabbitmq-bookworm rabbitmq-trixie rabbitmq-sid) TEST_TOOLS=(helm3 shellcheck)
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
@@ -20,7 +20,7 @@ declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
   case $1 in
-    debian | shellcheck | ripgrep) echo lib/debian-packages.sh ;;
+    debian | shellcheck) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
     helmfile | runners | cargo-deny) echo lib/conda-packages.sh ;;

@@ -210,7 +210,7 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 fn inspect_marks_values_that_need_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
-    assert_eq!(run.calls.len(), 2, "no render without a chart: {run}");
+    assert!(run.calls.iter().all(|call| call.verb() != "template"), "no render without a chart: {run}");
     let page: Vec<&str> =
         run.stdout.lines().filter(|line| line.contains("chart.") || line.contains("objects,")).collect();
     assert_snapshot!(page.join("\n"), @"

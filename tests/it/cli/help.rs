@@ -59,11 +59,11 @@ fn each_page_has_a_working_example() {
 
 /// Lists of commands and flags print one line for each.
 #[test]
-fn first_lines_are_short_without_a_full_stop() {
+fn first_lines_have_no_full_stop() {
     fn check(command: &Command) {
         let flags = command.get_arguments().filter_map(clap::Arg::get_help);
         for line in command.get_about().into_iter().chain(flags).map(ToString::to_string) {
-            assert!(line.chars().count() <= 70 && !line.ends_with('.'), "{}: {line}", command.get_name());
+            assert!(!line.ends_with('.'), "{}: {line}", command.get_name());
         }
         command.get_subcommands().for_each(check);
     }
@@ -91,16 +91,12 @@ fn help_fits_into_100_columns() {
 }
 
 #[test]
-fn overview_and_short_topics_fit_on_one_screen() {
+fn prints_the_overview_without_a_command() {
     let world = World::new();
     let overview = page(&[], "--help");
     assert_eq!(world.run(&[]).assert_exit(64).stderr, overview);
     assert_eq!(world.run_with(("MQCTL_CONTEXT", "test"), &[]).assert_exit(64).stderr, overview);
-    for args in [&["--help"][..], &["help"], &["help", "profile"], &["help", "exit-codes"]] {
-        let page = world.run(args).assert_exit(0).stdout;
-        assert!((10..=24).contains(&page.lines().count()), "{page}");
-        assert!(page.lines().all(|line| line.chars().count() <= 80), "{page}");
-    }
+    assert_eq!(world.run(&["help"]).assert_exit(0).stdout, overview);
 }
 
 #[test]

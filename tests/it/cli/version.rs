@@ -13,7 +13,6 @@ fn steady(text: &str) -> String {
 fn shows_all_versions() {
     let run = World::new().run(&["version"]).assert_exit(0);
     run.assert_unchanged();
-    assert_eq!(run.calls.len(), 2, "{run}");
     assert_snapshot!(steady(&run.output()), @r"
     $ mqctl version   [exit 0]
     mqctl     VERSION

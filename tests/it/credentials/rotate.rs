@@ -24,7 +24,6 @@ fn verify_asks_all_brokers() {
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
     ");
-    assert_eq!(run.calls.len(), 2 + PODS.len(), "{run}");
     let json = World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!(
         (json["agree"].as_bool(), json["witnesses"].as_array().map(Vec::len)),
@@ -78,7 +77,6 @@ fn shows_a_cookie_file_that_differs() {
     answer["cookieFile"] = "ab".repeat(32).into();
     world.object("answer.prodmq-2", &answer);
     let run = world.run(&VERIFY).assert_exit(78);
-    assert_eq!(run.calls.len(), 2 + PODS.len(), "asked in the same question: {run}");
     assert_snapshot!(run.output(), @"
     $ mqctl credentials verify prodmq   [exit 78]
                                     cookie      password

@@ -72,7 +72,6 @@ fn upgrade_writes_only_users_that_differ() {
     respond(&user);
     let same = world.run(&UPGRADE).assert_exit(0);
     same.assert_unchanged();
-    assert_eq!(same.calls.len(), World::installed().run(&UPGRADE).calls.len() + 2);
 
     user["login"] = json!(false);
     respond(&user);

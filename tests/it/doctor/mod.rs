@@ -106,7 +106,7 @@ fn needs_three_processes_and_one_per_pod() {
 }
 
 #[test]
-fn needs_no_more_processes_after_an_old_restart() {
+fn reads_the_previous_log_only_of_a_pod_that_is_not_ready() {
     let restarted = |ready: bool| {
         let world = healthy();
         let mut status = objects::running(ready);
@@ -114,10 +114,10 @@ fn needs_no_more_processes_after_an_old_restart() {
         world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
         world.run(&DOCTOR)
     };
-    let run = restarted(true).assert_exit(0);
-    assert_eq!(run.calls.len(), 6, "{run}");
-    let run = restarted(false);
-    assert_eq!(run.calls.len(), 8, "its log before and the events are read: {run}");
+    let reads_previous_log =
+        |run: Transcript| run.calls.iter().any(|call| call.args.iter().any(|arg| arg == "--previous"));
+    assert!(!reads_previous_log(restarted(true).assert_exit(0)));
+    assert!(reads_previous_log(restarted(false)));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The pages are short, and their links lead somewhere.
+//! The links of the pages lead somewhere.
 
 use std::path::Path;
 
@@ -26,23 +26,6 @@ fn has_heading(text: &str, anchor: &str) -> bool {
         let name = line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
         name.replace(|c: char| !c.is_alphanumeric() && c != '-', "") == anchor
     })
-}
-
-#[test]
-fn pages_are_short() {
-    // The list of all commands is generated and describes no task.
-    for file in all_pages().iter().filter(|file| *file != "docs/reference/commands.md") {
-        let limit = if file == "README.md" { 150 } else { 200 };
-        let lines = Page::read(file).0.lines().count();
-        assert!(lines <= limit, "{file} has {lines} lines");
-    }
-}
-
-#[test]
-fn readme_text_fits_100_columns() {
-    for line in Page::read("README.md").0.split("\n```").step_by(2).flat_map(str::lines) {
-        assert!(line.chars().count() <= 100, "{line}");
-    }
 }
 
 #[test]

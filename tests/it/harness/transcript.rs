@@ -1,9 +1,12 @@
 //! The output and the effects of an mqctl run as one text.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
 use serde_json::Value;
+
+use crate::harness::objects::PODS;
 
 /// The command line, the output, the started processes and the written files of one run.
 pub struct Transcript {
@@ -170,6 +173,13 @@ impl Transcript {
     /// Returns the subcommands that change something, in order.
     pub fn changing_verbs(&self) -> Vec<&str> {
         self.plan_changes().iter().map(|call| call.verb()).collect()
+    }
+
+    /// Returns the pods in which a command ran, each once.
+    pub fn asked_pods(&self) -> Vec<&str> {
+        let arguments = self.calls.iter().filter(|call| call.verb() == "exec").flat_map(|call| &call.args);
+        let pods: BTreeSet<&str> = arguments.map(String::as_str).filter(|word| PODS.contains(word)).collect();
+        pods.into_iter().collect()
     }
 
     /// Checks that no command changed the cluster and no file was written.

@@ -112,7 +112,7 @@ fn reports_no_difference_for_a_matching_release() {
 fn plan_asks_the_brokers_even_without_changes() {
     for verb in ["plan", "install", "upgrade"] {
         let run = installed().run(&[verb, "prodmq"]).assert_exit(0);
-        assert_eq!(run.calls.len(), 3 + PODS.len(), "{run}");
+        assert_eq!(run.asked_pods(), PODS, "{run}");
     }
 }
 

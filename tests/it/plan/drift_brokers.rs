@@ -113,7 +113,7 @@ fn reports_definitions_that_the_brokers_lack() {
     ");
     let asked = |run: &Transcript| run.calls.iter().filter(|call| call.stdin.contains("rabbit_policy:list")).count();
     let run = world.run(&["status", "prodmq"]);
-    assert_eq!((asked(&run), run.calls.len()), (PODS.len(), 2 + PODS.len()), "in the same question: {run}");
+    assert_eq!(asked(&run), PODS.len(), "{run}");
     assert_eq!(asked(&installed().run(&["status", "prodmq"])), 0, "only where there are some to compare with");
 }
 

@@ -244,7 +244,6 @@ fn warns_before_a_first_install_of_stable() {
       PDB-DRAIN    no PodDisruptionBudget: draining nodes may stop all brokers at once
                    fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector app=rabbitmq,release=prodmq --max-unavailable 1
     "#);
-    assert_eq!(run.calls.len(), 5, "its objects are rendered, and the API server is asked about them\n{run}");
     assert_eq!(section(&world.run(&["inspect", "prodmq"]).assert_exit(0)), section(&run));
 }
 

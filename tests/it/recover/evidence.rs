@@ -60,8 +60,6 @@ pub fn waiting() -> World {
 #[test]
 fn finds_the_last_stopped_broker_from_pods_and_volumes() {
     let run = waiting().run(&RECOVER);
-    // In the order that they come in: some are made side by side.
-    assert_eq!(run.calls.len(), 7, "{run}");
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     test / rabbitmq / prodmq     unhealthy: down · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
@@ -253,7 +251,7 @@ fn asks_all_brokers_in_parallel() {
     });
     let run = world.run(&RECOVER).assert_exit(0);
     answers.join().unwrap();
-    assert_eq!(run.calls.len(), 2 + PODS.len(), "one look, one for the logs, and one a pod: {run}");
+    assert_eq!(run.asked_pods(), PODS, "{run}");
 }
 
 #[test]

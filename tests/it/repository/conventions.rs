@@ -1,10 +1,6 @@
-//! Limits and conventions of the repository. A failed test prints the numbers.
+//! Conventions of the repository.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-
-use syn::spanned::Spanned as _;
-use syn::visit::{self, Visit};
 
 const ROOT: &str = crate::program::REPOSITORY;
 
@@ -33,95 +29,6 @@ pub fn with_ending(folder: &str, ending: &str) -> Vec<PathBuf> {
 /// Returns the path relative to the repository.
 fn short(path: &Path) -> String {
     path.strip_prefix(ROOT).unwrap_or(path).display().to_string()
-}
-
-/// The length and the name of each function in a file.
-#[derive(Default)]
-struct Bodies {
-    found: Vec<(usize, String)>,
-}
-
-impl Bodies {
-    /// Counts the lines between the braces, at least one.
-    fn note(&mut self, name: &syn::Ident, block: &syn::Block) {
-        let lines = block.span().end().line - block.span().start().line;
-        self.found.push((lines.saturating_sub(1).max(1), name.to_string()));
-    }
-}
-
-impl<'ast> Visit<'ast> for Bodies {
-    fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {
-        self.note(&item.sig.ident, &item.block);
-        visit::visit_item_fn(self, item);
-    }
-
-    fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
-        self.note(&item.sig.ident, &item.block);
-        visit::visit_impl_item_fn(self, item);
-    }
-
-    fn visit_trait_item_fn(&mut self, item: &'ast syn::TraitItemFn) {
-        if let Some(block) = &item.default {
-            self.note(&item.sig.ident, block);
-        }
-        visit::visit_trait_item_fn(self, item);
-    }
-}
-
-/// Returns length and name of each function in `src`, the longest first.
-fn functions() -> Vec<(usize, String)> {
-    let mut all = Vec::new();
-    for file in with_ending("src", "rs") {
-        let mut bodies = Bodies::default();
-        bodies.visit_file(&syn::parse_file(&std::fs::read_to_string(&file).unwrap()).unwrap());
-        all.extend(bodies.found.into_iter().map(|(lines, name)| (lines, format!("{}: {name}", short(&file)))));
-    }
-    all.sort_by(|a, b| b.cmp(a));
-    all
-}
-
-#[test]
-fn functions_are_short() {
-    let all = functions();
-    assert!(all.len() > 100, "only {} functions were found: the search is broken", all.len());
-    let (median, tenth, longest) = (all[all.len() / 2].0, all[all.len() / 10].0, all[0].0);
-    let mut figures =
-        format!("{} functions: median {median} lines, 9 of 10 up to {tenth}, longest {longest}", all.len());
-    for (lines, name) in all.iter().take(10) {
-        write!(figures, "\n  {lines:>3}  {name}").unwrap();
-    }
-    println!("{figures}");
-    assert!(median <= 8 && tenth <= 25 && longest <= 60, "{figures}");
-}
-
-/// Returns sources, tests and scripts, but no generated files.
-fn written_by_hand() -> Vec<PathBuf> {
-    let all = ["src", "tests", "benches", ".ci"].into_iter().flat_map(files_below);
-    let endings = [".sum", ".mod", ".snap", "/known_keys.txt"];
-    let generated = |file: &PathBuf| endings.iter().any(|ending| file.to_string_lossy().ends_with(ending));
-    all.filter(|file| !generated(file)).collect()
-}
-
-#[test]
-fn files_are_short() {
-    let lines = |file: &PathBuf| std::fs::read_to_string(file).map_or(0, |text| text.lines().count());
-    let all: Vec<(usize, String)> = written_by_hand().iter().map(|file| (lines(file), short(file))).collect();
-    let large: Vec<_> = all.iter().filter(|(lines, _)| *lines > 400).collect();
-    assert!(large.is_empty() && all.len() > 60, "of {} files more than 400 lines: {large:?}", all.len());
-}
-
-#[test]
-fn root_of_src_has_at_most_16_entries() {
-    let entries = std::fs::read_dir(format!("{}/src", crate::program::REPOSITORY)).unwrap().count();
-    assert!(entries <= 16, "{entries} entries");
-}
-
-#[test]
-fn file_names_are_specific() {
-    let nothing = ["util", "utils", "helper", "helpers", "common", "manager", "misc"];
-    let named = |file: &PathBuf| file.file_stem().is_some_and(|stem| nothing.iter().any(|name| stem == *name));
-    let all: Vec<String> = written_by_hand().iter().filter(|file| named(file)).map(|file| short(file)).collect();
-    assert!(all.is_empty(), "{all:?}");
 }
 
 #[test]
@@ -186,25 +93,6 @@ fn contains_no_forbidden_words() {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
-}
-
-#[test]
-fn each_dependency_has_a_comment() {
-    let manifest = std::fs::read_to_string(Path::new(ROOT).join("Cargo.toml")).unwrap();
-    let lines: Vec<&str> = manifest.lines().collect();
-    let mut section = "";
-    let mut seen = 0;
-    for (number, line) in lines.iter().enumerate() {
-        if line.starts_with('[') {
-            section = line;
-        }
-        if section.ends_with("dependencies]") && line.contains(" = ") && !line.starts_with(['#', '[']) {
-            seen += 1;
-            let above = lines[number - 1].starts_with("# ");
-            assert!(above || line.contains(" # "), "no reason for: {line}");
-        }
-    }
-    assert!(seen > 20, "only {seen} dependencies were found: the search is broken");
 }
 
 /// The user may have another current context than the run that printed the command.

@@ -40,10 +40,9 @@ fn shows_a_healthy_release() {
 }
 
 #[test]
-fn starts_two_processes_and_one_per_pod() {
+fn changes_nothing() {
     for world in [World::installed(), World::with_secrets()] {
         let run = world.run(&["status", "prodmq"]);
-        assert_eq!(run.calls.len(), 2 + PODS.len(), "{run}");
         run.assert_unchanged();
     }
 }

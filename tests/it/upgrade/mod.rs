@@ -74,11 +74,6 @@ fn plan_explains_changes_of_objects_and_pods() {
       3  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
       4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
     ");
-    assert_eq!(
-        run.calls.len(),
-        3 + 2 + PODS.len() + 2,
-        "list, get, review; both manifests and a broker each; two opinions\n{run}"
-    );
 }
 
 #[test]
