@@ -5,6 +5,7 @@
 
 use crate::commands::self_test;
 use crate::error::exit_code::ExitCode;
+use crate::execute::outdated::plan_again_if_outdated;
 use crate::terminal::{command_name, output};
 use crate::tools::process;
 
@@ -46,7 +47,8 @@ pub fn main() -> std::process::ExitCode {
 }
 
 fn run(cli: &cli::Cli) -> ExitCode {
-    let result = context::Context::new(&cli.globals)
-        .and_then(|context| commands::run(&cli.command, &context).map_err(|error| context.advise(error)));
+    let result = context::Context::new(&cli.globals).and_then(|context| {
+        plan_again_if_outdated(|| commands::run(&cli.command, &context)).map_err(|error| context.advise(error))
+    });
     result.unwrap_or_else(|error| output::print_error(&error))
 }

@@ -146,7 +146,7 @@ pub struct Globals {
     pub yes: bool,
     /// Confirm steps that can lose data, by the name of the release
     ///
-    /// Includes --yes. If the profile has `protected: true`, you must type the name at a terminal instead.
+    /// Includes --yes. If the release is protected, you must type the name at a terminal instead.
     #[arg(
         long,
         global = true,

@@ -9,7 +9,7 @@ use crate::error::Failure;
 use crate::profile::Profile;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
-use crate::tools::kubectl::annotations::{BOOTED_TAG, Migration};
+use crate::tools::kubectl::annotations::{BOOTED_TAG, Migration, PROTECTED};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::objects::stateful_set::StatefulSetSpec;
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
@@ -19,6 +19,7 @@ use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::kubectl::lease_object::Lease;
 use crate::tools::kubectl::rebuild_note::REBUILD;
 use crate::tools::target::Target;
+pub use baseline::Baseline;
 pub use helm_records::UnusableRecord;
 pub use objects::VolumeClaim;
 pub use pod::{Pod, PodState};
@@ -26,6 +27,7 @@ pub use scaled_to_zero::ScaledToZero;
 pub use stateful_set::StatefulSet;
 use tls_secret::TlsSecret;
 
+mod baseline;
 pub(crate) mod chart_match;
 pub(crate) mod events;
 pub mod external_service;
@@ -122,6 +124,8 @@ pub struct SecretAnnotations {
     pub rotating: Option<Vec<String>>,
     /// The note of the last rebuild.
     pub rebuild: Option<String>,
+    /// Whether a profile with `protected: true` has been applied.
+    pub is_protected: bool,
 }
 
 impl SecretAnnotations {
@@ -143,6 +147,7 @@ impl SecretAnnotations {
             outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
             rotating: list(ROTATING_ANNOTATION),
             rebuild: annotation(REBUILD),
+            is_protected: annotation(PROTECTED).is_some(),
         }
     }
 }
@@ -209,6 +214,8 @@ pub struct ClusterState {
     pub denied: Vec<String>,
     /// The state of the profile's `users`. Only `install`, `upgrade` and `plan` fetch it.
     pub users: Option<users::UserState>,
+    /// Tells later whether the release is still in this state.
+    pub baseline: Baseline,
 }
 
 impl ClusterState {

@@ -8,7 +8,7 @@ use super::permissions::{
     INSTALL_PERMISSIONS, LEASE_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
 };
 use super::readable::{empty_answer, require_whole};
-use super::{ClusterState, Existence, Target, read_secret};
+use super::{Baseline, ClusterState, Existence, Target, read_secret};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{self, Failure};
@@ -82,6 +82,19 @@ impl<'a> StateQuery<'a> {
         kubectl::get(&self.release.target, &objects)
     }
 
+    /// Fetches the Helm release, the objects that `get` reads, and the permissions.
+    fn fetch_with(&self, tools: &CommandRunner, get: CommandSpec) -> Result<ClusterState> {
+        let calls = self.calls_with(get);
+        let replies = tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+        let mut state = self.parse_replies(&replies)?;
+        state.baseline = self.baseline(&calls[..2], &replies)?;
+        Ok(state)
+    }
+
+    fn baseline(&self, reads: &[CommandSpec], replies: &[CommandOutput]) -> Result<Baseline> {
+        Baseline::new(self.release.name(), &self.release.names, reads, replies)
+    }
+
     /// Reads the state from the replies, which are in the order of `calls`.
     pub(crate) fn parse_replies(&self, replies: &[CommandOutput]) -> Result<ClusterState> {
         let [list, get, review @ ..] = replies else { return Ok(ClusterState::default()) };
@@ -100,11 +113,11 @@ impl<'a> StateQuery<'a> {
         if kubectl::operator::is_missing(&get.stderr) {
             return Err(super::operator::not_installed(&self.release.profile).into());
         }
-        tolerate_forbidden_scopes(get)?;
-        require_whole(get)?;
+        require_readable(get)?;
         let mut state = ClusterState::from_objects(&kubectl::items(get), &self.release.names)?;
         if let Some(lease) = &mut state.lease {
-            lease.is_expired = machine::has_exited(&lease.process);
+            // This process leaves its own Lease behind if it plans again after it has taken over that of a dead one.
+            lease.is_expired = machine::has_exited(&lease.process) || machine::is_current(&lease.process);
         }
         // An object that the answer lacks is missing only if the user may read it.
         let is_missing =
@@ -117,6 +130,12 @@ impl<'a> StateQuery<'a> {
         }
         Ok(state)
     }
+}
+
+/// Checks that the reply to `kubectl get` contains all objects that matter.
+pub(super) fn require_readable(get: &CommandOutput) -> Result<()> {
+    tolerate_forbidden_scopes(get)?;
+    Ok(require_whole(get)?)
 }
 
 /// Ignores refused reads that do not matter.
@@ -144,8 +163,7 @@ fn tolerate_forbidden_scopes(get: &CommandOutput) -> Result<()> {
 /// # Errors
 /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
 pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
-    let replies = tools.run_all(&query.calls(), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    let mut state = query.parse_replies(&replies)?;
+    let mut state = query.fetch_with(tools, kubectl::get(&query.release.target, &query.objects()))?;
     if state.storage_class == Existence::Missing {
         state.storage_classes = storage_classes(tools, &query.release.target)?;
     }
@@ -227,9 +245,7 @@ pub(crate) fn fetch_all_objects(tools: &CommandRunner, query: &StateQuery<'_>) -
     let operator = if target.has_operator { format!(",{}", kubectl::operator::RESOURCE) } else { String::new() };
     let get =
         kubectl::list(target, &format!("statefulsets,pods,services,persistentvolumeclaims,secrets,leases{operator}"));
-    let replies =
-        tools.run_all(&query.calls_with(get), &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    query.parse_replies(&replies)
+    query.fetch_with(tools, get)
 }
 
 /// Fetches the objects and the saved evidence of an outage in one call. Helm is not asked, because it does not know
@@ -246,6 +262,7 @@ pub(crate) fn fetch_for_recovery(tools: &CommandRunner, query: &StateQuery<'_>) 
         return Err(empty_answer().into());
     }
     state.denied = review.first().map(permissions::denied).unwrap_or_default();
+    state.baseline = query.baseline(&calls[..1], &replies)?;
     Ok(state)
 }
 
@@ -363,12 +380,12 @@ pub(crate) fn require_permissions_in(needed: &[Permission], state: &ClusterState
 ///
 /// # Errors
 /// As `require_permissions`.
-pub(crate) fn require_permissions_for<'a>(
-    calls: impl Iterator<Item = &'a CommandSpec>,
+pub(crate) fn require_permissions_for(
+    calls: impl Iterator<Item = CommandSpec>,
     state: &ClusterState,
     target: &Target,
 ) -> Result<()> {
-    let needed: Vec<Permission> = calls.flat_map(needed).collect();
+    let needed: Vec<Permission> = calls.flat_map(|call| needed(&call)).collect();
     require_permissions_in(&needed, state, target)
 }
 

@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 
-use super::consent::require_consent;
+use super::consent::{Consent, require_consent};
 use super::lease::{self, ReleaseLease};
-use super::{hooks, run};
+use super::{hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::outcome_of;
@@ -22,6 +22,17 @@ impl Context {
     /// without steps, only prints the plan. Commands call this instead of handling `--dry-run`, confirmation and output
     /// themselves.
     pub(crate) fn run_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
+        self.run_renewable_plan(plan, secrets, None)
+    }
+
+    /// Executes a plan like `run_plan`. `plan_again` is for a plan that rests on queues, clients or files, which no
+    /// Lease protects. It runs after a prompt, and its plan must have the effects that the user has agreed to.
+    pub(crate) fn run_renewable_plan(
+        &self,
+        plan: &Plan,
+        secrets: &mut SecretStore,
+        plan_again: Option<&dyn Fn() -> Result<Plan>>,
+    ) -> Result<ExitCode> {
         let plan = &hooks::add_to(self, plan)?;
         if self.globals.dry_run || plan.steps.is_empty() {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
@@ -34,8 +45,12 @@ impl Context {
             }
             return Ok(ExitCode::Success);
         }
+
         self.show(plan);
-        require_consent(self, plan)?;
+        if let (Consent::Prompted, Some(plan_again)) = (require_consent(self, plan)?, plan_again) {
+            outdated::require_same_effects(self, plan, plan_again)?;
+        }
+
         let report = self.execute(plan, secrets)?;
         Ok(self.print_report(plan, report))
     }
@@ -74,7 +89,8 @@ impl Context {
         }
         match require_consent(self, plan) {
             Err(error) if is_optional && outcome_of(&error) == ExitCode::Failed => return Ok(None),
-            consent => consent?,
+            Err(error) => return Err(error),
+            Ok(_) => {}
         }
         let report = self.execute(plan, &mut SecretStore::default())?;
         self.stop_if_interrupted()?;
@@ -96,6 +112,8 @@ impl Context {
         }
         let lock = ReleaseLease::new(self, plan);
         lock.acquire()?;
+        outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
+
         let progress =
             Progress::new(self.interactivity == Interactivity::Interactive && !self.globals.quiet, self.globals.quiet);
         let run = Execution {
@@ -123,8 +141,9 @@ impl Context {
         let mut lines = vec![format!("{path}: {verb}: {changes} to change, {destroys} to destroy")];
         lines.extend(plan.steps.iter().flat_map(Step::consent_lines));
         lines.extend(plan.diffs().map(str::to_owned));
-        lines.extend(plan.notes.forecast.iter().map(LintWarning::in_one_line));
-        lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+        let forecast = plan.notes.forecast.iter().map(LintWarning::in_one_line);
+        let warnings = plan.all_warnings().into_iter().map(|warning| format!("warning: {warning}"));
+        lines.extend(forecast.chain(warnings).map(|line| command_name::localize(&line).into_owned()));
         lines.extend(plan.notes.lost_messages.iter().flat_map(LostMessages::lines));
         output::print_status(&lines.join("\n"));
     }

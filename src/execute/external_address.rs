@@ -40,12 +40,9 @@ pub(crate) fn find_reachable_address(run: &Execution<'_>, check: &AddressCheck) 
 fn read_service(run: &Execution<'_>, service: &str) -> Result<Option<(Service, Option<ExternalAddress>)>> {
     let pods = run.plan.names.pods.iter().map(|pod| format!("pod/{pod}"));
     let names: Vec<String> = std::iter::once(format!("service/{service}")).chain(pods).collect();
-    let reply = run.run(&kubectl::get(&run.plan.target, &names))?;
-    if !reply.success() {
-        return Ok(None);
-    }
+    let Some(found) = wait::fetch_objects(run, &kubectl::get(&run.plan.target, &names))? else { return Ok(None) };
     let (services, pods): (Vec<Value>, Vec<Value>) =
-        kubectl::items(&reply).into_iter().partition(|object| objects::kind(object) == "Service");
+        found.into_iter().partition(|object| objects::kind(object) == "Service");
     let mut nodes = Vec::new();
     for pod in &pods {
         nodes.extend(objects::read::<Pod>(pod)?.status.host_ip);

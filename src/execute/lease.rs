@@ -52,8 +52,9 @@ enum LeaseState {
     NotAcquired,
     Held {
         lease: Box<Lease>,
-        /// When this process last acquired or renewed the Lease, by its own clock.
-        written: Instant,
+        /// When this process last acquired or renewed the Lease. This is the time of day, because the monotonic clock
+        /// stands still while the computer sleeps, and the clocks of other processes do not.
+        written: jiff::Timestamp,
     },
     Lost,
 }
@@ -231,14 +232,14 @@ impl ReleaseLease<'_> {
     }
 
     fn require_own_held(&self) -> Result<()> {
-        let lost = self.state.lock().is_ok_and(|state| match &*state {
-            LeaseState::NotAcquired => false,
-            LeaseState::Held { written, .. } => written.elapsed() > LEASE_DURATION,
-            LeaseState::Lost => true,
-        });
-        if !lost {
+        // After a sleep of the computer, only the API server knows whether another process has taken the Lease.
+        if self.is_in_doubt() {
+            self.renew();
+        }
+        if !self.is_in_doubt() {
             return Ok(());
         }
+
         let text = format!(
             "lost the lock on `{}`: another process removed or acquired it; remaining steps were skipped",
             self.target.release
@@ -247,9 +248,26 @@ impl ReleaseLease<'_> {
         Err(failure.hint(CONTINUE).code(ErrorCode::Locked).into())
     }
 
+    fn is_in_doubt(&self) -> bool {
+        self.state.lock().is_ok_and(|state| match &*state {
+            LeaseState::NotAcquired => false,
+            LeaseState::Held { written, .. } => {
+                self.context.now().duration_since(*written).unsigned_abs() > LEASE_DURATION
+            }
+            LeaseState::Lost => true,
+        })
+    }
+
     /// Deletes the Lease if this process still holds it.
     pub(crate) fn release(&self) {
         self.both().for_each(Self::remove);
+    }
+
+    /// Gives up the Lease before any step has run. A Lease that was taken over stays: it tells the next plan that a
+    /// pending Helm release belongs to a dead process.
+    pub(crate) fn release_unused(&self) {
+        let was_created = |lease: &&Self| lease.request.is_some_and(|request| request.from.is_none());
+        self.both().filter(was_created).for_each(Self::remove);
     }
 
     fn remove(&self) {
@@ -268,9 +286,8 @@ impl ReleaseLease<'_> {
         }
     }
 
-    #[expect(clippy::disallowed_methods, reason = "door: our own clock says how long it was not renewed")]
     fn hold(&self, lease: Lease) {
-        self.set(LeaseState::Held { lease: Box::new(lease), written: Instant::now() });
+        self.set(LeaseState::Held { lease: Box::new(lease), written: self.context.now() });
     }
 
     fn set(&self, new: LeaseState) {

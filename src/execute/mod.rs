@@ -14,6 +14,7 @@ pub(crate) mod health;
 mod hooks;
 pub(crate) mod lease;
 pub(crate) mod operator;
+pub(crate) mod outdated;
 mod queue_check;
 mod queue_repair;
 pub(crate) mod read_volumes;

@@ -25,11 +25,8 @@ pub(super) fn until_reconciled(run: &Execution<'_>) -> Result<()> {
     objects.extend(names.claims.iter().map(|claim| format!("persistentvolumeclaim/{claim}")));
     let mut state = ClusterState::default();
     super::wait::poll(run, limit, || {
-        let reply = run.run(&kubectl::get(target, &objects))?;
-        if !reply.success() {
-            return Ok(None);
-        }
-        state = ClusterState::from_objects(&kubectl::items(&reply), names)?;
+        let Some(found) = super::wait::fetch_objects(run, &kubectl::get(target, &objects))? else { return Ok(None) };
+        state = ClusterState::from_objects(&found, names)?;
         Ok(Some(state.is_reconciled() && state.claims.len() == names.claims.len()))
     })?;
     // The wait for the pods explains why volume claims are missing.

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
+use serde_json::Value;
 
 use crate::cluster::events;
 use crate::cluster::{Pod, PodState, StatefulSet};
@@ -14,7 +15,7 @@ use crate::execute::execution::{CONTINUE, Execution, timed_out};
 use crate::plan::Condition;
 use crate::tools::kubectl::objects;
 use crate::tools::pause::interruptible_sleep;
-use crate::tools::process::CommandSpec;
+use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::units::format_duration;
 use crate::tools::{kubectl, rabbitmq};
 
@@ -96,7 +97,9 @@ fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let reached = poll(run, run.plan.timeout, || {
         let reply = run.run(call)?;
         tries += 1;
-        problem = kubectl::from_output("kubectl exec", &reply).message;
+        if !reply.success() {
+            problem = reason_to_repeat(&reply)?;
+        }
         Ok(Some(reply.success()))
     })?;
     if !reached {
@@ -108,6 +111,15 @@ fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     Ok(())
 }
 
+/// Returns why a call has failed that may succeed later.
+///
+/// # Errors
+/// The user lacks the permission for the call.
+fn reason_to_repeat(reply: &CommandOutput) -> Result<String> {
+    let failure = kubectl::from_output("kubectl exec", reply);
+    if failure.exit_code == ExitCode::PermissionDenied { Err(failure.into()) } else { Ok(failure.message) }
+}
+
 fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
     let (mut last, mut problem) = (None, String::new());
     let reached = poll(run, run.plan.timeout, || {
@@ -115,7 +127,7 @@ fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
         if reply.success() {
             return Ok(Some(true));
         }
-        problem = kubectl::from_output("kubectl exec", &reply).message;
+        problem = reason_to_repeat(&reply)?;
         let Some(state) = read_state(run, last.as_ref())? else { return Ok(None) };
         for pod in &state.pods {
             show(run, &pod.name, &pod.state);
@@ -130,8 +142,10 @@ fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
 /// Waits until a helper pod has ended. Only its phase shows whether its script succeeded.
 fn until_completed(run: &Execution<'_>, pod: &str, limit: Duration) -> Result<()> {
     let reached = poll(run, limit, || {
-        let reply = run.run(&kubectl::get(&run.plan.target, &[format!("pod/{pod}")]))?;
-        let status = kubectl::items(&reply).first().map(|object| object["status"].clone()).unwrap_or_default();
+        let Some(pods) = fetch_objects(run, &kubectl::get(&run.plan.target, &[format!("pod/{pod}")]))? else {
+            return Ok(None);
+        };
+        let status = pods.first().map(|object| object["status"].clone()).unwrap_or_default();
         if status["phase"] == "Failed" {
             // A pod that the node rejected for lack of resources has no log, but a message.
             let reason = status["message"].as_str().map(|message| format!(": {message}")).unwrap_or_default();
@@ -139,7 +153,7 @@ fn until_completed(run: &Execution<'_>, pod: &str, limit: Duration) -> Result<()
             let text = format!("the helper pod `{pod}` failed{reason}");
             return Err(Failure::new(ExitCode::Failed, text).hint(logs).into());
         }
-        Ok(reply.success().then(|| status["phase"] == "Succeeded"))
+        Ok(Some(status["phase"] == "Succeeded"))
     })?;
     let text = format!("the helper pod `{pod}` did not complete within {}", format_duration(limit));
     if reached { Ok(()) } else { Err(timed_out(text).into()) }
@@ -153,12 +167,7 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     }
     let (target, names) = (&run.plan.target, pods.iter().map(|p| format!("pod/{p}")).collect::<Vec<_>>());
     let reached = poll(run, limit, || {
-        let reply = run.run(&kubectl::get(target, &names))?;
-        if !reply.success() {
-            return Ok(None);
-        }
-        run.progress.set_server_reachable(true);
-        let left = kubectl::items(&reply);
+        let Some(left) = fetch_objects(run, &kubectl::get(target, &names))? else { return Ok(None) };
         for object in &left {
             show(run, objects::name(object), &PodState::Terminating);
         }
@@ -195,6 +204,24 @@ pub(super) fn poll(
     }
 }
 
+/// Runs `kubectl get` within a wait. `None` means that there is no usable answer, as for `poll`: an answer that was cut
+/// off must not look as if the objects were gone.
+///
+/// # Errors
+/// The user may not read the objects. Waiting would not change that.
+pub(super) fn fetch_objects(run: &Execution<'_>, get: &CommandSpec) -> Result<Option<Vec<Value>>> {
+    let reply = run.run(get)?;
+    if !reply.success() {
+        let failure = kubectl::from_output("kubectl get", &reply);
+        return if failure.exit_code == ExitCode::PermissionDenied { Err(failure.into()) } else { Ok(None) };
+    }
+    if !kubectl::is_whole(&reply) {
+        return Ok(None);
+    }
+    run.progress.set_server_reachable(true);
+    Ok(Some(kubectl::items(&reply)))
+}
+
 /// Ignores denied permissions after an outage. An API server that has just restarted denies every request until it has
 /// loaded its authorization rules.
 fn tolerate_outage(answer: Result<Option<bool>>, was_unreachable: bool) -> Result<Option<bool>> {
@@ -211,14 +238,9 @@ fn unreachable(limit: Duration) -> anyhow::Error {
 
 fn read_state(run: &Execution<'_>, last: Option<&ReleaseState>) -> Result<Option<ReleaseState>> {
     let (target, names) = (&run.plan.target, &run.plan.names);
-    let reply = run.run(&kubectl::list(target, "statefulsets,pods"))?;
-    if !reply.success() {
-        let failure = kubectl::from_output("kubectl get", &reply);
-        return if failure.exit_code == ExitCode::PermissionDenied { Err(failure.into()) } else { Ok(None) };
-    }
-    run.progress.set_server_reachable(true);
+    let Some(objects) = fetch_objects(run, &kubectl::list(target, "statefulsets,pods"))? else { return Ok(None) };
     let (mut set, mut pods) = (None, Vec::new());
-    for object in kubectl::items(&reply) {
+    for object in objects {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         match object["kind"].as_str() {
             Some("StatefulSet") if name == names.stateful_set => set = Some(StatefulSet::read(&object)?),

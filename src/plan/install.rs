@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, default_queue_type, distribution, drift, expected_health,
-    expose, notes, object_changes, pending_release, preconditions, recreate_statefulset, replaced_secrets, rollout,
+    expose, notes, object_changes, pending_release, preconditions, protection, recreate_statefulset, replaced_secrets, rollout,
     store_credentials, upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
@@ -42,6 +42,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
         || !expected_health::is_proven(change)
         || !change.boot_is_noted()
         || change.has_pending_password();
+    steps.extend(protection::record(change.release, change.state));
     // The Service is created before the wait, so that the load balancer gets its address while the brokers boot.
     steps.extend(service);
     if must_boot {
@@ -101,6 +102,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     warnings.extend(distribution::warnings(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(users::warning(change));
+    warnings.extend(protection::warning(change.release, change.state));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
     // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other commands wait for it.
     if let Some(lease) = change.state.lease.as_ref().filter(|lease| !lease.is_expired) {

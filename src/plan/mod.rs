@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
 use crate::profile::Release;
+use crate::terminal::command_name::{localize, localize_json};
 use crate::tools::helm::manifest_diff::ObjectChange;
 use crate::tools::process::CommandSpec;
 use crate::tools::target::Target;
@@ -39,6 +40,7 @@ mod object_changes;
 pub(crate) mod operator;
 pub(crate) mod pending_release;
 pub(crate) mod preconditions;
+mod protection;
 pub(crate) mod prune_definitions;
 pub mod rebuild;
 pub mod recover;
@@ -88,8 +90,8 @@ pub struct Plan {
     pub next_steps: Vec<String>,
     /// The time limit for each wait that has no limit of its own.
     pub timeout: Duration,
-    /// Whether the profile has `protected: true`. Destructive steps then need a confirmation at a terminal: `--confirm`
-    /// is not enough.
+    /// Whether the profile has `protected: true`, or the cluster records that another one had. Destructive steps then
+    /// need a confirmation at a terminal: `--confirm` is not enough.
     pub protected: bool,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
@@ -112,7 +114,7 @@ impl Plan {
             no_change_message: String::new(),
             next_steps: Vec::new(),
             timeout: profile.timeouts.boot,
-            protected: profile.protected,
+            protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(profile, state)),
         }
     }
@@ -122,16 +124,19 @@ impl Plan {
         self.steps.iter().map(|s| s.impact).max().unwrap_or(Impact::ReadOnly)
     }
 
-    /// Returns the commands that the steps run themselves. The other waits only read, so their commands are left out.
-    pub(crate) fn calls(&self) -> impl Iterator<Item = &CommandSpec> {
-        self.steps.iter().flat_map(|step| &step.actions).filter_map(|action| match action {
-            Action::Run(call)
-            | Action::RunIgnoringErrors(call)
-            | Action::RepairQueues(call)
-            | Action::ImportDefinitions { call, .. }
-            | Action::Wait(Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call)) => Some(call),
-            _ => None,
-        })
+    /// Returns the commands of all steps, without those that only read.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = CommandSpec> {
+        self.steps.iter().flat_map(|step| step.calls(&self.target, &self.names))
+    }
+
+    /// Returns the warnings of the planner, and a remark if the protection of the release applies to this plan.
+    pub(crate) fn all_warnings(&self) -> Vec<String> {
+        let mut warnings = self.warnings.clone();
+        if self.protected && self.impact() == Impact::Destructive {
+            let release = &self.target.release;
+            warnings.push(format!("`{release}` is protected: this plan runs only if you type its name at a terminal"));
+        }
+        warnings
     }
 
     /// Returns whether the plan changes anything.
@@ -152,9 +157,10 @@ impl Plan {
     pub fn to_json(&self) -> Value {
         let mut steps = Vec::new();
         for (n, step) in self.steps.iter().enumerate() {
+            let calls: Vec<String> = step.calls(&self.target, &self.names).iter().map(script::with_code).collect();
             let mut json = json!({
-                "step": n + 1, "title": step.title, "detail": step.detail,
-                "danger": step.word().to_lowercase(), "calls": step.calls(&self.target),
+                "step": n + 1, "title": step.title, "detail": localize(&step.detail),
+                "danger": step.word().to_lowercase(), "calls": calls,
             });
             if !step.effects.is_empty() {
                 json["effects"] = json!(step.effects);
@@ -172,12 +178,15 @@ impl Plan {
             notes.explanations.iter().map(|(label, text)| json!({"about": label, "text": text})).collect();
         let mut json = json!({
             "apiVersion": "mqctl/v1", "kind": "Plan", "target": self.target, "verb": self.verb, "steps": steps,
-            "changes": self.changes(), "objects": self.changes, "warnings": self.warnings,
+            "changes": self.changes(), "objects": self.changes, "warnings": self.all_warnings(),
             "told": explanations, "forecast": lint::to_json(&notes.forecast),
             "drift": drift::to_json(notes.fixed_by_steps.iter().chain(&notes.drift)),
         });
         if let Some(lost) = &notes.lost_messages {
             json["lostMessages"] = json!(lost);
+        }
+        for key in ["warnings", "told", "forecast", "drift"] {
+            localize_json(&mut json[key]);
         }
         json
     }
@@ -185,13 +194,13 @@ impl Plan {
     /// Returns the plan as text, without a line break at the end.
     pub fn to_text(&self) -> String {
         let summary = if self.steps.is_empty() { &self.no_change_message } else { &self.summary };
-        let mut lines = vec![format!("{}     {summary}", self.target.headline())];
+        let mut lines = vec![format!("{}     {}", self.target.headline(), localize(summary))];
         if !self.steps.is_empty() {
             lines.extend(self.notes.summary.iter().map(|summary| format!("summary: {summary}")));
             lines.extend(self.steps_in_text());
         }
-        lines.extend(self.notes.lines());
-        lines.extend(self.warnings.iter().map(|w| format!("warning: {w}")));
+        let warnings = self.all_warnings().into_iter().map(|warning| format!("warning: {warning}"));
+        lines.extend(self.notes.lines().into_iter().chain(warnings).map(|line| localize(&line).into_owned()));
         lines.extend(self.notes.lost_messages.iter().flat_map(rebuild::LostMessages::lines));
         lines.join("\n")
     }
@@ -202,9 +211,9 @@ impl Plan {
         let width = self.steps.iter().map(|s| s.title.chars().count()).max().unwrap_or(0);
         for (n, step) in self.steps.iter().enumerate() {
             let line = format!("{:>3}  {:<8}  {:<width$}  {}", n + 1, step.word(), step.title, step.detail);
-            lines.push(line.trim_end().to_owned());
+            lines.push(localize(line.trim_end()).into_owned());
             let below = step.notes.iter().cloned().chain(step.consent_lines());
-            lines.extend(below.map(|line| format!("               {line}")));
+            lines.extend(below.map(|line| format!("               {}", localize(&line))));
         }
         lines.push(String::new());
         lines.extend(self.diffs().map(|diff| format!("{diff}\n")));

@@ -57,6 +57,14 @@ fn with_stdin(call: &CommandSpec) -> String {
     if text.is_empty() { call.to_string() } else { format!("{call} {}", here_document(&text)) }
 }
 
+/// Returns the command line. If the command runs code in a pod, the line alone does not tell what it does, so the code
+/// follows as a here-document, with the names of secrets in their place. Manifests and values stay out, because they
+/// may contain secrets of a chart; the plan shows their masked differences.
+pub(super) fn with_code(call: &CommandSpec) -> String {
+    let runs_code = call.args.windows(2).any(|words| words == ["exec", "--stdin"]);
+    if runs_code { format!("{call} {}", here_document(&call.stdin.to_string())) } else { call.to_string() }
+}
+
 fn has_secret(call: &CommandSpec) -> bool {
     call.stdin.0.iter().any(|part| !matches!(part, StdinPart::Text(_)))
 }

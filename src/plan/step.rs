@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::chart::EmbeddedChart;
+use crate::chart::{EmbeddedChart, ResourceNames};
 use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::plan::recover::repair_queues::QueueCheck;
 use crate::plan::{ExpectedHealth, transfer};
 use crate::profile::definitions::DefinitionsFile;
 use crate::tools::helm::hooks::Hook;
-use crate::tools::kubectl::lease::create_with;
+use crate::tools::kubectl;
 use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::rabbitmq::definitions::Identity;
 use crate::tools::secret::SecretKind;
@@ -140,6 +140,64 @@ pub enum Action {
 }
 
 impl Action {
+    /// Returns every command by which the action may change something. A command lacks its input if that is computed
+    /// only when the action runs. The match has no `_`, so that a new action cannot hide a call from the plan.
+    fn calls(&self, target: &Target, names: &ResourceNames) -> Vec<CommandSpec> {
+        match self {
+            Self::Run(call)
+            | Self::RunIgnoringErrors(call)
+            | Self::RunAndSave { call, .. }
+            | Self::RepairQueues(call)
+            | Self::ImportDefinitions { call, .. }
+            | Self::Wait(Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call)) => vec![call.clone()],
+
+            Self::CreateSecret { .. } | Self::CreateAuthority(_) => vec![kubectl::create(target, Vec::new())],
+            Self::IssueCertificate(_) => vec![kubectl::apply(target, Vec::new())],
+            Self::VerifyTls(_) => {
+                vec![kubectl::restart::refresh_secret_mounts(target), kubectl::restart::untouch_pods(target)]
+            }
+            Self::DisownClaims => {
+                let claims: Vec<&str> = names.claims.iter().map(String::as_str).collect();
+                vec![kubectl::operator::disown_claims(target, &claims)]
+            }
+            Self::ReadVolumes { create, helpers } => {
+                let pods: Vec<String> = helpers.iter().map(|helper| format!("pod/{helper}")).collect();
+                vec![create.clone(), kubectl::delete(target, &pods)]
+            }
+
+            // These change only files and the memory of mqctl.
+            Self::WriteSecretsFile { .. }
+            | Self::Generate(_)
+            | Self::UseNextIfUnset(_)
+            | Self::BackUpSecretsFile { .. }
+            | Self::ReplaceSecrets { .. }
+            | Self::ActivateNextSecret { .. }
+            | Self::WriteFile { .. }
+            | Self::ExtractChart(..)
+            // These at most repeat the import of the same plan.
+            | Self::VerifyDefinitions { .. }
+            | Self::CompareDefinitions { .. }
+            // These only read.
+            | Self::Wait(
+                Condition::AllReady
+                | Condition::Deleted(_)
+                | Condition::WaitingForPeers(_)
+                | Condition::Booted(_)
+                | Condition::Ready(_)
+                | Condition::Completed(..),
+            )
+            | Self::WaitForOperator
+            | Self::WaitForAddress(_)
+            | Self::WaitForQueueLeaders(_)
+            | Self::WaitForMajorities(_)
+            | Self::CountMessages(_)
+            | Self::CheckTransfer(_)
+            | Self::VerifyQueues(_)
+            | Self::VerifyDeleted { .. }
+            | Self::VerifyHealth(_) => Vec::new(),
+        }
+    }
+
     fn waits(&self) -> bool {
         match self {
             Self::Wait(_) | Self::WaitForAddress(_) => true,
@@ -267,18 +325,9 @@ impl Step {
         if waits && self.impact == Impact::ReadOnly { "waits" } else { self.impact.word() }
     }
 
-    /// Returns the commands of the step, for the user to paste.
-    pub fn calls(&self, target: &Target) -> Vec<String> {
-        let call = |action: &Action| match action {
-            Action::Run(call)
-            | Action::RunIgnoringErrors(call)
-            | Action::RepairQueues(call)
-            | Action::RunAndSave { call, .. }
-            | Action::ImportDefinitions { call, .. } => Some(call.to_string()),
-            Action::CreateSecret { .. } => Some(create_with(target, None, None, &[]).to_string()),
-            _ => None,
-        };
-        self.actions.iter().filter_map(call).collect()
+    /// Returns the commands of the step, without those that only read.
+    pub fn calls(&self, target: &Target, names: &ResourceNames) -> Vec<CommandSpec> {
+        self.actions.iter().flat_map(|action| action.calls(target, names)).collect()
     }
 }
 

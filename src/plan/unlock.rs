@@ -1,7 +1,7 @@
 //! Removes the lock that another mqctl process holds, or has left behind. Pure.
 
 use super::{LeaseRequest, Plan, Step, pending_release};
-use crate::cluster::ClusterState;
+use crate::cluster::{Baseline, ClusterState};
 use crate::profile::Release;
 
 /// Plans an unlock. The plan is empty if the release is not locked and no Helm operation was interrupted.
@@ -27,13 +27,16 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     if let Some(release) = state.release.as_ref().filter(|release| release.pending() && !is_expired) {
         warnings.push(format!("make sure that no Helm process is running: the release is `{}`", release.status));
     }
-    steps.extend(pending_release::clear(&release.target, state, false));
+    let repair = pending_release::clear(&release.target, state, false);
+    // The holder may go on changing the release. That matters only to a step that changes it too.
+    let baseline = if repair.is_some() { state.baseline.clone() } else { Baseline::default() };
+    steps.extend(repair);
     Plan {
         summary: "unlock".to_owned(),
         warnings,
         no_change_message: "nothing to unlock: no process holds a lock".to_owned(),
         next_steps: vec![format!("unlocked.   mqctl status {name}     mqctl install {name}")],
-        lease: Some(LeaseRequest { profile: name.clone(), from: state.lease.clone(), additional: None }),
+        lease: Some(LeaseRequest { profile: name.clone(), from: state.lease.clone(), baseline, additional: None }),
         ..Plan::new("unlock", release, state, steps)
     }
 }

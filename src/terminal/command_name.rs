@@ -6,6 +6,8 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use serde_json::Value;
+
 /// The executable that kubectl looks for on PATH to run `kubectl mq`. The names of the manual pages begin with it, too.
 pub(crate) const PLUGIN: &str = "kubectl-mq";
 
@@ -56,6 +58,16 @@ pub(crate) fn localize(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     Cow::Owned(rewrite_commands(text, typed(), flags))
+}
+
+/// Adapts the mqctl commands in every text of a JSON value, as `localize` does.
+pub(crate) fn localize_json(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = localize(text).into_owned(),
+        Value::Array(items) => items.iter_mut().for_each(localize_json),
+        Value::Object(fields) => fields.values_mut().for_each(localize_json),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
 }
 
 /// Replaces `mqctl` with the plugin name in commands such as `mqctl install` and `mqctl-install`. Other text stays the

@@ -22,6 +22,14 @@ pub(crate) fn set_quiet(quiet: bool) {
     QUIET.store(quiet, Ordering::SeqCst);
 }
 
+/// Runs `work` as with `-q`, because it would only repeat its messages.
+pub(crate) fn quietly<T>(work: impl FnOnce() -> T) -> T {
+    let before = QUIET.swap(true, Ordering::SeqCst);
+    let result = work();
+    set_quiet(before);
+    result
+}
+
 /// Prints a line of the result to stdout. It is not an error if the reader has closed the pipe, as in `| head`.
 pub(crate) fn print_result(text: &str) {
     try_print_result(text);

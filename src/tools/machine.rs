@@ -18,6 +18,11 @@ pub(crate) fn has_exited(process: &ProcessIdentity) -> bool {
     here && started(&process.pid).as_deref() != Some(&process.started)
 }
 
+/// Returns whether this is the process that calls the function. Without /proc, no process can be recognized.
+pub(crate) fn is_current(process: &ProcessIdentity) -> bool {
+    !process.machine.is_empty() && *process == current_process()
+}
+
 /// Returns an identifier for the current boot of this computer and the PID namespace. After a reboot and in another
 /// container, the same process ID belongs to another process.
 fn boot_id() -> Option<String> {

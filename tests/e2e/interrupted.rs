@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 fn test(name: &'static str, helm: Helm, tag: &'static str, replicas: u32, body: fn(&World)) -> Test {
-    Test::new(name, move || body(&World::new(name, helm, tag, replicas)))
+    Test::new(name, move || body(&World::new(name, helm, tag, replicas).with_patient_pre_stop_hook()))
 }
 
 /// `delete` has changed the replicas through kubectl. Helm 4 uses server-side apply, and must not report a conflict.

@@ -3,11 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use serde_json::json;
+
 use crate::environment::{Helm, KHEPRI};
 use crate::killed::{INSTALL, finish_install, kill_after};
 use crate::program;
 use crate::runner::Test;
 use crate::running::{RunResult, Running};
+use crate::terminal::open_terminal;
 use crate::world::{NAME, World};
 
 const LEASE: &str = "mq-mqctl";
@@ -18,6 +21,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("lock: two parallel installs", two_at_once),
         Test::new("lock: killed while waiting for pods", killed),
         Test::new("lock: unlock", unlock).long(),
+        Test::new("lock: a release changes while a plan waits", outdated_plan),
     ]
 }
 
@@ -43,6 +47,32 @@ fn two_at_once() {
         .map(|file| std::fs::read_to_string(file).expect("a secrets file"));
     assert!(one == other, "both secrets files hold what the cluster has");
     assert!(world.namespace.object("lease", LEASE).is_null(), "it is given back");
+}
+
+/// The old plan would cut the cluster back to one broker. The other checkout also protects the release.
+fn outdated_plan() {
+    let mut world = World::new("lock: outdated plan", Helm::Three, KHEPRI, 1);
+    world.install();
+    let elsewhere = world.root().join("elsewhere");
+    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
+    let profile = format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
+    std::fs::write(elsewhere.join("profiles/mq.yaml"), profile).expect("the profile");
+
+    world.set_field("/values/podLabels", json!({"team": "shop"}));
+    let mut upgrade = open_terminal(&world, &["upgrade", NAME]);
+    upgrade.exp_string("Continue?").expect("a prompt");
+    World::run(world.mqctl_command(&["scale", NAME, "3", "--yes"]).current_dir(&elsewhere)).expect(0);
+    let pods = world.namespace.pods();
+
+    upgrade.send_line("y").expect("a terminal takes keys");
+    upgrade.exp_string("`mq` has changed since the plan was made").expect("a refusal");
+    upgrade.send_line("n").ok();
+    upgrade.exp_eof().expect("an end");
+    assert_eq!(pods.len(), 3);
+    assert_eq!(world.namespace.pods(), pods);
+    assert!(world.namespace.object("lease", LEASE).is_null());
+
+    world.mqctl(&["delete", NAME, "--purge", "--confirm", NAME]).expect(64).assert_stderr(&["`mq` is protected"]);
 }
 
 /// mqctl does not wait for a dead process of the same computer.

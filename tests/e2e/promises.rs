@@ -23,7 +23,7 @@ pub(crate) fn tests() -> Vec<Test> {
 fn test(helm: Helm, tag: &'static str) -> Test {
     let name = format!("promises {} {}", helm.word(), tag.trim_end_matches("-management"));
     Test::new(name.clone(), move || {
-        let mut world = World::new(&name, helm, tag, 3);
+        let mut world = World::new(&name, helm, tag, 3).with_patient_pre_stop_hook();
         world.install();
         nothing_is_written_where_it_should_not(&world.namespace);
         scaling_to_zero_waits_for_no_quorum(&world.namespace);
@@ -44,8 +44,7 @@ fn nothing_is_written_where_it_should_not(namespace: &Namespace) {
     assert_eq!(namespace.shell("mq-0", "id -u").trim(), "999");
 }
 
-/// Scales with kubectl, so that the preStop hooks must recognize the full shutdown themselves. A hook that
-/// does not would wait for most of the grace period of ten minutes.
+/// Scales with kubectl, so that the preStop hooks must recognize the full shutdown themselves.
 fn scaling_to_zero_waits_for_no_quorum(namespace: &Namespace) {
     namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
     let took = namespace.until("all pods are gone", Duration::from_secs(120), |n| n.names("pods").is_empty());

@@ -1,7 +1,7 @@
 //! Runs mqctl in a pseudo-terminal and answers its questions.
 
 use rexpect::process::WaitStatus;
-use rexpect::session::spawn_command;
+use rexpect::session::{PtySession, spawn_command};
 
 use crate::program;
 use crate::world::World;
@@ -9,13 +9,17 @@ use crate::world::World;
 /// The time limit for a question, which covers the slowest step.
 const PATIENCE_MS: u64 = 420_000;
 
-/// Answers all questions, checks for success, and returns the output after the last answer.
-#[track_caller]
-pub(crate) fn at_terminal(world: &World, args: &[&str], answers: &[(&str, &str)]) -> String {
+pub(crate) fn open_terminal(world: &World, args: &[&str]) -> PtySession {
     let mut command = world.command(program::mqctl());
     // A pipeline that runs this test is no person.
     command.args(args).env_remove("CI");
-    let mut session = spawn_command(command, Some(PATIENCE_MS)).expect("a terminal");
+    spawn_command(command, Some(PATIENCE_MS)).expect("a terminal")
+}
+
+/// Answers all questions, checks for success, and returns the output after the last answer.
+#[track_caller]
+pub(crate) fn at_terminal(world: &World, args: &[&str], answers: &[(&str, &str)]) -> String {
+    let mut session = open_terminal(world, args);
     for (question, answer) in answers {
         let heard = session.exp_string(question);
         heard.unwrap_or_else(|e| panic!("mqctl {args:?} never asked `{question}`: {e}"));

@@ -75,7 +75,7 @@ fn memory(request: &str, limit: &str) -> Value {
 }
 
 fn held() {
-    let world = World::new("unready: held", Helm::Four, KHEPRI, 1);
+    let world = World::new("unready: held", Helm::Four, KHEPRI, 1).with_patient_pre_stop_hook();
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
     install_in_vain(&world, "20s").assert_stderr(&["mq-0", "at the start gate"]);

@@ -61,6 +61,13 @@ impl World {
         self.write_profile();
     }
 
+    /// Lets a preStop hook that waits for a quorum wait longer than any test does. A test then fails by a hang, and needs
+    /// no stopwatch.
+    pub(crate) fn with_patient_pre_stop_hook(mut self) -> Self {
+        self.set_field("/values/preStop", json!({"limitSeconds": 540}));
+        self
+    }
+
     fn write_profile(&self) {
         // JSON is YAML.
         std::fs::write(self.work().join("profiles/mq.yaml"), self.profile.to_string()).expect("the profile");

@@ -94,15 +94,16 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 
 pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let (plan, outcome) = prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore)?;
-    carry_out(context, &plan, outcome)
+    carry_out(context, || prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore))
 }
 
 pub(crate) fn sync(args: &SyncDefinitions, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
-    let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, surplus)?;
-    carry_out(context, &Plan { verb: "definitions sync", ..plan }, outcome)
+    carry_out(context, || {
+        let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, surplus)?;
+        Ok((Plan { verb: "definitions sync", ..plan }, outcome))
+    })
 }
 
 /// What to do about definitions that only the brokers have.
@@ -113,9 +114,10 @@ enum OnSurplus {
     Delete,
 }
 
-/// Runs the plan, and returns `outcome` if all steps succeed.
-fn carry_out(context: &Context, plan: &Plan, outcome: ExitCode) -> Result<ExitCode> {
-    let code = context.run_plan(plan, &mut SecretStore::default())?;
+/// `prepare` returns the plan, and the exit code for the case that all its steps succeed.
+fn carry_out(context: &Context, prepare: impl Fn() -> Result<(Plan, ExitCode)>) -> Result<ExitCode> {
+    let (plan, outcome) = prepare()?;
+    let code = context.run_renewable_plan(&plan, &mut SecretStore::default(), Some(&|| Ok(prepare()?.0)))?;
     Ok(if code == ExitCode::Success && !context.globals.dry_run { outcome } else { code })
 }
 

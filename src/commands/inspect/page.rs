@@ -7,6 +7,7 @@ use crate::chart::{self, ChartRef};
 use crate::plan::lint::{self, LintWarning};
 use crate::profile::helm::overrides;
 use crate::profile::{Profile, Release};
+use crate::terminal::command_name;
 use crate::terminal::output;
 use crate::tools::secret::{self, SecretStore};
 use crate::tools::yaml::Document;
@@ -87,7 +88,7 @@ impl Page<'_> {
         let forecast = lint::lines(&self.forecast());
         if !forecast.is_empty() {
             lines.push(String::new());
-            lines.extend(forecast);
+            lines.extend(forecast.iter().map(|line| command_name::localize(line).into_owned()));
         }
         lines.extend(self.warnings().iter().map(|warning| format!("warning: {warning}")));
         lines.join("\n")

@@ -65,7 +65,7 @@ pub(super) fn carry_out(context: &Context, prepare: impl Fn() -> Result<Prepared
         }
         next = prepare()?;
     }
-    context.run_plan(&next.plan, &mut next.found.secrets)
+    context.run_renewable_plan(&next.plan, &mut next.found.secrets, Some(&|| Ok(prepare()?.plan)))
 }
 
 /// A plan, and the secrets that it needs.

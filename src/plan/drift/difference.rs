@@ -8,7 +8,6 @@ use crate::cluster::ClusterState;
 use crate::plan::drift::{broker, objects, upgrade};
 use crate::profile::definitions::Definitions;
 use crate::profile::{Profile, Release};
-use crate::terminal::command_name;
 use crate::tools::rabbitmq::BrokerStatus;
 
 /// The property that differs.
@@ -82,7 +81,7 @@ impl Display for Remedy {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Profile(line) => write!(f, "{line}   # in the profile"),
-            Self::Upgrade(command) | Self::Command(command) => f.write_str(&command_name::localize(command)),
+            Self::Upgrade(command) | Self::Command(command) => f.write_str(command),
         }
     }
 }

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use crate::cluster::ClusterState;
 use crate::error::code::ErrorCode;
 use crate::profile::{Release, Warning};
-use crate::terminal::command_name;
 use crate::tools::kubectl::objects::stateful_set::StatefulSet;
 use crate::tools::target::Target;
 
@@ -124,7 +123,7 @@ pub(crate) fn lines(forecast: &[LintWarning]) -> Vec<String> {
     let mut lines = vec!["forecast: expected problems, and how to prevent them".to_owned()];
     for one in forecast {
         lines.push(format!("  {:<width$}  {}", one.code.as_str(), one.message));
-        lines.push(format!("  {:<width$}  fix: {}", "", command_name::localize(&one.fix)));
+        lines.push(format!("  {:<width$}  fix: {}", "", one.fix));
     }
     lines
 }
@@ -132,6 +131,6 @@ pub(crate) fn lines(forecast: &[LintWarning]) -> Vec<String> {
 impl LintWarning {
     /// Returns the warning on one line, for the log of a pipeline.
     pub(crate) fn in_one_line(&self) -> String {
-        format!("forecast: {}: {}; fix: {}", self.code, self.message, command_name::localize(&self.fix))
+        format!("forecast: {}: {}; fix: {}", self.code, self.message, self.fix)
     }
 }

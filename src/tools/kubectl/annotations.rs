@@ -4,6 +4,9 @@
 /// `mqctl/image-tag` names the requested tag, which may be a typing error and may never have run.
 pub const BOOTED_TAG: &str = "mqctl/booted-tag";
 
+/// The annotation of mqctl's Secret that records `protected: true`.
+pub const PROTECTED: &str = "mqctl/protected";
+
 /// The annotation of the StatefulSet that names the strategy of the recovery in progress.
 pub const RECOVERY_ANNOTATION: &str = "mqctl/recovery";
 

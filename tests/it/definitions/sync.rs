@@ -66,7 +66,7 @@ pub fn with_removed_queue() -> World {
     world
 }
 
-fn answer_counts(world: &World, queues: &Value) {
+pub fn answer_counts(world: &World, queues: &Value) {
     world.respond("*Contents = *", 0, &format!("mqctl {}", STANDARD.encode(queues.to_string())), "");
 }
 

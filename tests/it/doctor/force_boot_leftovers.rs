@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::doctor::findings::{boots, changed, killed};
 use crate::doctor::scenarios::Scenario;
-use crate::harness::objects::{self, PODS};
+use crate::harness::objects;
 use crate::harness::world::World;
 
 /// Returns the broker container in the StatefulSet.

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
 pub const DOCTOR: [&str; 2] = ["doctor", "prodmq"];

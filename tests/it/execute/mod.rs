@@ -3,4 +3,8 @@
 pub mod child_processes;
 pub mod killed;
 mod lock;
+mod outdated;
+mod planned_calls;
+mod protection;
 mod same_cluster;
+mod waits;

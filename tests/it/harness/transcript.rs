@@ -175,6 +175,22 @@ impl Transcript {
         self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
+    /// Leaves out the second reading of the state, which precedes the first change of every plan. It has tests of its own.
+    fn shown_calls(&self) -> Vec<&Recorded> {
+        let is_plan_change = |call: &Recorded| !call.is_read() && !call.is_lease_call();
+        let first_change = self.calls.iter().position(is_plan_change).unwrap_or(0);
+
+        let mut shown = Vec::new();
+        for (position, call) in self.calls.iter().enumerate() {
+            let is_repeated =
+                position < first_change && ["list", "get"].contains(&call.verb()) && shown.contains(&call);
+            if !is_repeated {
+                shown.push(call);
+            }
+        }
+        shown
+    }
+
     /// Returns the pods in which a command ran, each once.
     pub fn asked_pods(&self) -> Vec<&str> {
         let arguments = self.calls.iter().filter(|call| call.verb() == "exec").flat_map(|call| &call.args);
@@ -218,7 +234,7 @@ impl fmt::Display for Transcript {
         for (name, text) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
             text.lines().try_for_each(|line| writeln!(f, "{name} | {line}").map(drop))?;
         }
-        for (number, call) in self.calls.iter().enumerate() {
+        for (number, call) in self.shown_calls().iter().enumerate() {
             writeln!(f, "{}. {} {call}", number + 1, if call.is_read() { "reads" } else { "CHANGES" })?;
         }
         self.wrote.iter().try_for_each(|file| writeln!(f, "wrote {file}"))

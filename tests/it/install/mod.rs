@@ -9,7 +9,7 @@ use insta::assert_snapshot;
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
-use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 #[test]

@@ -1,0 +1,122 @@
+//! The state for which a plan was made. A plan may wait at its prompt for hours, and other processes may change the
+//! release meanwhile. So mqctl repeats the reads before the first change, and compares the answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::observe::require_readable;
+use super::{Pod, PodState};
+use crate::chart::ResourceNames;
+use crate::recovery::in_progress::RecoveryInProgress;
+use crate::tools::kubectl::objects;
+use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, Program};
+use crate::tools::secret::SecretStore;
+use crate::tools::{digest, helm, kubectl};
+
+/// The reads that a plan rests on, and a digest of each object that they found. The default rests on nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Baseline(Option<Reading>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct Reading {
+    release: String,
+    names: ResourceNames,
+    calls: Vec<CommandSpec>,
+    /// The key is the name for the user, such as `StatefulSet prodmq`.
+    digests: BTreeMap<String, String>,
+}
+
+impl Baseline {
+    /// Records the replies to `helm list` and `kubectl get`, which are in the order of the calls.
+    pub(super) fn new(
+        release: &str,
+        names: &ResourceNames,
+        calls: &[CommandSpec],
+        replies: &[CommandOutput],
+    ) -> Result<Self> {
+        let mut reading = Reading {
+            release: release.to_owned(),
+            names: names.clone(),
+            calls: calls.to_vec(),
+            digests: BTreeMap::new(),
+        };
+        reading.digests = reading.digests_of(replies)?;
+        Ok(Self(Some(reading)))
+    }
+
+    /// Repeats the reads, and names the objects that were created, changed or deleted since.
+    ///
+    /// # Errors
+    /// A read fails. An unknown state never counts as unchanged.
+    pub(crate) fn fetch_changes(&self, tools: &CommandRunner) -> Result<Vec<String>> {
+        let Some(before) = &self.0 else { return Ok(Vec::new()) };
+
+        let replies = tools.run_all(&before.calls, &SecretStore::default());
+        let now = before.digests_of(&replies.into_iter().collect::<Result<Vec<_>>>()?)?;
+
+        let all: BTreeSet<&String> = before.digests.keys().chain(now.keys()).collect();
+        Ok(all.into_iter().filter(|&name| before.digests.get(name) != now.get(name)).cloned().collect())
+    }
+}
+
+impl Reading {
+    fn digests_of(&self, replies: &[CommandOutput]) -> Result<BTreeMap<String, String>> {
+        let mut facts = BTreeMap::new();
+        for (call, reply) in self.calls.iter().zip(replies) {
+            if call.program == Program::Helm {
+                if let Some(release) = helm::read_list(reply)? {
+                    facts.insert("the Helm release".to_owned(), json!([release.revision, release.status]));
+                }
+                continue;
+            }
+
+            require_readable(reply)?;
+            for object in kubectl::items(reply) {
+                if let Some(fact) = self.relevant_part(&object)? {
+                    facts.insert(format!("{} {}", objects::kind(&object), objects::name(&object)), fact);
+                }
+            }
+        }
+
+        // A plan must not contain the data of a Secret.
+        let digest = |fact: Value| digest::sha256_prefix([fact.to_string().as_bytes()], 32);
+        Ok(facts.into_iter().map(|(name, fact)| (name, digest(fact))).collect())
+    }
+
+    /// Selects what a planner may have relied on. The `resourceVersion` would not do: controllers change it with every
+    /// update of the status.
+    fn relevant_part(&self, object: &Value) -> Result<Option<Value>> {
+        let name = objects::name(object);
+        let metadata = &object["metadata"];
+
+        // For a chart without the usual labels, the answer contains the whole namespace.
+        if !name.contains(&self.release) && !name.contains(&self.names.stateful_set) {
+            return Ok(None);
+        }
+
+        let content = match objects::kind(object) {
+            "Lease" | "Namespace" | "StorageClass" => return Ok(None),
+            // A pod that crashes or boots changes all the time. What counts is which brokers serve clients.
+            "Pod" => {
+                let is_serving = self.names.is_broker_pod(name)
+                    && Pod::read(object, &self.names.container)?.state == PodState::Ready;
+                return Ok(is_serving.then(|| metadata["uid"].clone()));
+            }
+            // `recover` saves its evidence in this ConfigMap before it shows its plan.
+            "ConfigMap" if name == self.names.evidence => {
+                let note = RecoveryInProgress::read(&objects::read(object)?);
+                return Ok(note.map(|note| json!(note.strategy.word())));
+            }
+            // Kubernetes completes the rest of the `spec` when it binds the claim.
+            "PersistentVolumeClaim" => &object["spec"]["resources"],
+            "ConfigMap" | "Secret" => &object["data"],
+            _ => &object["spec"],
+        };
+
+        let annotations = metadata["annotations"].as_object().into_iter().flatten();
+        let notes: BTreeMap<_, _> = annotations.filter(|(key, _)| key.starts_with("mqctl/")).collect();
+        Ok(Some(json!([metadata["uid"], metadata["deletionTimestamp"], notes, content])))
+    }
+}

@@ -1,0 +1,189 @@
+//! A release changes while a plan waits for its consent.
+
+use rexpect::ReadUntil;
+use serde_json::{Value, json};
+
+use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::definitions::sync::{answer_counts, with_removed_queue};
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::restart::with_queues;
+use crate::migrate::leaving;
+use crate::recover::deadlock;
+
+const NAME_PROMPT: &str = "Type the name of the release to continue";
+const CHANGED: &str = "has changed since the plan was made (";
+
+/// Agrees to the plan after `meanwhile` has run. Checks that the plan does not run, and returns what mqctl names as
+/// changed.
+#[track_caller]
+fn agree_too_late(world: &World, args: &[&str], meanwhile: impl FnOnce()) -> String {
+    let mut session = at_terminal(world, args);
+    let prompts = ["Continue?", NAME_PROMPT].map(|prompt| ReadUntil::String(prompt.to_owned()));
+    let (_, prompt) = session.exp_any(prompts.into()).unwrap();
+
+    meanwhile();
+    world.calls();
+    session.send_line(if prompt == NAME_PROMPT { "prodmq" } else { "y" }).unwrap();
+    session.exp_string(CHANGED).unwrap_or_else(|error| panic!("{args:?}: {error}"));
+    let changed = session.exp_string(")").unwrap();
+
+    // The new plan, if there is one, gets no consent.
+    session.send_line("n").ok();
+    let (output, _) = to_the_end(session);
+    let calls = world.calls();
+    let change = calls.iter().find(|call| !call.is_read() && !call.is_lease_call());
+    assert!(change.is_none(), "{args:?} ran {}\n{output}", change.unwrap());
+    assert!(!world.path("cluster/lease.prodmq-mqctl").exists(), "{args:?} kept the lock\n{output}");
+    changed
+}
+
+fn edit(world: &World, file: &str, change: impl FnOnce(&mut Value)) {
+    let text = std::fs::read_to_string(world.path(&format!("cluster/{file}"))).unwrap();
+    let mut object = serde_json::from_str(&text).unwrap();
+    change(&mut object);
+    world.object(file, &object);
+}
+
+#[test]
+fn no_command_runs_its_plan_on_a_release_that_was_scaled() {
+    let commands: [&[&str]; 10] = [
+        &["upgrade", "prodmq"],
+        &["delete", "prodmq"],
+        &["delete", "prodmq", "--purge"],
+        &["stop", "prodmq"],
+        &["restart", "prodmq"],
+        &["scale", "prodmq", "5"],
+        &["expose", "prodmq"],
+        &["rebuild", "prodmq"],
+        &["credentials", "rotate", "prodmq"],
+        &["credentials", "rotate", "prodmq", "--cookie"],
+    ];
+    for args in commands {
+        let world = with_queues(World::installed());
+        world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
+
+        let scale = || edit(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(7));
+        assert_eq!(agree_too_late(&world, args, scale), "StatefulSet prodmq");
+    }
+}
+
+#[test]
+fn a_purge_spares_a_volume_that_was_created_meanwhile() {
+    let world = World::installed();
+    let replace = || edit(&world, "persistentvolumeclaim.data-prodmq-1", |claim| claim["metadata"]["uid"] = json!("b"));
+    let changed = agree_too_late(&world, &["delete", "prodmq", "--purge"], replace);
+    assert_eq!(changed, "PersistentVolumeClaim data-prodmq-1");
+}
+
+#[test]
+fn a_rotation_does_not_overwrite_another_rotation() {
+    let world = World::installed();
+    let rotated = objects::secret(objects::COOKIE, "another-password-0123456789");
+    let rotate = || world.object("secret.prodmq-mqctl-credentials", &rotated);
+    let changed = agree_too_late(&world, &["credentials", "rotate", "prodmq"], rotate);
+    assert_eq!(changed, "Secret prodmq-mqctl-credentials");
+}
+
+#[test]
+fn an_installation_does_not_run_over_another_one() {
+    let world = World::with_secrets();
+    let install = || drop(world.run(&["install", "prodmq", "--yes"]).assert_exit(0));
+    assert!(agree_too_late(&world, &["install", "prodmq"], install).contains("StatefulSet prodmq"));
+}
+
+#[test]
+fn a_recovery_leaves_brokers_alone_that_have_started_meanwhile() {
+    let world = deadlock();
+    let start = || world.object("pod.prodmq-0", &objects::pod(PODS[0], &objects::running(true)));
+    let args = ["recover", "prodmq", "--strategy", "together", "--no-helper-pods"];
+    assert_eq!(agree_too_late(&world, &args, start), "Pod prodmq-0");
+}
+
+#[test]
+fn a_migration_compares_the_old_release_too() {
+    let world = leaving();
+    let upgrade = || edit(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(7));
+    let changed = agree_too_late(&world, &["migrate", "prodmq", "--to-chart", "builtin"], upgrade);
+    assert_eq!(changed, "StatefulSet prodmq");
+}
+
+#[test]
+fn pruning_spares_a_queue_that_has_received_messages_meanwhile() {
+    let world = with_removed_queue();
+    std::fs::remove_dir_all(world.path("rules/0")).unwrap();
+    answer_counts(&world, &json!([{"names": ["/", "mails"], "counts": [0, 0]}]));
+
+    let publish = || {
+        std::fs::remove_dir_all(world.path("rules/0")).unwrap();
+        answer_counts(&world, &json!([{"names": ["/", "mails"], "counts": [3, 0]}]));
+    };
+    let changed = agree_too_late(&world, &["definitions", "sync", "prodmq", "--prune"], publish);
+    assert_eq!(changed, "the step `delete definitions`");
+}
+
+#[test]
+fn scaling_does_not_overwrite_a_profile_that_was_edited_meanwhile() {
+    let world = with_queues(World::installed());
+    let edited = format!("{PROFILE}# ask the shop team before a change\n");
+
+    agree_too_late(&world, &["scale", "prodmq", "5"], || world.profile("prodmq", &edited));
+    assert_eq!(std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap(), edited);
+}
+
+#[test]
+fn a_new_status_of_an_object_is_no_change() {
+    let world = World::installed();
+    let mut session = at_terminal(&world, &["stop", "prodmq"]);
+    session.exp_string("Continue?").unwrap();
+
+    edit(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["resourceVersion"] = json!("99");
+        set["status"]["collisionCount"] = json!(1);
+    });
+    session.send_line("y").unwrap();
+
+    let (output, code) = to_the_end(session);
+    assert!(code == 0 && !output.contains(CHANGED), "{output}");
+}
+
+/// Lets the next answers of `helm list` name these revisions.
+fn list_revisions(world: &World, revisions: impl Iterator<Item = u32>) {
+    for revision in revisions {
+        world.respond_once("helm list*", &json!([objects::release("deployed", &revision.to_string())]).to_string());
+    }
+}
+
+#[test]
+fn plans_again_in_a_pipeline() {
+    let world = World::installed();
+    list_revisions(&world, 2..3);
+
+    let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    let notice = "`prodmq` has changed since the plan was made (the Helm release); that plan did not run";
+    assert!(run.stderr.contains(notice), "{run}");
+    assert_eq!(run.stderr.matches("prodmq: stop: ").count(), 2, "{run}");
+}
+
+#[test]
+fn gives_up_on_a_release_that_keeps_changing() {
+    let world = World::installed();
+    list_revisions(&world, 1..11);
+
+    let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(75);
+    assert!(run.plan_changes().is_empty(), "{run}");
+    assert!(run.stderr.contains("(the Helm release); nothing was changed"), "{run}");
+
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+}
+
+#[test]
+fn a_state_that_cannot_be_read_again_is_not_the_same() {
+    let world = World::installed();
+    list_revisions(&world, 1..2);
+    world.respond("helm list*", 1, "", "Error: Kubernetes cluster unreachable");
+
+    let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(69);
+    assert!(run.plan_changes().is_empty(), "{run}");
+    assert!(!world.path("cluster/lease.prodmq-mqctl").exists(), "{run}");
+}

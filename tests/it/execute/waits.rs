@@ -1,0 +1,25 @@
+//! A wait takes neither a refusal for an outage nor a damaged answer for a result.
+
+use crate::harness::world::World;
+
+const READ_POD: &str = "kubectl * get --ignore-not-found --output json pod/prodmq-2";
+
+#[test]
+fn a_missing_permission_ends_the_wait_for_a_pod_to_stop() {
+    let world = World::installed();
+    let refusal = "Error from server (Forbidden): pods \"prodmq-2\" is forbidden: User \"ci\" cannot get resource";
+    world.fail_times(READ_POD, 1, refusal);
+
+    let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(77);
+    assert!(!run.stderr.contains("prodmq-2 stopped"), "{run}");
+}
+
+#[test]
+fn a_damaged_answer_does_not_show_that_a_pod_is_gone() {
+    let world = World::installed();
+    world.respond_once(READ_POD, r#"{"kind":"Pod","metadata":{"name":"prod"#);
+
+    let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    let reads = run.calls.iter().filter(|call| call.verb() == "get" && call.args.last().unwrap() == "pod/prodmq-2");
+    assert_eq!(reads.count(), 2, "{run}");
+}
