@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Impact, Plan, Step};
+use crate::plan::{Action, Impact, Plan, Step};
 use crate::terminal::output;
 use crate::tools::pattern::pattern;
 
@@ -79,13 +79,19 @@ struct Effect<'a> {
     title: &'a str,
     impact: Impact,
     lines: Vec<String>,
+    /// The new text of each file that the step writes.
+    files: Vec<&'a str>,
 }
 
 fn effect(step: &Step) -> Effect<'_> {
     // The numbers of messages and clients change all the time. Which queues and users are affected must not.
     let counts = pattern(r"[0-9][0-9,]* (message|consumer|connection|client)s?");
     let lines = step.notes.iter().chain(&step.diff).map(|line| counts.replace_all(line, "").into_owned());
-    Effect { title: &step.title, impact: step.impact, lines: lines.collect() }
+    let files = step.actions.iter().filter_map(|action| match action {
+        Action::WriteFile { text, .. } => Some(text.as_str()),
+        _ => None,
+    });
+    Effect { title: &step.title, impact: step.impact, lines: lines.collect(), files: files.collect() }
 }
 
 /// Runs a command, and runs it again from the start if its plan was outdated. The new plan needs its own consent.
