@@ -48,7 +48,7 @@ impl Context {
 
         self.show(plan);
         if let (Consent::Prompted, Some(plan_again)) = (require_consent(self, plan)?, plan_again) {
-            outdated::require_same_effects(self, plan, plan_again)?;
+            outdated::require_same_effects(self, plan, &|| hooks::add_to(self, &plan_again()?))?;
         }
 
         let report = self.execute(plan, secrets)?;

@@ -86,7 +86,8 @@ struct Effect<'a> {
 fn effect(step: &Step) -> Effect<'_> {
     // The numbers of messages and clients change all the time. Which queues and users are affected must not.
     let counts = pattern(r"[0-9][0-9,]* (message|consumer|connection|client)s?");
-    let lines = step.notes.iter().chain(&step.diff).map(|line| counts.replace_all(line, "").into_owned());
+    let lines = step.notes.iter().chain(&step.diff).cloned().chain(step.consent_lines());
+    let lines = lines.map(|line| counts.replace_all(&line, "").into_owned());
     let files = step.actions.iter().filter_map(|action| match action {
         Action::WriteFile { text, .. } => Some(text.as_str()),
         _ => None,

@@ -222,7 +222,7 @@ mod tests {
             let (parent, key) = pointer.rsplit_once('/').unwrap();
             live.pointer_mut(parent).unwrap()[key] = value;
             let plan = planned("{sourceRanges: [192.168.0.0/16]}", Some(&live)).unwrap();
-            (plan.steps[0].detail.clone(), plan.steps[0].calls(&plan.target).len())
+            (plan.steps[0].detail.clone(), plan.steps[0].calls(&plan.target, &plan.names).len())
         };
         let one = |words: &str| (words.to_owned(), 1);
         assert_eq!(detail("/spec/type", json!("ClusterIP")), one("type LoadBalancer instead of ClusterIP"));

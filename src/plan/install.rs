@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, default_queue_type, distribution, drift, expected_health,
-    expose, notes, object_changes, pending_release, preconditions, protection, recreate_statefulset, replaced_secrets, rollout,
-    store_credentials, upgrade, upgrade_path, users,
+    expose, notes, object_changes, pending_release, preconditions, protection, recreate_statefulset, replaced_secrets,
+    rollout, store_credentials, upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};

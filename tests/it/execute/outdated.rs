@@ -9,7 +9,7 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::restart::with_queues;
 use crate::migrate::leaving;
-use crate::recover::deadlock;
+use crate::recover::trap;
 
 const NAME_PROMPT: &str = "Type the name of the release to continue";
 const CHANGED: &str = "has changed since the plan was made (";
@@ -94,9 +94,9 @@ fn an_installation_does_not_run_over_another_one() {
 
 #[test]
 fn a_recovery_leaves_brokers_alone_that_have_started_meanwhile() {
-    let world = deadlock();
+    let world = trap();
     let start = || world.object("pod.prodmq-0", &objects::pod(PODS[0], &objects::running(true)));
-    let args = ["recover", "prodmq", "--strategy", "together", "--no-helper-pods"];
+    let args = ["recover", "prodmq", "--strategy", "auto"];
     assert_eq!(agree_too_late(&world, &args, start), "Pod prodmq-0");
 }
 

@@ -5,11 +5,11 @@ use crate::lifecycle::restart::with_queues;
 use crate::migrate::leaving;
 use crate::recover::prompts::{majority_lost, one_volume_lost};
 
-/// Returns the calls of the plan as one text.
+/// Returns the calls of the plan as one text, without quotes.
 fn planned_calls(world: &World, args: &[&str]) -> String {
     let plan = world.run(&[args, &["--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
     let calls = plan["steps"].as_array().unwrap().iter().flat_map(|step| step["calls"].as_array().unwrap());
-    calls.map(|call| call.as_str().unwrap()).collect::<Vec<_>>().join("\n")
+    calls.map(|call| call.as_str().unwrap().replace('\'', "")).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn json_contains_every_call_that_the_run_makes() {
         let run = world.run(&[args, consent].concat()).assert_exit(0);
         let is_reading_volumes = |text: &str| text.contains("-mqctl-reader-") || text.contains("evidence.json");
         for call in run.plan_changes() {
-            let line = format!("{} {}", call.program, shell_words::join(&call.args));
+            let line = format!("{} {}", call.program, call.args.join(" "));
             let is_planned = planned.contains(&line) || is_reading_volumes(&line) || is_reading_volumes(&call.stdin);
             assert!(is_planned, "{args:?} ran\n{line}\nbut planned\n{planned}");
         }
