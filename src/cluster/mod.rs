@@ -108,6 +108,10 @@ pub const REPLACED_SECRETS_ANNOTATION: &str = "mqctl/outgoing-secrets";
 /// it. It lists the uids of the pods that still have the old password, because their probes log in with it.
 pub const ROTATING_ANNOTATION: &str = "mqctl/rotating";
 
+/// The annotation of mqctl's Secret with the uids of the pods that an upgrade has to restart, because their
+/// configuration changes and the chart does not restart them.
+pub const OUTDATED_PODS_ANNOTATION: &str = "mqctl/outdated-pods";
+
 /// The metadata of mqctl's own Secret: everything except the secrets themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretAnnotations {
@@ -122,6 +126,8 @@ pub struct SecretAnnotations {
     pub outgoing: Vec<String>,
     /// The uids of the pods that existed before an unfinished rotation.
     pub rotating: Option<Vec<String>>,
+    /// The uids of the pods that existed before the last change of their configuration.
+    pub outdated_pods: Vec<String>,
     /// The note of the last rebuild.
     pub rebuild: Option<String>,
     /// Whether a profile with `protected: true` has been applied.
@@ -146,6 +152,7 @@ impl SecretAnnotations {
             keys: secret.data.keys().cloned().collect(),
             outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
             rotating: list(ROTATING_ANNOTATION),
+            outdated_pods: list(OUTDATED_PODS_ANNOTATION).unwrap_or_default(),
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),
         }

@@ -24,7 +24,7 @@ use crate::tools::rabbitmq::{self, BootPhase, pod_of};
 use crate::tools::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::tools::target::Target;
 use crate::tools::timestamp::Timestamp;
-use crate::tools::units::Quantity;
+use crate::tools::units::parse_bytes;
 use crate::tools::verdict::FailedRead;
 
 /// Seconds that a start may take on a slow node: a broker that started more recently is not a finding. A broker that
@@ -298,8 +298,7 @@ impl BrokerSnapshot {
 
     /// Returns the memory limit of the broker's container in bytes.
     pub fn memory_limit(&self) -> Option<u64> {
-        let limit = self.container.resources.limit("memory")?;
-        limit.parse::<Quantity>().ok().map(|limit| limit.bytes())
+        parse_bytes(self.container.resources.limit("memory")?)
     }
 
     /// Describes the failed init container, if there is one. The broker starts only after all init containers

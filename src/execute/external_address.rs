@@ -12,6 +12,7 @@ use crate::cluster::external_service::ExternalAddress;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{Execution, ReachableAddress};
+use crate::plan::drift::exposure::missing_address;
 use crate::plan::step::AddressCheck;
 use crate::profile::exposure::host_port;
 use crate::terminal::output;
@@ -27,8 +28,8 @@ const FIRST_ANSWER: Duration = Duration::from_secs(15);
 /// Returns the address of the Service, and whether a broker answers there from this computer.
 ///
 /// # Errors
-/// The Service has no address within the time limit (exit 75), the user presses Ctrl-C, or the API server stays
-/// unreachable.
+/// The Service has no address within the time limit (exit 75) or not the requested one (exit 78), the user presses
+/// Ctrl-C, or the API server stays unreachable.
 pub(crate) fn find_reachable_address(run: &Execution<'_>, check: &AddressCheck) -> Result<ReachableAddress> {
     let address = wait_for_address(run, check)?;
     let answers = try_connect(run, &address, check.timeout)?;
@@ -57,12 +58,16 @@ fn wait_for_address(run: &Execution<'_>, check: &AddressCheck) -> Result<Externa
     let mut last = None;
     wait::poll(run, check.timeout, || {
         let Some(seen) = read_service(run, &check.service)? else { return Ok(None) };
-        let found = seen.1.is_some();
+        // After a change of the requested address, the Service keeps its old one for a while.
+        let found = seen.1.is_some() && seen.0.unassigned_ip().is_none();
         last = Some(seen);
         Ok(Some(found))
     })?;
     match last {
-        Some((_, Some(address))) => Ok(address),
+        Some((live, Some(address))) => match missing_address(&live, &run.plan.target) {
+            Some(other) => Err(Failure::new(ExitCode::Mismatch, other.message).hint(other.remedy.to_string()).into()),
+            None => Ok(address),
+        },
         Some((live, None)) => Err(no_address(run, check, &live)?),
         None => Err(anyhow!("mqctl could not read the Service")),
     }

@@ -17,6 +17,7 @@ pub(crate) mod operator;
 pub(crate) mod outdated;
 mod queue_check;
 mod queue_repair;
+mod read_back;
 pub(crate) mod read_volumes;
 pub(crate) mod run;
 pub mod transfer;

@@ -9,8 +9,8 @@ use super::wait;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{Execution, quoted, timed_out};
-use crate::plan::{Impact, restart};
-use crate::tools::rabbitmq::queue_states;
+use crate::plan::Impact;
+use crate::tools::rabbitmq::queue_states::{self, ClusterQueues};
 use crate::tools::rabbitmq::queues::{self, QueueOverview};
 use crate::tools::units::{show_messages, show_queues};
 
@@ -60,12 +60,16 @@ pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()>
 ///
 /// # Errors
 /// A queue still needs the broker at the time limit, or the queues are unknown.
-pub(super) fn wait_for_majorities(run: &Execution<'_>, pod: &str) -> Result<()> {
+pub(super) fn wait_for_majorities(
+    run: &Execution<'_>,
+    pod: &str,
+    find_obstacle: fn(&ClusterQueues, &str) -> Option<String>,
+) -> Result<()> {
     let question = queue_states::question(&run.plan.target, pod);
     let mut obstacle = None;
     wait::poll(run, LIMIT.min(run.plan.timeout), || {
         obstacle = match queue_states::read(&run.run(&question)?) {
-            Ok(cluster) => restart::obstacle(&cluster, pod),
+            Ok(cluster) => find_obstacle(&cluster, pod),
             Err(reason) => Some(format!("`{pod}` did not report the queues: {reason}")),
         };
         Ok(Some(obstacle.is_none()))

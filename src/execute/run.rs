@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result};
 
 use super::{
     backup, certificate, create_secret, definitions, external_address, health, hooks, operator, queue_check,
-    queue_repair, read_volumes, transfer, wait,
+    queue_repair, read_back, read_volumes, transfer, wait,
 };
 use crate::chart;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{CompletedStep, Execution, ExecutionReport};
-use crate::plan::{Action, Plan, Step};
+use crate::plan::{Action, Plan, Step, restart};
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::secret::Secret;
 use crate::tools::secrets_file;
@@ -113,13 +113,15 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::VerifyQueues(check) => queue_repair::verify(run, check)?,
         Action::CountMessages(pod) => queue_check::count(run, pod)?,
         Action::WaitForQueueLeaders(pod) => queue_check::wait_for_leaders(run, pod)?,
-        Action::WaitForMajorities(pod) => queue_check::wait_for_majorities(run, pod)?,
+        Action::WaitForMajorities(pod) => queue_check::wait_for_majorities(run, pod, restart::obstacle)?,
+        Action::WaitForQueueMembers(pod) => queue_check::wait_for_majorities(run, pod, restart::temporary_obstacle)?,
         Action::ImportDefinitions { call, definitions, pod } => definitions::import(run, call, definitions, pod)?,
         Action::VerifyDefinitions { definitions, pod } => definitions::verify(run, definitions, pod)?,
         Action::CompareDefinitions { definitions, pod } => definitions::compare(run, definitions, pod)?,
         Action::VerifyDeleted { entries, pod } => definitions::verify_deleted(run, entries, pod)?,
         Action::CheckTransfer(check) => transfer::check(run, check)?,
         Action::VerifyHealth(expected) => health::until_healthy(run, expected)?,
+        Action::CompareWithProfile(release) => read_back::compare_with_profile(run, release)?,
         Action::CreateAuthority(authority) => certificate::create_authority(run, authority)?,
         Action::IssueCertificate(request) => certificate::issue(run, request)?,
         Action::VerifyTls(check) => certificate::verify(run, check)?,

@@ -6,14 +6,13 @@ use std::time::Duration;
 use super::preconditions::refusal;
 use super::{Condition, Plan, Step, expose};
 use crate::chart::profile_hint;
-use crate::cluster::ClusterState;
+use crate::cluster::{ClusterState, VolumeClaim};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::{Profile, Release, tls};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::target::Target;
-use crate::tools::units::Quantity;
 use crate::tools::{helm, kubectl};
 
 /// Refuses to delete a release of another chart: mqctl would neither stop its brokers in order nor protect its volumes.
@@ -172,7 +171,7 @@ fn destroy(target: &Target, title: &str, detail: &str, objects: &[String]) -> St
 
 /// Returns the total size, such as `24Gi`. It is in Mi if it is not a whole number of Gi.
 fn total(state: &ClusterState) -> String {
-    let bytes = state.claims.iter().filter_map(|c| c.size().parse::<Quantity>().ok()).map(|q| q.bytes()).sum::<u64>();
+    let bytes = state.claims.iter().filter_map(VolumeClaim::requested_bytes).sum::<u64>();
     let gi = 1 << 30;
     if bytes % gi == 0 { format!("{}Gi", bytes / gi) } else { format!("{}Mi", bytes / (1 << 20)) }
 }

@@ -109,7 +109,7 @@ pub(super) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
 pub(super) fn reach(input: &ExposeInput<'_>) -> Option<Step> {
     let live = input.state.external.as_ref();
     let stays = live.is_some_and(|live| differences(live, input, &manifest(input)).is_empty());
-    if stays && input.state.external_address().is_some() {
+    if stays && input.state.external_address().is_some() && live.and_then(Service::unassigned_ip).is_none() {
         return None;
     }
     let detail = format!("up to {}, then tests a connection", format_duration(input.timeout));

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{
     Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, default_queue_type, distribution, drift, expected_health,
-    expose, notes, object_changes, pending_release, preconditions, protection, recreate_statefulset, replaced_secrets,
-    rollout, store_credentials, upgrade, upgrade_path, users,
+    expose, notes, object_changes, pending_release, preconditions, protection, reconfigure, recreate_statefulset,
+    replaced_secrets, rollout, store_credentials, upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -33,11 +33,14 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     let exposing = change.exposing();
     let service = exposing.as_ref().map(expose::apply).transpose()?.flatten();
     let mut steps = change_release(change);
-    let notes = PlanNotes::new(change, !steps.is_empty() && !change.opt_ins.without_chart);
+    let by_helm = !steps.is_empty() && !change.opt_ins.without_chart;
+    let notes = PlanNotes::new(change, by_helm);
+    let outdated_pods = reconfigure::outdated_pods(change, by_helm);
     if !distribution::needs_shutdown(change) {
         steps.extend(withdraw_announcement(&change.release.target, change.state));
     }
     let must_boot = !steps.is_empty()
+        || !outdated_pods.is_empty()
         || !change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
         || !expected_health::is_proven(change)
         || !change.boot_is_noted()
@@ -51,6 +54,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
         }
         steps.push(boot(change));
     }
+    steps.extend(reconfigure::restart_pods(change, &outdated_pods));
     steps.extend(change.import.map(|import| import.step(change)));
     if must_boot {
         steps.push(log_in(change.release));
@@ -60,6 +64,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     steps.extend(replaced_secrets::delete(change));
     steps.extend(upgrade_path::later_steps(change));
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
+    steps.extend(recreate_statefulset::enlarge_older_claims(change));
     steps.extend(exposing.as_ref().and_then(expose::reach));
     Ok(Plan { notes, ..plan(change, steps) })
 }
@@ -88,6 +93,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
     steps.extend(store_credentials::store(change));
     steps.extend(upgrade::before_helm(change));
     steps.extend(replaced_secrets::keep_until_rollout(change));
+    steps.extend(reconfigure::note_outdated_pods(change));
     steps.extend(recreate_statefulset::before_helm(change));
     steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)));
     steps.extend(replace_stuck(change));

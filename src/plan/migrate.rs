@@ -240,7 +240,8 @@ fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
     let MigrationInput { old, new, old_inventory, .. } = input;
     let existing = input.new_inventory.map_or(&[][..], |inventory| &inventory.shovels);
     let all: Vec<&Queue> = old_inventory.transferable_queues().collect();
-    let queues: Vec<&Queue> = all.iter().copied().filter(|queue| !existing.contains(&shovels::name(queue))).collect();
+    let queues: Vec<&Queue> =
+        all.iter().copied().filter(|queue| !existing.contains(&shovels::Shovel::for_queue(queue))).collect();
     if old_inventory.is_unused() || (queues.is_empty() && old_inventory.has_migration_user) {
         return None;
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::drift::{self, Difference, DriftKind};
+use super::drift::{self, Difference, DriftKind, Remedy};
 use super::lint::{self, LintWarning};
 use super::rebuild::LostMessages;
 use super::summary::summarize;
-use super::{recreate_statefulset, upgrade_path};
+use super::{reconfigure, recreate_statefulset, upgrade_path};
 use crate::plan::release_change::ReleaseChange;
 use crate::tools::rabbitmq::alarm;
 
@@ -31,7 +31,11 @@ impl PlanNotes {
     /// Sorts the differences: those that a step reverts go to `fixed_by_steps`, and those that no step removes go to
     /// `drift`. `by_helm` says whether one of the steps runs Helm.
     pub(super) fn new(change: &ReleaseChange<'_>, by_helm: bool) -> Self {
+        let restarts = (by_helm && change.restarts()) || !reconfigure::outdated_pods(change, by_helm).is_empty();
         let is_fixed = |one: &Difference| match one.kind {
+            DriftKind::Setting | DriftKind::Plugin | DriftKind::Restart => restarts,
+            DriftKind::Versions if matches!(one.remedy, Remedy::Profile(_)) => by_helm && change.restarts(),
+            DriftKind::Storage if recreate_statefulset::enlarge_older_claims(change).is_some() => true,
             // The external Service and the users have their own steps.
             DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
             DriftKind::FeatureFlags => change.verb.enables_flags() || upgrade_path::series_to_prepare(change).is_some(),
@@ -44,7 +48,8 @@ impl PlanNotes {
             .iter()
             .map(|one| Difference::reverted_by_upgrade(&one.field, &one.manager, &change.release.profile));
         let unseen = unseen(change).filter(|_| by_helm).cloned();
-        let drift = change.drift.iter().filter(|one| !is_fixed(one)).cloned().collect();
+        let remaining = change.drift.iter().filter(|one| !is_fixed(one)).cloned();
+        let drift = remaining.map(|one| one.despite_upgrade(&change.release.profile)).collect();
         Self {
             summary: summarize(change).filter(|_| by_helm),
             explanations: Vec::new(),

@@ -17,7 +17,6 @@ use crate::tools::helm;
 use crate::tools::helm::manifest_diff::{FieldChange, ManifestDiff};
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::{CommandOutput, CommandSpec};
-use crate::tools::units::Quantity;
 
 /// What an immutable field of a StatefulSet is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,12 +139,15 @@ fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure
 /// Returns the claims that are smaller than the profile wants.
 fn small<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
     let size = change.release.profile.storage.size.bytes();
-    let is_smaller = |claim: &&VolumeClaim| claim.size().parse::<Quantity>().is_ok_and(|live| live.bytes() < size);
+    let is_smaller = |claim: &&VolumeClaim| claim.requested_bytes().is_some_and(|live| live < size);
     change.state.claims.iter().filter(is_smaller).collect()
 }
 
-fn resize(change: &ReleaseChange<'_>, changes: &ManifestDiff, dry_run: bool) -> Option<CommandSpec> {
-    fields(changes).find(|(_, kind)| *kind == ImmutableField::Size)?;
+fn changes_size(changes: &ManifestDiff) -> bool {
+    fields(changes).any(|(_, kind)| kind == ImmutableField::Size)
+}
+
+fn resize(change: &ReleaseChange<'_>, dry_run: bool) -> Option<CommandSpec> {
     let claims: Vec<&str> = small(change).iter().map(|claim| claim.metadata.name.as_str()).collect();
     let size = change.release.profile.storage.size.as_str();
     (!claims.is_empty()).then(|| kubectl::resize_claims(&change.release.target, &claims, size, dry_run))
@@ -154,7 +156,7 @@ fn resize(change: &ReleaseChange<'_>, changes: &ManifestDiff, dry_run: bool) -> 
 /// Returns the command that asks the API server whether the volumes may grow. Only the API server can check the
 /// StorageClass and the quota.
 pub(crate) fn dry_run_resize(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<CommandSpec> {
-    resize(change, changes, true)
+    resize(change, true).filter(|_| changes_size(changes))
 }
 
 fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
@@ -190,21 +192,30 @@ fn is_under_way(change: &ReleaseChange<'_>) -> bool {
 
 pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
     match change.preview() {
-        Some(preview) if recreates(change) => {
-            enlarge(change, &preview.changes).into_iter().chain(delete_set(change, &preview.changes)).collect()
-        }
+        Some(preview) if recreates(change) => enlarge(change)
+            .filter(|_| changes_size(&preview.changes))
+            .into_iter()
+            .chain(delete_set(change, &preview.changes))
+            .collect(),
         _ => Vec::new(),
     }
 }
 
-fn enlarge(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
-    let call = resize(change, changes, false)?;
+/// Returns the step that enlarges claims which are smaller than the template of their StatefulSet. They are older than
+/// that template, for example the claims that scaling has kept.
+pub(super) fn enlarge_older_claims(change: &ReleaseChange<'_>) -> Option<Step> {
+    let set = change.state.stateful_set.as_ref().filter(|_| !change.opt_ins.without_chart)?;
+    enlarge(change).filter(|_| drift::requests_size(set, &change.release.profile))
+}
+
+fn enlarge(change: &ReleaseChange<'_>) -> Option<Step> {
+    let call = resize(change, false)?;
     let claims = small(change);
     let names = claims.iter().map(|claim| claim.metadata.name.as_str()).collect::<Vec<_>>().join(", ");
     let size = change.release.profile.storage.size.as_str();
     let title = format!("enlarge {}", super::count(claims.len(), "volume"));
     let detail = format!("{} -> {size}: {names}; clients are not affected", claims[0].size());
-    Some(Step::changes(title, detail).run(call).done(format!("{names} enlarged to {size}")))
+    Some(Step::changes(title, detail).run(call).done(format!("{size} requested for {names}")))
 }
 
 /// Returns the step that deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new

@@ -79,6 +79,14 @@ pub(crate) fn obstacle(cluster: &ClusterQueues, pod: &str) -> Option<String> {
     Some(format!("`{}` does not run, and a restart needs all brokers", pod_of(missing)))
 }
 
+/// Returns an `obstacle` that waiting can remove. A queue that needs the broker although all its members run always
+/// needs it, for example a queue with one member.
+pub(crate) fn temporary_obstacle(cluster: &ClusterQueues, pod: &str) -> Option<String> {
+    let mut cluster = cluster.clone();
+    cluster.queues.retain(|queue| queue.online.len() < queue.members.len());
+    obstacle(&cluster, pod)
+}
+
 /// Returns the uids of the pods that existed before an interrupted restart. The note is out of date if the StatefulSet
 /// has changed since, for example by an upgrade.
 fn noted_pods(set: &StatefulSet) -> Option<Vec<&str>> {

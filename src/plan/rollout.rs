@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::distribution;
 use super::replaced_secrets::next_stateful_set;
+use super::{distribution, reconfigure};
 use crate::chart::ResourceNames;
 use crate::cluster::{ClusterState, Pod};
 use crate::plan::release_change::ReleaseChange;
@@ -52,7 +52,8 @@ pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
     if distribution::needs_shutdown(change) {
         return "full shutdown".to_owned();
     }
-    let restarting = restarting(change);
+    let mut restarting = restarting(change);
+    restarting.extend(reconfigure::outdated_pods(change, true).iter().map(|pod| pod.name.as_str()));
     if restarting.is_empty() {
         return "no restart".to_owned();
     }
@@ -89,7 +90,7 @@ fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
 
 /// Returns whether the change replaces this pod. If an earlier change has failed, for example by an image tag that does
 /// not exist, pods may still have the template from before it. They stay if that template comes back.
-fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
+pub(super) fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
     let newest = change.state.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
     let is_outdated = newest.is_some() && pod.revision.is_some() && pod.revision.as_ref() != newest;
     if change.restarts() {

@@ -7,6 +7,7 @@ use crate::chart::{EmbeddedChart, ResourceNames};
 use crate::plan::certificate::{Authority, CertificateRequest, TlsCheck};
 use crate::plan::recover::repair_queues::QueueCheck;
 use crate::plan::{ExpectedHealth, transfer};
+use crate::profile::Release;
 use crate::profile::definitions::DefinitionsFile;
 use crate::tools::helm::hooks::Hook;
 use crate::tools::kubectl;
@@ -107,6 +108,8 @@ pub enum Action {
     WaitForQueueLeaders(String),
     /// Waits until all brokers run, and every queue has a majority without the broker in this pod.
     WaitForMajorities(String),
+    /// Waits like `WaitForMajorities`, but not for queues that have too few members to ever do without this broker.
+    WaitForQueueMembers(String),
     /// Runs an import, and repeats it while the cluster is not ready for it.
     ImportDefinitions {
         call: CommandSpec,
@@ -131,6 +134,8 @@ pub enum Action {
     /// Counts the messages that move to another cluster, or waits for them.
     CheckTransfer(Box<transfer::TransferCheck>),
     VerifyHealth(ExpectedHealth),
+    /// Checks that the brokers, volumes and Services have what the profile names.
+    CompareWithProfile(Box<Release>),
     /// Creates the Secret of a certificate authority, from its copy or with a new authority.
     CreateAuthority(Authority),
     IssueCertificate(CertificateRequest),
@@ -190,6 +195,8 @@ impl Action {
             | Self::WaitForAddress(_)
             | Self::WaitForQueueLeaders(_)
             | Self::WaitForMajorities(_)
+            | Self::WaitForQueueMembers(_)
+            | Self::CompareWithProfile(_)
             | Self::CountMessages(_)
             | Self::CheckTransfer(_)
             | Self::VerifyQueues(_)

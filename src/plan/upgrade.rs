@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use super::{Action, Step, distribution, object_changes, upgrade_path};
+use super::{Action, Step, distribution, object_changes, reconfigure, upgrade_path};
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::profile::Profile;
 use crate::tools::process::StdinPart;
@@ -20,7 +20,8 @@ pub(super) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
 /// Returns the step that saves the definitions (users, queues, policies) as JSON on this computer. They are enough to
 /// rebuild the cluster, but without its messages.
 fn back_up(change: &ReleaseChange<'_>) -> Option<Step> {
-    if change.verb == Operation::Install || !change.restarts() || distribution::tolerates_missing_brokers(change) {
+    let restarts = change.restarts() || !reconfigure::outdated_pods(change, true).is_empty();
+    if change.verb == Operation::Install || !restarts || distribution::tolerates_missing_brokers(change) {
         return None;
     }
     Some(backup_step(&change.release.target, change.state.ready().next()?, change.next?.backup.clone()))

@@ -3,6 +3,7 @@
 //! mqctl reads the file into a `RawProfile`, which has the content of the file, and checks it to get a [`Profile`]. It
 //! reports all mistakes of a file at once. A profile never contains a secret, only the source of a secret.
 
+mod broker_settings;
 pub(crate) mod default_queue_type;
 pub mod definitions;
 pub mod draft;

@@ -9,7 +9,7 @@ use crate::tools::units::DnsLabel;
 
 /// A release as its profile describes it, with its place in a cluster and the names of its objects. It may not be
 /// installed yet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Release {
     pub profile: Profile,
     pub target: Target,

@@ -47,8 +47,8 @@ display_as_str!(Quantity, DnsLabel, ReleaseName);
 /// A Kubernetes quantity of bytes such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It is positive and at most 2^63-1 bytes,
 /// and keeps the text as it was written.
 ///
-/// Some notations of the Kubernetes API reference ("Quantity") are not supported: exponents, exabytes, and the suffixes
-/// for fractions (`m`, `u`, `n`). For a volume, `500m` is always a mistake for `500Mi`.
+/// This is a size that a user writes, so it has no sign, no exponent and no suffix for fractions (`m`, `u`, `n`): for a
+/// volume, `500m` is always a mistake for `500Mi`. [`parse_bytes`] reads the quantities of live objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quantity {
     text: String,
@@ -73,10 +73,9 @@ impl FromStr for Quantity {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
-        let (number, suffix) = text.split_at(end.unwrap_or(text.len()));
-        let bytes = factor(suffix).and_then(|factor| times(number, factor));
-        match bytes {
+        let number = SIZE_SUFFIXES.iter().find_map(|suffix| text.strip_suffix(suffix)).unwrap_or(text);
+        let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+        match parse_bytes(text).filter(|_| number.split('.').all(is_digits)) {
             Some(0) => expected("a size above zero, such as 8Gi"),
             Some(bytes) => Ok(Self { text: text.to_owned(), bytes }),
             None => expected(SIZE),
@@ -84,29 +83,49 @@ impl FromStr for Quantity {
     }
 }
 
-/// Returns the number of bytes in one unit. The suffixes are those of the Kubernetes API reference.
-fn factor(suffix: &str) -> Option<u128> {
-    let (base, suffixes) = if suffix.ends_with('i') {
-        (1024_u128, ["", "Ki", "Mi", "Gi", "Ti", "Pi"])
+const SIZE_SUFFIXES: [&str; 10] = ["Ki", "Mi", "Gi", "Ti", "Pi", "k", "M", "G", "T", "P"];
+
+/// Parses a quantity in any notation of Kubernetes, in thousandths and rounded up: `500m` and `0.5` are 500, `1e3` is
+/// a million. Returns `None` for a negative quantity. Source: Kubernetes, apimachinery, `resource.Quantity`.
+pub fn parse_thousandths(text: &str) -> Option<u128> {
+    const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+    const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+
+    let text = text.strip_prefix('+').unwrap_or(text);
+    let (number, suffix) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+
+    let (factor, exponent) = if let Some((power, _)) = (1..).zip(BINARY).find(|(_, known)| *known == suffix) {
+        (1024_u128.pow(power), 0)
+    } else if let Some((power, _)) = (-3..).zip(DECIMAL).find(|(_, known)| *known == suffix) {
+        (1, 3 * power)
     } else {
-        (1000, ["", "k", "M", "G", "T", "P"])
+        (1, i32::from(suffix.strip_prefix(['e', 'E'])?.parse::<i8>().ok()?))
     };
-    let (power, _) = (0..).zip(suffixes).find(|(_, known)| *known == suffix)?;
-    Some(base.pow(power))
+
+    let exponent = exponent + 3 - i32::try_from(fraction.len()).ok()?;
+    let (amount, scale) = (digits.checked_mul(factor)?, 10_u128.checked_pow(exponent.unsigned_abs())?);
+    if exponent < 0 { Some(amount.div_ceil(scale)) } else { amount.checked_mul(scale) }
 }
 
-/// Returns `number * factor`, rounded up. Returns `None` if `number` is not a decimal number or the product exceeds an
-/// `i64`.
-fn times(number: &str, factor: u128) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let bare_point = number.starts_with('.') || number.ends_with('.');
-    if bare_point || fraction.len() > 9 || whole.len() > 19 || fraction.contains('.') {
-        return None;
-    }
-    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let bytes = digits.checked_mul(factor)?.div_ceil(scale);
-    i64::try_from(bytes).ok()?.try_into().ok()
+/// Parses a quantity of bytes in any notation of Kubernetes, which stores `1.1Gi` as `1181116006400m`. A fraction of a
+/// byte is rounded up.
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    i64::try_from(parse_thousandths(text)?.div_ceil(1000)).ok()?.try_into().ok()
+}
+
+/// Returns a live quantity in a notation that a profile accepts: `1.1Gi` for `1181116006400m`.
+pub fn readable_size(text: &str) -> String {
+    let Some(bytes) = parse_bytes(text).filter(|_| text.parse::<Quantity>().is_err()) else { return text.to_owned() };
+
+    let in_unit = |suffix: &str| {
+        let thousandths = u128::from(bytes) * 1000 / u128::from(parse_bytes(&format!("1{suffix}"))?);
+        let number = format!("{}.{:03}", thousandths / 1000, thousandths % 1000);
+        let size = format!("{}{suffix}", number.trim_end_matches('0').trim_end_matches('.'));
+        (thousandths >= 1000 && parse_bytes(&size) == Some(bytes)).then_some(size)
+    };
+    ["Ti", "Gi", "T", "G", "Mi", "M"].into_iter().find_map(in_unit).unwrap_or_else(|| bytes.to_string())
 }
 
 /// A DNS label of RFC 1123, such as the name of a namespace: 1 to 63 characters from `a-z`, `0-9` and `-`, with a
@@ -270,6 +289,35 @@ mod tests {
         ] {
             let quantity: Quantity = text.parse().unwrap();
             assert_eq!((quantity.bytes(), quantity.to_string().as_str()), (bytes, text));
+        }
+    }
+
+    #[test]
+    fn parses_every_notation_of_kubernetes() {
+        for (text, thousandths) in [
+            ("500m", 500),
+            (".5", 500),
+            ("+2.", 2000),
+            ("1n", 1),
+            ("1500u", 2),
+            ("12e6", 12_000_000_000),
+            ("1E+3", 1_000_000),
+            ("15e-1", 1500),
+            ("1E", 10_u128.pow(21)),
+            ("1Ei", 1000 << 60),
+            ("1.1Gi", 1_181_116_006_400),
+        ] {
+            assert_eq!(parse_thousandths(text), Some(thousandths), "{text}");
+        }
+        for text in ["", ".", "-1", "1e", "1K", "1.2.3", "1Gi ", "1e1.5", "1e99"] {
+            assert_eq!(parse_thousandths(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn shows_live_sizes_as_a_profile_has_them() {
+        for (live, shown) in [("1181116006400m", "1.1Gi"), ("5e9", "5G"), ("1536Mi", "1536Mi"), ("1500m", "2")] {
+            assert_eq!(readable_size(live), shown);
         }
     }
 

@@ -1,8 +1,11 @@
 //! `status` and `plan` report manual changes, and the suggested command reverts them.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::environment::{Helm, KHEPRI, MNESIA};
+use crate::family::Family;
 use crate::runner::Test;
 use crate::world::{NAME, World};
 
@@ -14,6 +17,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Test::new("drift: objects changed outside helm4", || objects(Helm::Four)),
         Test::new("drift: objects changed outside helm3", || objects(Helm::Three)).long(),
         Test::new("drift: feature flags", feature_flags).long(),
+        Test::new("drift: settings on a chart without a checksum", settings).long(),
     ]
 }
 
@@ -106,5 +110,40 @@ fn feature_flags() {
     let drift = assert_told(&world, &["featureFlags"]);
     assert_eq!(drift[0]["fix"], "mqctl upgrade mq --enable-feature-flags");
     world.mqctl(&["upgrade", NAME, "--enable-feature-flags", "--yes"]).expect(0);
+    assert_told(&world, &[]);
+}
+
+/// The chart restarts no pod for its ConfigMap. mqctl does, also after it was killed, and reads the result back.
+fn settings() {
+    let mut world = World::new("drift: settings", Helm::Four, KHEPRI, 1);
+    Family::Stable.set_chart(&mut world);
+    world.install();
+    assert_told(&world, &[]);
+    let eval = |world: &World, code: &str| world.namespace.shell(POD, &format!("rabbitmqctl eval '{code}'"));
+    let channel_max = "application:get_env(rabbit, channel_max).";
+
+    world.set_field("/values/rabbitmq/extraConfiguration", json!("channel_max = 777"));
+    world.set_field("/plugins", json!(["rabbitmq_shovel"]));
+    assert_eq!(told(&world, "status").1, ["setting", "plugin", "plugin"]);
+
+    let mut upgrade = world.start(&["upgrade", NAME, "--yes"]);
+    upgrade.wait_for_stderr("helm release upgraded", Duration::from_secs(120));
+    upgrade.kill_alone();
+    assert_eq!(told(&world, "status").1, ["setting", "plugin", "plugin", "restart"]);
+
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0).assert_stderr(&["mq-0 restarted"]);
+    assert!(eval(&world, channel_max).contains("{ok,777}"));
+    assert_told(&world, &[]);
+
+    // The chart has not changed since this broker started, so the upgrade does not restart it.
+    eval(&world, "application:set_env(rabbit, channel_max, 5).");
+    let pods = world.namespace.pods();
+    let difference = "`channel_max` is 5 on mq-0, the profile wants 777";
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&[difference]);
+    assert_eq!(world.namespace.pods(), pods);
+
+    let fix = assert_told(&world, &["setting"])[0]["fix"].as_str().expect("a command").replace("   #", " --yes #");
+    world.link_mqctl();
+    World::run(world.command("/bin/sh").args(["-c", &fix])).expect(0);
     assert_told(&world, &[]);
 }

@@ -103,6 +103,9 @@ fn load_balancer(world: &mut World) {
     world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"]}));
     world.mqctl(&["expose", NAME, "--yes"]).expect(0);
     assert!(service(world).pointer("/metadata/annotations/e2e~1kept").is_none(), "{:#}", service(world));
+    // No load balancer has this address to give.
+    let refused = world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
+    refused.assert_stderr(&[&format!("has the address {address} instead of 192.0.2.77")]);
     world.purge();
     assert!(service(world).is_null(), "a purge takes the Service");
 }

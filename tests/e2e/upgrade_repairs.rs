@@ -106,7 +106,7 @@ fn growth() {
     }
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
     assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["1Gi", "1Gi", "1Gi"]);
-    kill_after(&world, &RECREATE, "enlarged to 2Gi");
+    kill_after(&world, &RECREATE, "2Gi requested for");
     world.mqctl(&RECREATE).expect(0);
     assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["2Gi", "2Gi", "2Gi"]);
     world.namespace.until("the volumes have grown", GROWTH, |_| {

@@ -10,6 +10,7 @@ use super::Wanted;
 use crate::chart::settings::{Place, Setting};
 use crate::tools::kubectl::objects::container::Resources;
 use crate::tools::pattern::pattern;
+use crate::tools::units::parse_thousandths;
 
 /// The pods of the release, as a quota counts them.
 pub(crate) struct Pods<'a> {
@@ -115,7 +116,7 @@ fn is_limit(limit: bool, name: &str) -> (&'static str, String) {
 
 /// Returns the smallest request that the ratio allows for the present limit.
 fn by_ratio(name: &str, ratio: &str, resources: &Resources) -> Option<((&'static str, String), String)> {
-    let (limit, ratio) = (amount(resources.limit(name)?)?, amount(ratio)?);
+    let (limit, ratio) = (parse_thousandths(resources.limit(name)?)?, parse_thousandths(ratio)?);
     Some((is_limit(false, name), shown(name, (limit * 1000).div_ceil(ratio))))
 }
 
@@ -130,7 +131,7 @@ fn consistent(mut asked: Asked, resources: &Resources) -> Vec<Setting> {
             })
         };
         let (Some(least), Some(most)) = (of(&request), of(&limit)) else { continue };
-        if amount(&least) > amount(&most) {
+        if parse_thousandths(&least) > parse_thousandths(&most) {
             if asked.contains_key(&limit) {
                 asked.insert(request, most)
             } else {
@@ -148,11 +149,12 @@ fn exceeded(quota: &str, [requested, used, limited]: [&str; 3], pods: &Pods<'_>)
     let (desired, existing) = (pods.desired.max(1) as u128, pods.existing.min(pods.desired) as u128);
     let (mut asked, mut hard, mut fits) = (Asked::default(), Vec::new(), true);
     for (resource, one) in &requested {
-        let get = |of: &BTreeMap<&str, &str>| of.get(resource).and_then(|text| amount(text)).unwrap_or_default();
-        let (one, used, limited) = (amount(one).unwrap_or_default(), get(&used), get(&limited));
+        let get =
+            |of: &BTreeMap<&str, &str>| of.get(resource).and_then(|text| parse_thousandths(text)).unwrap_or_default();
+        let (one, used, limited) = (parse_thousandths(one).unwrap_or_default(), get(&used), get(&limited));
         let (kind, name) = resource.split_once('.').unwrap_or(("requests", resource));
         let share = (limited + one * existing).saturating_sub(used) / desired;
-        let least = LEAST.iter().find(|(of, _)| *of == name).and_then(|(_, least)| amount(least));
+        let least = LEAST.iter().find(|(of, _)| *of == name).and_then(|(_, least)| parse_thousandths(least));
         fits &= matches!(kind, "limits" | "requests") && least.is_some_and(|least| share >= least);
         asked.insert(is_limit(kind == "limits", name), shown(name, share));
         hard.push(((*resource).to_owned(), shown(name, used + one * (desired - existing)).into()));
@@ -167,34 +169,13 @@ fn exceeded(quota: &str, [requested, used, limited]: [&str; 3], pods: &Pods<'_>)
 pub(crate) fn less(resource: &str, resources: &Resources) -> Option<Setting> {
     let (_, least) = LEAST.iter().find(|(of, _)| *of == resource)?;
     let now = resources.request(resource).or_else(|| resources.limit(resource))?;
-    (amount(now) > amount(least)).then(|| Setting::new(Place::Resources, &["requests", resource], *least))
+    (parse_thousandths(now) > parse_thousandths(least))
+        .then(|| Setting::new(Place::Resources, &["requests", resource], *least))
 }
 
 /// Parses a list such as `limits.cpu=2,pods=1`.
 fn listed(text: &str) -> BTreeMap<&str, &str> {
     text.trim_end_matches(['.', ']']).split(',').filter_map(|one| one.split_once('=')).collect()
-}
-
-/// Parses a Kubernetes quantity, in thousandths: `500m` is 500, `1Gi` is 1073741824000.
-fn amount(text: &str) -> Option<u128> {
-    let letters = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(letters);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let thousandths: u128 = format!("{whole}{fraction:0<3.3}").parse().ok()?;
-    let power = |base: u128, exponent| Some(thousandths * base.pow(exponent));
-    match unit {
-        "m" => Some(thousandths / 1000),
-        "" => Some(thousandths),
-        "k" => power(1000, 1),
-        "M" => power(1000, 2),
-        "G" => power(1000, 3),
-        "T" => power(1000, 4),
-        "Ki" => power(1024, 1),
-        "Mi" => power(1024, 2),
-        "Gi" => power(1024, 3),
-        "Ti" => power(1024, 4),
-        _ => None,
-    }
 }
 
 /// Formats an amount as a Kubernetes quantity: processors in thousandths, bytes in whole mebibytes, anything else as a

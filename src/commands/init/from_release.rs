@@ -141,7 +141,7 @@ fn require_same_user(draft: &ProfileDraft, target: &Target, state: &ClusterState
 /// Returns a warning if a volume was resized. The StatefulSet keeps the size that it was created with.
 fn resized_volume(draft: &ProfileDraft, state: &ClusterState) -> Option<String> {
     let size = &draft.profile.storage.size;
-    let claim = state.claims.iter().find(|claim| claim.size() != size.as_str())?;
+    let claim = state.claims.iter().find(|claim| claim.requested_bytes() != Some(size.bytes()))?;
     Some(format!(
         "`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}",
         claim.metadata.name,

@@ -129,8 +129,9 @@ fn next_revision(
     let changes = install::might_change(change);
     let (secrets, user) = (&change.credentials.secrets, &change.release.profile.credentials.username);
     let asked: Vec<&str> = change.state.running().collect();
+    let for_drift = drift::questions(&change.release.profile, definitions);
     let mut questions = version_check::questions(change);
-    questions.insert(drift::questions(definitions));
+    questions.extend(for_drift.iter().map(String::as_str));
     let more = String::from_iter(questions) + &rabbitmq::queue_report::fields();
     let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;

@@ -27,7 +27,9 @@ use crate::execute::{export_first, lease};
 use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
-use crate::plan::{Impact, Plan, certificate, lint, pending_release, preconditions, rebuild, scale, upgrade_path};
+use crate::plan::{
+    Impact, Plan, certificate, lint, pending_release, preconditions, read_back, rebuild, scale, upgrade_path,
+};
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
@@ -206,6 +208,7 @@ pub(super) fn plan_change(
     }
     plan.warnings.extend(network_policies::warning(context, &change)?);
     scale::add_to(&mut plan, &change, scaling.as_ref());
+    read_back::add_to(&mut plan, &change);
     if plan.impact() == Impact::Destructive {
         export_first::unless_down(context, &mut plan, state, format!("mqctl doctor {}", profile.name))?;
     }

@@ -84,7 +84,7 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     let Release { profile, target, names } = release;
     let query = StateQuery::new(release, &[]);
     let definitions = DefinitionsFile::readable(profile);
-    let questions = rabbitmq::queue_report::fields() + drift::questions(definitions.as_ref());
+    let questions = rabbitmq::queue_report::fields() + &drift::questions(profile, definitions.as_ref()).concat();
     let replies = fetch(context, &query, secrets, &questions)?;
     let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());

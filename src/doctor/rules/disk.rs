@@ -8,7 +8,6 @@ use crate::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::terminal::output;
 use crate::tools::pattern::{LogPattern, log_pattern};
-use crate::tools::units::Quantity;
 
 static FULL: LazyLock<LogPattern> = LazyLock::new(|| log_pattern(r"\benospc\b|[Nn]o space left on device"));
 
@@ -28,10 +27,9 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
 
 /// Returns the command that doubles the size of the broker's volume claim.
 pub(super) fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> String {
-    let claim =
-        broker.claim.as_ref().and_then(|claim| Some((&claim.metadata.name, claim.size().parse::<Quantity>().ok()?)));
+    let claim = broker.claim.as_ref().and_then(|claim| Some((&claim.metadata.name, claim.requested_bytes()?)));
     let Some((name, size)) = claim else { return "enlarge the volume, if its storage allows that".to_owned() };
-    let size = output::format_bytes(size.bytes() * 2);
+    let size = output::format_bytes(size * 2);
     let patch = format!(r#"'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'"#);
     snapshot.kubectl(&format!(
         "patch persistentvolumeclaim {name} --patch {patch}     if its StorageClass allows expansion"

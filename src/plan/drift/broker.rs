@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Difference, DriftInput, DriftKind, Remedy};
+use crate::chart::version::Version;
 use crate::profile::definitions::DefinitionsDiff;
 use crate::tools::rabbitmq::users::owner_tag;
 use crate::tools::rabbitmq::{BrokerStatus, BrokerUser};
@@ -17,9 +18,10 @@ fn rabbitmqctl(input: &DriftInput<'_>, exec: &str, pod: &str, args: &[&str]) -> 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     let running: Vec<(&str, &BrokerStatus)> =
         input.answers.iter().filter(|(_, answer)| answer.running == Some(true)).copied().collect();
-    let mut found: Vec<Difference> = versions(input, &running).into_iter().collect();
+    let mut found = Vec::from_iter(versions(input, &running));
     // Feature flags of a newer version cannot be enabled before all brokers run it.
     if found.is_empty() {
+        found.extend(other_version(input, &running));
         found.extend(feature_flags(input, &running));
     }
     if let Some((pod, users)) = running.iter().find_map(|(pod, answer)| Some((*pod, answer.users.as_deref()?))) {
@@ -50,6 +52,26 @@ fn versions(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option
     Some(
         Difference::new(DriftKind::Versions, subject, message, remedy).between(&input.release.profile.image.tag, found),
     )
+}
+
+/// Reports that the brokers run another version than the image tag names. A chart may replace the tag by a digest, and
+/// an image may contain any version.
+fn other_version(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option<Difference> {
+    // During a rollout, the brokers that run may all be old ones.
+    input.state.stateful_set.as_ref().filter(|set| set.settled)?;
+    let profile = &input.release.profile;
+    let version = running.iter().find_map(|(_, answer)| answer.version.as_deref())?;
+
+    let desired = profile.image.tag.split(['-', '@']).next().filter(|desired| Version::parse(desired).is_some())?;
+    // The tag `4.3` stands for every patch release of that series.
+    if desired.split('.').zip(version.split(['.', '-', '+'])).all(|(desired, found)| desired == found) {
+        return None;
+    }
+
+    let message = format!("the brokers run RabbitMQ {version}, the profile wants {desired}");
+    let subject = format!("StatefulSet/{}", input.release.target.stateful_set);
+    let remedy = Remedy::Profile(profile.line_for_tag(&profile.image.tag.replacen(desired, version, 1)));
+    Some(Difference::new(DriftKind::Versions, subject, message, remedy).between(desired, version))
 }
 
 fn feature_flags(input: &DriftInput<'_>, running: &[(&str, &BrokerStatus)]) -> Option<Difference> {

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::Serialize;
 
 use crate::cluster::ClusterState;
-use crate::plan::drift::{broker, objects, upgrade};
+use crate::plan::drift::{broker, objects, settings, upgrade};
 use crate::profile::definitions::Definitions;
 use crate::profile::{Profile, Release};
 use crate::tools::rabbitmq::BrokerStatus;
@@ -18,6 +18,8 @@ pub enum DriftKind {
     Replicas,
     Image,
     Storage,
+    /// A volume has not grown to the size of its claim yet.
+    Capacity,
     StorageClass,
     PodManagementPolicy,
     PublishedAddresses,
@@ -25,12 +27,18 @@ pub enum DriftKind {
     Secret,
     #[serde(rename = "expose")]
     Exposure,
+    /// A load balancer has not assigned the requested address.
+    Address,
     Username,
     /// The operator is paused, or the RabbitmqCluster owns volumes.
     Operator,
     /// A field that was changed outside Helm.
     Field,
     Versions,
+    Setting,
+    Plugin,
+    /// An interrupted upgrade has not restarted all brokers for their new configuration.
+    Restart,
     User,
     Guest,
     FeatureFlags,
@@ -47,6 +55,9 @@ impl DriftKind {
         match self {
             Self::Values | Self::Username => "release",
             Self::Versions
+            | Self::Setting
+            | Self::Plugin
+            | Self::Restart
             | Self::User
             | Self::Guest
             | Self::FeatureFlags
@@ -129,6 +140,31 @@ impl Difference {
     pub(crate) fn is_fixed_by_upgrade(&self) -> bool {
         matches!(self.remedy, Remedy::Upgrade(_))
     }
+
+    /// Returns whether an installation or an upgrade has failed if this difference remains.
+    pub(crate) fn fails_upgrade(&self) -> bool {
+        use DriftKind::{Address, Capacity, Exposure, Plugin, Setting, Storage, Versions};
+        match self.kind {
+            Versions | Setting | Plugin | Capacity | Exposure | Address => true,
+            // A larger volume contains the size of the profile.
+            Storage => !matches!(self.remedy, Remedy::Profile(_)),
+            _ => false,
+        }
+    }
+
+    /// Returns whether a controller of the cluster may still remove the difference.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.kind == DriftKind::Capacity || (self.kind == DriftKind::Address && self.found.is_none())
+    }
+
+    /// Replaces the advice to upgrade, for a difference that the upgrade does not remove.
+    pub(crate) fn despite_upgrade(mut self, profile: &Profile) -> Self {
+        if matches!(self.kind, DriftKind::Setting | DriftKind::Plugin) {
+            let why = "if it was changed at runtime; otherwise the chart ignores or overrides it";
+            self.remedy = Remedy::Command(format!("mqctl restart {}   # {why}", profile.name));
+        }
+        self
+    }
 }
 
 impl Display for Difference {
@@ -153,6 +189,21 @@ impl DriftInput<'_> {
         if self.state.stateful_set.is_none() {
             return Vec::new();
         }
-        objects::differences(self).into_iter().chain(broker::differences(self)).collect()
+        let mut all = self.all();
+        // Another image in the StatefulSet already explains another version.
+        if all.iter().any(|one| one.kind == DriftKind::Image) {
+            all.retain(|one| one.kind != DriftKind::Versions || !matches!(one.remedy, Remedy::Profile(_)));
+        }
+        all
+    }
+
+    /// Returns the differences with which an installation or an upgrade that has just run has failed.
+    pub(crate) fn unmet(&self) -> Vec<Difference> {
+        let unmet = self.all().into_iter().filter(Difference::fails_upgrade);
+        unmet.map(|one| one.despite_upgrade(&self.release.profile)).collect()
+    }
+
+    fn all(&self) -> Vec<Difference> {
+        [objects::differences(self), broker::differences(self), settings::differences(self)].concat()
     }
 }

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::{Difference, DriftInput, DriftKind, Remedy};
 use crate::cluster::ClusterState;
 use crate::cluster::external_service::{EXPOSURE_DIGEST, describe_port};
 use crate::profile::Release;
 use crate::profile::exposure::{ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::tools::digest;
 use crate::tools::kubectl::objects::{self, Service};
+use crate::tools::target::Target;
 
 /// The default time limit for an external address. A load balancer gets one within seconds, and on some clouds within a
 /// minute.
@@ -32,6 +34,28 @@ pub(crate) fn differences_to_profile(release: &Release, state: &ClusterState) ->
     let Some(live) = &state.external else { return Some(Vec::new()) };
     let found = differences(live, &input, &manifest(&input));
     Some(found).filter(|found| live.is_managed_by_mqctl() && !found.is_empty())
+}
+
+/// Reports each Service that requests an address and does not have it: that of mqctl, and those of the chart.
+pub(super) fn addresses(input: &DriftInput<'_>) -> Vec<Difference> {
+    let services = input.state.external.iter().chain(&input.state.open_services);
+    services.filter_map(|service| missing_address(service, &input.release.target)).collect()
+}
+
+/// Kubernetes accepts any `loadBalancerIP`. The load balancer may ignore it, for example if the address is taken.
+pub(crate) fn missing_address(service: &Service, target: &Target) -> Option<Difference> {
+    let (name, requested) = (&service.metadata.name, service.unassigned_ip()?);
+    let assigned = service.load_balancer_addresses();
+    let found = (!assigned.is_empty()).then(|| assigned.join(" and "));
+
+    let message = match &found {
+        Some(found) => format!("Service {name} has the address {found} instead of {requested}"),
+        None => format!("Service {name} does not have the address {requested} yet"),
+    };
+    let remedy =
+        Remedy::Command(target.kubectl(&format!("describe service {name}   # shows the load balancer's events")));
+    let difference = Difference::new(DriftKind::Address, format!("Service/{name}"), message, remedy);
+    Some(Difference { desired: Some(requested.to_owned()), found, ..difference })
 }
 
 pub(crate) fn ranges(ranges: &[SourceRange]) -> Vec<String> {

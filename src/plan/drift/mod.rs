@@ -10,20 +10,24 @@ use crate::tools::rabbitmq;
 
 pub(crate) use crate::plan::drift::difference::DriftInput;
 pub use crate::plan::drift::difference::{Difference, DriftKind, Remedy};
-pub(crate) use crate::plan::drift::objects::{policy, replicas, storage, storage_class, username};
+pub(crate) use crate::plan::drift::objects::{policy, replicas, requests_size, storage, storage_class, username};
+pub(crate) use crate::plan::drift::settings::{awaiting_restart, is_lacking};
 
 mod broker;
 pub mod difference;
 pub mod exposure;
 mod objects;
+mod settings;
 
 fn upgrade(profile: &Profile) -> Remedy {
     Remedy::Upgrade(format!("mqctl upgrade {}", profile.name))
 }
 
-/// Returns the additional query for the brokers, which is needed to compare them with these definitions.
-pub(crate) fn questions(definitions: Option<&Definitions>) -> &'static str {
-    if definitions.is_some() { rabbitmq::DEFINED } else { "" }
+/// Returns the additional queries for the brokers, which are needed to compare them with the profile and its
+/// definitions.
+pub(crate) fn questions(profile: &Profile, definitions: Option<&Definitions>) -> [String; 2] {
+    let defined = if definitions.is_some() { rabbitmq::DEFINED } else { "" };
+    [profile.broker_settings().fields(), defined.to_owned()]
 }
 
 /// Returns whether an upgrade would remove a difference that the comparison of the values does not show.

@@ -6,7 +6,7 @@ use crate::chart::{self, ChartRef};
 use crate::cluster::{StatefulSet, VolumeClaim};
 use crate::profile::helm::expected_digest;
 use crate::profile::{Image, Profile};
-use crate::tools::units::{Quantity, format_brokers};
+use crate::tools::units::{format_brokers, parse_bytes, readable_size};
 
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     let Some(set) = &input.state.stateful_set else { return Vec::new() };
@@ -24,7 +24,8 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
         paused_operator(input, set),
         owned_claims(input),
     ];
-    single.into_iter().flatten().chain(services(input)).collect()
+    let several = services(input).into_iter().chain(capacities(input)).chain(super::exposure::addresses(input));
+    single.into_iter().flatten().chain(several).collect()
 }
 
 /// Returns a difference in the StatefulSet.
@@ -137,8 +138,13 @@ fn recreate_set(profile: &Profile) -> Remedy {
     Remedy::Command(format!("mqctl upgrade {} --recreate-statefulset   # its pods keep running", profile.name))
 }
 
-fn template_size(set: &StatefulSet) -> Option<&str> {
-    set.spec.volume_claim_templates.first()?.spec.resources.request("storage")
+fn template_size(set: &StatefulSet) -> Option<String> {
+    set.spec.volume_claim_templates.first()?.spec.resources.request("storage").map(readable_size)
+}
+
+/// Returns whether new claims of the StatefulSet get the size of the profile.
+pub(crate) fn requests_size(set: &StatefulSet, profile: &Profile) -> bool {
+    template_size(set).and_then(|size| parse_bytes(&size)) == Some(profile.storage.size.bytes())
 }
 
 fn template_class(set: &StatefulSet) -> Option<&str> {
@@ -148,11 +154,10 @@ fn template_class(set: &StatefulSet) -> Option<&str> {
 /// Reports another storage size: of the existing volumes or, if there are none, of the volume claim template.
 pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Option<Difference> {
     let desired = &input.release.profile.storage.size;
-    let bytes = |size: &str| size.parse().ok().map(|size: Quantity| size.bytes());
-    let differs = |size: &str| bytes(size).is_some_and(|bytes| bytes != desired.bytes());
-    let mut claims: Vec<&VolumeClaim> = input.state.claims.iter().filter(|claim| differs(claim.size())).collect();
+    let differs = |size: &str| parse_bytes(size).is_some_and(|bytes| bytes != desired.bytes());
+    let mut claims: Vec<&VolumeClaim> = input.state.claims.iter().filter(|claim| differs(&claim.size())).collect();
     // Volumes cannot shrink. A larger one therefore decides what the profile can say.
-    let is_larger = |claim: &&VolumeClaim| bytes(claim.size()).is_some_and(|bytes| bytes > desired.bytes());
+    let is_larger = |claim: &&VolumeClaim| claim.requested_bytes().is_some_and(|bytes| bytes > desired.bytes());
     if claims.iter().any(is_larger) {
         claims.retain(is_larger);
     }
@@ -168,15 +173,37 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
     };
     let mut message = format!("{volumes} {live}, the profile wants {}", desired.as_str());
     let mut remedy = recreate_set(&input.release.profile);
-    if bytes(live).is_some_and(|bytes| bytes > desired.bytes()) {
+    if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
         message += ", and volumes cannot shrink";
         remedy = Remedy::Profile(format!("storage: {{size: {live}}}"));
+    } else if set.is_some_and(|set| requests_size(set, &input.release.profile)) {
+        remedy = Remedy::Command(format!("mqctl upgrade {}", input.release.profile.name));
     }
     let mut difference = in_set(input, DriftKind::Storage, message, remedy).between(desired.as_str(), live);
     if let Some(claim) = names.first() {
         difference.subject = format!("PersistentVolumeClaim/{claim}");
     }
     Some(difference)
+}
+
+/// Reports volumes that have not grown to the size that their claims request.
+fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
+    let mut differences = Vec::new();
+    for claim in &input.state.claims {
+        let Some(capacity) = claim.smaller_capacity() else { continue };
+        let (name, requested) = (&claim.metadata.name, claim.size());
+
+        let command = if claim.awaits_file_system_resize() {
+            format!("mqctl restart {}   # some file systems grow only when a pod starts", input.release.profile.name)
+        } else {
+            input.release.target.kubectl(&format!("describe persistentvolumeclaim {name}   # shows why"))
+        };
+        let message = format!("volume {name} has not grown from {capacity} to {requested} yet");
+        let subject = format!("PersistentVolumeClaim/{name}");
+        let difference = Difference::new(DriftKind::Capacity, subject, message, Remedy::Command(command));
+        differences.push(difference.between(requested, capacity));
+    }
+    differences
 }
 
 /// Reports another StorageClass. If the profile names none, the built-in chart uses the cluster's default.

@@ -12,7 +12,7 @@ use crate::terminal::output;
 use crate::tools::kubectl::objects::container::{Container, VolumeMount};
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::secret::SecretKind;
-use crate::tools::units::Quantity;
+use crate::tools::units::parse_bytes;
 
 type Rule = fn(&Workload<'_>) -> Option<LintWarning>;
 
@@ -321,7 +321,7 @@ fn blocks(budget: &Value, replicas: u64) -> bool {
 /// Warns of a memory limit that a broker soon exceeds.
 /// Source: RabbitMQ documentation, Memory Threshold and Alarms; seen with the 384Mi that a preset of a chart gives.
 fn low_memory_limit(workload: &Workload<'_>) -> Option<LintWarning> {
-    let limit = workload.broker.resources.limit("memory")?.parse::<Quantity>().ok()?.bytes();
+    let limit = parse_bytes(workload.broker.resources.limit("memory")?)?;
     if limit >= LEAST_MEMORY {
         return None;
     }

@@ -60,12 +60,15 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     let note = Step::changes("note the rebuild", "so that the same command can finish it");
     steps.push(note.run(annotate(release, &input.note.to_string())).done("rebuild noted"));
     steps.extend(old.into_iter().flat_map(|old| delete_cluster(release, old)));
+    // A difference from the profile must not leave the rebuild unfinished, because that blocks the upgrade that fixes it.
+    let comparison = installation.pop_if(|step| super::read_back::is_read_back(step));
     steps.extend(installation);
     let finish = Step::changes("finish the rebuild", "").run(annotate(release, &rebuild_note::finished_by(input.pid)));
     if let Some(old) = old {
         steps = operator::add_steps(release, old, steps);
     }
     steps.push(finish.done("rebuild finished"));
+    steps.extend(comparison);
 
     let has_messages = old.is_some_and(ClusterState::has_existing_data);
     install.notes.lost_messages = has_messages.then(|| input.inventory.map(LostMessages::of).unwrap_or_default());

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Translator, items, text};
 use crate::tools::target::INSTANCE;
-use crate::tools::units::Quantity;
+use crate::tools::units::parse_thousandths;
 
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 
@@ -173,8 +173,8 @@ impl Translator<'_> {
 }
 
 fn exceeds(request: &Value, limit: &Value) -> bool {
-    let bytes = |amount| text(amount).parse::<Quantity>().map(|quantity| quantity.bytes());
-    matches!((bytes(request), bytes(limit)), (Ok(request), Ok(limit)) if request > limit)
+    let parse = |amount| parse_thousandths(&text(amount));
+    matches!((parse(request), parse(limit)), (Some(request), Some(limit)) if request > limit)
 }
 
 /// Returns a volume or a mount with a prefix in its name.

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 use super::settings::Refused;
 use crate::profile::Warning;
-use crate::tools::units::{is_dns_name, is_label_key, is_label_value};
+use crate::tools::units::{is_dns_name, is_label_key, is_label_value, parse_thousandths};
 use crate::tools::yaml::{sanitize, walk};
 
 /// The default range of node ports. `--service-node-port-range` of the API server changes it.
@@ -71,7 +71,7 @@ fn expected(path: &[String], value: &Value) -> Option<String> {
         let is_port = number(value).map_or(!is_node_port(path), |port| (1..=65535).contains(&port));
         (is_port, "a port from 1 to 65535")
     } else if matches!(parent, "requests" | "limits") && step(path, 3) == "resources" {
-        (is_quantity(&text), "a quantity such as 500m, 512Mi or 2Gi")
+        (parse_thousandths(&text).is_some(), "a quantity such as 500m, 512Mi or 2Gi")
     } else if is_labels(parent) {
         (is_label_key(key) && is_label_value(&text), "a label: at most 63 letters, digits, `-`, `_` and `.`")
     } else if parent.to_lowercase().ends_with("annotations") {
@@ -105,14 +105,4 @@ fn is_name(key: &str) -> bool {
         "storageClassName",
     ];
     NAMES.contains(&key)
-}
-
-/// Returns whether a text is a quantity. Source: Kubernetes, apimachinery, `resource.Quantity`.
-fn is_quantity(text: &str) -> bool {
-    let text = text.strip_prefix('+').unwrap_or(text);
-    let digits = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let number = &text[..text.len() - digits.len()];
-    let exponent = digits.strip_prefix(['e', 'E']).is_some_and(|rest| rest.parse::<i32>().is_ok());
-    let units = ["", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-    number.parse::<f64>().is_ok() && (units.contains(&digits) || exponent)
 }

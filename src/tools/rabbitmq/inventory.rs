@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-use super::shovels::{PREFIX, USER};
+use super::shovels::{PREFIX, Shovel, USER};
 use super::{one_line, with_all_queues};
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
@@ -55,7 +55,7 @@ const SCRIPT: &str = r#"
     Active = case T(fun() -> rabbit_plugins:active() end) of null -> []; Plugins -> [atom_to_binary(P, utf8) || P <- Plugins] end,
     io:format("mqctl ~s~n", [rabbit_json:encode(#{version => list_to_binary(rabbit_misc:version()),
     queues => [Queue(Q) || Q <- All, Stays(Q)], passing => lists:sum(Passing), clients => Clients, plugins => Active, mover => Mover =:= true,
-    shovels => [B(Of(name, P)) || P <- Shovels, Mine(P)],
+    shovels => [#{vhost => B(Of(vhost, P)), name => B(Of(name, P))} || P <- Shovels, Mine(P)],
     links => length([P || P <- Shovels, not Mine(P)]) + length(Listed(<<"federation-upstream">>))})]).
 "#;
 
@@ -101,8 +101,8 @@ pub struct ClusterInventory {
     /// Whether the user exists with which the shovels of a migration log in.
     #[serde(rename = "mover")]
     pub has_migration_user: bool,
-    /// The names of the shovels of a migration, as base64.
-    pub shovels: Vec<String>,
+    /// The shovels of a migration.
+    pub shovels: Vec<Shovel>,
     /// The number of all other shovels and of the federation upstreams.
     #[serde(rename = "links")]
     pub other_links: u64,

@@ -30,6 +30,7 @@ pub mod queue_repair;
 pub mod queue_report;
 pub mod queue_states;
 pub mod queues;
+pub mod settings;
 pub mod shovels;
 pub(crate) mod tls_login;
 pub mod users;
@@ -210,6 +211,13 @@ pub struct BrokerStatus {
     pub defined: Option<Value>,
     #[serde(skip_serializing)]
     pub transient: Option<Vec<String>>,
+    /// The Erlang applications that run, among them the plugins; only if the question contained
+    /// `BrokerSettings::fields`.
+    #[serde(skip_serializing)]
+    pub applications: Option<Vec<String>>,
+    /// The settings of that question that the broker does not run with.
+    #[serde(skip_serializing)]
+    pub differing_settings: Option<Vec<settings::DifferingSetting>>,
     /// The largest queues whose leader is on this broker; only if the question contained `queue_report::fields`.
     #[serde(skip_serializing)]
     pub largest: Option<Vec<queue_report::QueueSize>>,

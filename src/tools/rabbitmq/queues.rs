@@ -2,16 +2,18 @@
 
 use serde::Deserialize;
 
-use super::one_line;
+use super::{one_line, with_all_queues};
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
 
 /// Asks one broker about all queues of its cluster. A classic queue or a stream has a leader if its process is alive. A
-/// quorum queue has a leader if one of its members names it.
+/// quorum queue has a leader if one of its members names it. The queues of stopped brokers are not asked, because each
+/// call would wait for its time limit.
 const SCRIPT: &str = r#"
     Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q), []) of M when is_map(M) -> maps:keys(M); L -> L end end,
-    Led = fun(Q) -> try case amqqueue:get_pid(Q) of
+    IsConnected = fun(Q) -> Pid = amqqueue:get_pid(Q), not is_pid(Pid) orelse lists:member(node(Pid), [node() | nodes()]) end,
+    Led = fun(Q) -> try IsConnected(Q) andalso case amqqueue:get_pid(Q) of
     P when is_pid(P) -> rpc:call(node(P), erlang, is_process_alive, [P], 5000) =:= true;
     {S, N} -> lists:any(fun(M) -> case ra:members({S, M}, 2000) of {ok, _, {_, _}} -> true; _ -> false end end, [N | Nodes(Q)]);
     _ -> false end catch _:_ -> false end end,
@@ -19,8 +21,8 @@ const SCRIPT: &str = r#"
     case unicode:characters_to_list(N) of L when is_list(L) -> N; _ -> base64:encode(N) end end,
     Stays = fun(Q) -> try amqqueue:is_durable(Q) andalso not amqqueue:is_auto_delete(Q)
     andalso amqqueue:get_exclusive_owner(Q) =:= none catch _:_ -> true end end,
-    All = rabbit_amqqueue:list(),
-    Count = fun(Q) -> case catch rabbit_amqqueue:stat(Q) of {ok, N, _} -> N; _ -> 0 end end,
+    All = AllQueues(),
+    Count = fun(Q) -> case IsConnected(Q) andalso (catch rabbit_amqqueue:stat(Q)) of {ok, N, _} -> N; _ -> 0 end end,
     io:format("mqctl ~s~n", [rabbit_json:encode(#{queues => [Name(Q) || Q <- All, Stays(Q)], leaderless => [Name(Q) || Q <- All, not Led(Q)],
     messages => lists:sum([Count(Q) || Q <- All])})]).
 "#;
@@ -46,7 +48,7 @@ pub struct QueueOverview {
 
 /// Asks one broker, which then asks each queue.
 pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    kubectl::eval_erlang(target, pod, vec![one_line(SCRIPT)])
+    kubectl::eval_erlang(target, pod, vec![one_line(&with_all_queues(SCRIPT))])
 }
 
 /// Returns the overview in the output, or `None` if the broker did not answer.

@@ -5,6 +5,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
 
 use super::inventory::Queue;
 use super::one_line;
@@ -25,10 +26,18 @@ pub const PLUGIN: &str = "rabbitmq_shovel";
 /// the receiving cluster has confirmed it.
 const PREFETCH: u32 = 500;
 
-/// Returns the name of the shovel for this queue, as base64 like the name of the queue.
-pub fn name(queue: &Queue) -> String {
-    let queue = STANDARD.decode(&queue.name).unwrap_or_default();
-    STANDARD.encode([PREFIX.as_bytes(), &queue].concat())
+/// A shovel of a migration. Its name is unique only in its virtual host. Both are base64, like the names of a queue.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Shovel {
+    vhost: String,
+    name: String,
+}
+
+impl Shovel {
+    pub fn for_queue(queue: &Queue) -> Self {
+        let name = [PREFIX.as_bytes(), &STANDARD.decode(&queue.name).unwrap_or_default()].concat();
+        Self { vhost: queue.vhost.clone(), name: STANDARD.encode(name) }
+    }
 }
 
 /// Creates the user of the shovels, and checks that it can log in. Its only permission is to read the queues in these

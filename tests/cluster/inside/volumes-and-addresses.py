@@ -3,7 +3,8 @@
 
 Volumes: a default StorageClass `standard`, whose volumes are folders in FOLDER, bound to the node that the scheduler chose, growable,
 removed with the claim; and `small`, whose volumes are the folders in SMALL, which can become full: one that is used is emptied and
-given again. Addresses: PREFIX1, PREFIX2, ... for Services of type LoadBalancer. It looks twice a second and keeps no state.
+given again. Addresses: PREFIX1, PREFIX2, ... for Services of type LoadBalancer, the requested one if it is among them and free.
+It looks twice a second and keeps no state.
 """
 import http.client
 import json
@@ -131,9 +132,11 @@ def give_addresses(api, prefix):
     services = [item for item in api.items("/api/v1/services") if item["spec"].get("type") == "LoadBalancer"]
     used = {address_of(service) for service in services}
     for service in services:
-        if address_of(service):
+        free = [f"{prefix}{i}" for i in range(1, 255) if f"{prefix}{i}" not in used]
+        requested = service["spec"].get("loadBalancerIP")
+        if address_of(service) and requested not in free:
             continue
-        address = next(f"{prefix}{i}" for i in range(1, 255) if f"{prefix}{i}" not in used)
+        address = requested if requested in free else free[0]
         used.add(address)
         meta = service["metadata"]
         api.patch(f"/api/v1/namespaces/{meta['namespace']}/services/{meta['name']}/status",

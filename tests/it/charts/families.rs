@@ -35,6 +35,7 @@ fn plan_names_corrected_chart_defaults() {
                    livenessProbe.initialDelaySeconds: 600              a broker may wait 300 s for its peers, but the default probe kills it after 180 s
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     assert_snapshot!(plan("groundhog2k", "4.3.6-management", "").stdout, @"
     test / rabbitmq / prodmq     groundhog2k rabbitmq-2.3.6 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
@@ -48,6 +49,7 @@ fn plan_names_corrected_chart_defaults() {
                    terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @"
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
@@ -59,6 +61,7 @@ fn plan_names_corrected_chart_defaults() {
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
 }
 

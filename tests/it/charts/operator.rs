@@ -133,7 +133,7 @@ fn resumes_the_operator_after_a_full_shutdown() {
 #[test]
 fn resumes_an_operator_that_a_killed_command_has_paused() {
     assert_snapshot!(steps(&paused(), &["start"]), @"3 brokers booted; login as user; resume the operator");
-    assert_snapshot!(steps(&paused(), &["upgrade"]), @"helm upgrade; resume the operator; 3 brokers booted; login as user");
+    assert_snapshot!(steps(&paused(), &["upgrade"]), @"helm upgrade; resume the operator; 3 brokers booted; login as user; compare with profile");
 }
 
 #[test]

@@ -205,6 +205,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
       9  waits     3 brokers booted        up to 10m
      10  reads     login as user           also checks members, alarms and Erlang cookie of each broker
      11  reads     login over TLS          each broker must show the certificate in Secret mq-tls
+     12  reads     compare with profile    version, settings, plugins, volume size and address
 
     warning: TLS between brokers changes: all brokers stop and start again, and clients cannot connect meanwhile
     ");

@@ -155,6 +155,24 @@ fn opens_and_tests_a_node_port() {
 }
 
 #[test]
+fn fails_if_the_service_gets_another_address() {
+    let world = World::installed();
+    world.write("balancer", BALANCER);
+    let expose = ["expose", "prodmq", "--ip", "127.83.0.9", "--yes", "--timeout", "1s"];
+    let difference = "Service prodmq-external has the address 127.83.0.1 instead of 127.83.0.9";
+
+    // The second run has nothing to change, and must not hide the failure.
+    for _ in 0..2 {
+        let run = world.run(&expose).assert_exit(78);
+        assert!(run.stderr.contains(difference) && run.stdout.is_empty(), "{run}");
+    }
+    for verb in ["status", "plan"] {
+        let run = world.run(&[verb, "prodmq"]);
+        assert!(run.stdout.contains(difference), "{run}");
+    }
+}
+
+#[test]
 fn warns_if_the_load_balancer_does_not_answer() {
     let world = World::installed();
     world.write("balancer", BALANCER);

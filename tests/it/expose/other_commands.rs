@@ -81,6 +81,7 @@ fn install_creates_the_service_of_the_profile() {
        0.0s one cluster, no alarm, logged in as user
     warning: cannot connect to 127.83.0.1:5672 from 127.0.0.1: connection refused; test it from a client's network
        0.0s external address is ready
+       0.0s the release matches the profile
     ");
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     world.run(&["expose", "prodmq"]).assert_exit(0).assert_unchanged();
@@ -94,6 +95,7 @@ fn install_creates_the_service_of_the_profile() {
 
       1  changes   Service prodmq-external  endpoints of ready brokers instead of all brokers
       2  waits     external address         up to 2m, then tests a connection
+      3  reads     compare with profile     version, settings, plugins, volume size and address
 
     warning: `expose.ports`: passwords and messages are sent unencrypted through amqp
     ");

@@ -11,6 +11,10 @@ upgrade() {
     esac
     between "$stdin" '"mqctl/values":"' '"'
     digest=$found
+    # Brokers with the default answer run the version of the tag, and default claims get the size.
+    version=4.3.6 size=8Gi
+    case $stdin in *'"tag":"'[0-9]*) between "$stdin" '"tag":"' '"' && version=${found%%[-@]*} ;; esac
+    case $stdin in *'ize":"'[0-9]*) between "$stdin" 'ize":"' '"' && size=$found ;; esac
     found=0
     release_of
     case $of in *-next) charts=$world/chart-next release=$cluster/release-next ;; *) charts=$world/chart release=$cluster/release ;; esac
@@ -23,6 +27,8 @@ upgrade() {
         case $file in */persistentvolumeclaim.*) [ -f "$cluster/${file##*/}" ] && continue ;; esac
         text_of "$file"
         replace "$text" DIGEST "$digest"
+        replace "$text" '"version":"4.3.6"' "\"version\":\"$version\""
+        replace "$text" '"storage":"8Gi"' "\"storage\":\"$size\""
         replace "$text" REVISION "$((found + 1))"
         printf '%s' "$text" >"$cluster/${file##*/}"
     done

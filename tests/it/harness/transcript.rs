@@ -101,7 +101,7 @@ impl Recorded {
         if self.stdin.starts_with("T = fun") {
             return "(the question to a broker)".to_owned();
         }
-        if self.stdin.starts_with("Nodes = fun") {
+        if self.stdin.contains("leaderless => ") {
             return "(the question for the queues)".to_owned();
         }
         if self.stdin.starts_with("User = ") {

@@ -30,6 +30,7 @@ fn first_install_uses_existing_secrets() {
     stderr |    0.0s prodmq-2 ready
     stderr |    0.0s 3 brokers ready
     stderr |    0.0s one cluster, no alarm, logged in as user
+    stderr |    0.0s the release matches the profile
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < (21 access reviews)
@@ -119,11 +120,18 @@ fn first_install_uses_existing_secrets() {
     7. CHANGES kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
     8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    10. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    10. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    11. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    11. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < (the question to a broker)
+    12. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < (the question to a broker)
+    13. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+      < (the question to a broker)
+    14. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq service/prodmq service/prodmq-headless service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
+    15. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < {
       <   "apiVersion": "v1",
       <   "kind": "DeleteOptions",
@@ -141,7 +149,7 @@ fn generates_and_saves_missing_secrets_first() {
     let world = World::new();
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.wrote, ["home/.cache/mqctl/charts (the built-in chart)", "work/profiles/prodmq.secrets.yaml (600)"]);
-    assert_snapshot!(run.stderr, @r"
+    assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
        0.0s prodmq.secrets.yaml written
@@ -151,6 +159,7 @@ fn generates_and_saves_missing_secrets_first() {
        0.0s prodmq-2 ready
        0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     for (key, manifest_keys) in
@@ -194,6 +203,10 @@ fn prints_the_report_as_json() {
         {
           "seconds": 0,
           "title": "one cluster, no alarm, logged in as user"
+        },
+        {
+          "seconds": 0,
+          "title": "the release matches the profile"
         }
       ],
       "exitCode": 0,
@@ -224,6 +237,7 @@ fn dry_run_changes_nothing() {
       3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     let json = World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
     json.assert_unchanged();
@@ -280,11 +294,11 @@ fn stops_and_reports_at_a_failed_step() {
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: no such luck
-    steps not run: 3 brokers booted, login as user
+    steps not run: 3 brokers booted, login as user, compare with profile
     ");
     let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(1).json();
     assert_eq!(json["failed"]["title"], "helm install");
-    assert_eq!(json["notReached"], serde_json::json!(["3 brokers booted", "login as user"]));
+    assert_eq!(json["notReached"], serde_json::json!(["3 brokers booted", "login as user", "compare with profile"]));
 }
 
 #[test]
@@ -299,7 +313,7 @@ fn reports_another_helm_operation_as_temporary() {
     error: install: helm install: `helm upgrade`: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress: another helm process is changing this release
     hint: run the same command again in a minute
     see: mqctl explain HELM-PENDING
-    steps not run: 3 brokers booted, login as user
+    steps not run: 3 brokers booted, login as user, compare with profile
     ");
 }
 
@@ -330,7 +344,7 @@ fn timeout_report_shows_the_state_of_each_pod() {
     hint: mqctl doctor prodmq   # explains why the brokers do not start
     hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
     see: mqctl explain UNSCHEDULABLE
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     "#);
 }
 
@@ -348,5 +362,6 @@ fn checks_brokers_after_the_pods_are_ready() {
        0.0s (3 brokers become ready)
     error: install: login as user: `prodmq-2` uses another Erlang cookie
     see: mqctl explain CRED-MISMATCH
+    steps not run: compare with profile
     ");
 }

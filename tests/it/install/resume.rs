@@ -89,7 +89,7 @@ fn only_waits_if_pods_are_starting() {
     hint: run the same command again to continue
     hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
     see: mqctl explain NOT-READY
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     ");
 }
 
@@ -101,12 +101,13 @@ fn restores_a_lost_secrets_file_from_the_cluster() {
     assert_eq!(run.wrote.last().unwrap(), "work/profiles/prodmq.secrets.yaml (600)");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     assert!(kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")), "{kept}");
-    assert_snapshot!(abbreviate(&run.stderr), @r"
+    assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s prodmq.secrets.yaml written
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
 }
 
@@ -180,5 +181,6 @@ fn reports_a_password_that_differs_from_the_volumes() {
     error: install: login as user: `prodmq-0` refuses the login of `user`: its volume was created with another password
     hint: write the password that the volumes were created with into the secrets file
     see: mqctl explain CRED-MISMATCH
+    steps not run: compare with profile
     ");
 }

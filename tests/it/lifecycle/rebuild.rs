@@ -82,6 +82,7 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
      10  changes   import the backup     1 virtual host, 1 queue
      11  reads     compare               the brokers with the backup; each queue must have a leader
      12  changes   finish the rebuild
+     13  reads     compare with profile  version, settings, plugins, volume size and address
 
     warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ stuck`
     1219 messages will be lost, and an unknown number in 2 queues

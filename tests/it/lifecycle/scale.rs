@@ -57,6 +57,7 @@ fn moves_members_before_a_broker_leaves() {
     changes helm upgrade
     waits 2 brokers booted
     reads login as user
+    reads compare with profile
     ");
     assert!(run.stdout.contains("2 brokers tolerate no more failures than 1"), "{run}");
 }
@@ -70,6 +71,7 @@ fn adds_members_after_brokers_have_joined() {
     changes helm upgrade
     waits 2 brokers booted
     reads login as user
+    reads compare with profile
     changes add queue members
     ");
     let run = refused(&world, &["scale", "prodmq", "3"], 0);

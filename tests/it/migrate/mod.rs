@@ -30,7 +30,10 @@ pub fn census(queues: &[(&str, &str)], counts: &[u64]) -> Value {
 }
 
 fn with_shovels(mut census: Value) -> Value {
-    census["shovels"] = QUEUES.iter().map(|(name, _)| json!(base64(&format!("mqctl-migrate-{name}")))).collect();
+    census["shovels"] = QUEUES
+        .iter()
+        .map(|(name, _)| json!({"vhost": base64("/"), "name": base64(&format!("mqctl-migrate-{name}"))}))
+        .collect();
     census
 }
 
@@ -145,12 +148,13 @@ fn plan_explains_the_reason_and_the_message_transfer() {
       6  changes   helm install                          1 StatefulSet, 2 Services, 4 other objects
       7  waits     3 brokers booted                      up to 10m
       8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
-      9  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
-     10  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
-     11  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
+      9  reads     compare with profile                  version, settings, plugins, volume size and address
+     10  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
+     11  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
+     12  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
                    they log in to prodmq as mqctl-migrate, who may only read queues
-     12  waits     move the messages                     up to 10m, then counts both clusters
-     13  changes   delete the shovels                    and their user, once no client is connected to prodmq
+     13  waits     move the messages                     up to 10m, then counts both clusters
+     14  changes   delete the shovels                    and their user, once no client is connected to prodmq
 
     side by side  the new chart cannot use the volumes of prodmq: data on the volume (the volume itself) would become mnesia, user id 1001 would become 999
     costs         3 brokers more, each with a volume of 8Gi and at most 1Gi of memory, until prodmq is retired
@@ -181,6 +185,7 @@ fn moves_and_counts_all_messages() {
        0.0s prodmq-next-2 ready
        0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
        0.0s prodmq marked
        0.0s definitions imported and verified
        0.0s 2 shovels created
@@ -289,7 +294,23 @@ fn reports_queues_missing_in_the_new_cluster() {
     let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s (mqctl installs prodmq-next, and the shovels empty prodmq)
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 brokers ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 0 messages of 10000 left
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6000 messages
        0.0s prodmq has no messages left
        0.0s shovels deleted
@@ -327,7 +348,23 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s (mqctl installs prodmq-next, and the shovels empty prodmq)
+       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s messages counted
+       0.0s profiles/.gitignore written
+       0.0s profiles/prodmq-next.yaml written
+       0.0s Secret prodmq-next-mqctl-credentials written
+       0.0s prodmq-next.secrets.yaml written
+       0.0s helm release installed
+       0.0s prodmq-next-0 ready
+       0.0s prodmq-next-1 ready
+       0.0s prodmq-next-2 ready
+       0.0s 3 brokers ready
+       0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
+       0.0s prodmq marked
+       0.0s definitions imported and verified
+       0.0s 2 shovels created
+       0.0s 0 messages of 10000 left
        0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
        0.0s prodmq has no messages left
     error: migrate: delete the shovels: all messages of `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels continue to move new messages
@@ -369,6 +406,7 @@ fn stops_waiting_for_messages_at_the_timeout() {
        0.0s prodmq-next-2 ready
        0.0s 3 brokers ready
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
        0.0s prodmq marked
        0.0s definitions imported and verified
        0.0s 2 shovels created

@@ -3,6 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
+use crate::harness::objects::base64;
 use crate::migrate::{
     MOVE, QUEUES, RETIRE, census, emptied, leaving, moved, with_a_client, with_clients, without_secrets,
 };
@@ -35,6 +36,22 @@ fn next_run_completes_a_killed_migration() {
             assert_eq!(serde_json::from_str::<Value>(&now).unwrap(), census(&QUEUES, &[6000, 4000]), "{pattern}");
         }
     }
+}
+
+#[test]
+fn creates_the_shovel_for_a_queue_of_the_same_name_in_another_virtual_host() {
+    let world = leaving();
+    world.run_killed("kill/after", "kubectl * exec * <*src-uri*", &MOVE);
+
+    let mut old = census(&[QUEUES[0], QUEUES[1], QUEUES[0]], &[0, 0, 5]);
+    old["queues"][2]["vhost"] = base64("shop").into();
+    old["mover"] = true.into();
+    world.object("census.prodmq", &old);
+
+    let run = world.run(&MOVE);
+    let creation = run.calls.iter().find(|call| call.stdin.contains("src-uri")).unwrap_or_else(|| panic!("{run}"));
+    let only_the_new_queue = format!(r#"<- [{{"{}","{}"}}]"#, base64("shop"), base64("orders"));
+    assert!(creation.stdin.contains(&only_the_new_queue), "{}", creation.stdin);
 }
 
 #[test]

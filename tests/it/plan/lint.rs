@@ -231,6 +231,7 @@ fn warns_before_a_first_install_of_stable() {
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
 
     forecast: expected problems, and how to prevent them
       BOOT-MNESIA  the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages

@@ -25,6 +25,7 @@ fn plans_a_first_install() {
       3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
 }
 
@@ -74,6 +75,13 @@ fn json_plan_contains_commands_and_no_secrets() {
           "detail": "also checks members, alarms and Erlang cookie of each broker",
           "step": 4,
           "title": "login as user"
+        },
+        {
+          "calls": [],
+          "danger": "reads",
+          "detail": "version, settings, plugins, volume size and address",
+          "step": 5,
+          "title": "compare with profile"
         }
       ],
       "target": {
@@ -120,6 +128,7 @@ fn warns_about_risky_settings() {
       3  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
       4  waits     2 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile             version, settings, plugins, volume size and address
 
     warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number
     ");

@@ -189,3 +189,14 @@ fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
         assert!(run.stdout.contains("first run: mqctl recover prodmq"), "{run}");
     }
 }
+
+/// A broker lists a queue that failed to recover only among its durable records.
+#[test]
+fn last_check_finds_a_queue_that_failed_to_recover() {
+    let world = trap();
+    let answer = json!({"queues": ["/ mail"], "leaderless": ["/ mail"], "messages": 0});
+    world.respond("*exec* < *get_all_durable*leaderless*", 0, &format!("mqctl {answer}"), "");
+
+    let run = world.run(&[&AUTO[..], &["--timeout", "2s"]].concat()).assert_exit(1);
+    assert!(run.stderr.contains("1 queue without a leader: `/ mail`"), "{run}");
+}

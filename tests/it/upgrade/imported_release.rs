@@ -56,6 +56,7 @@ fn plan_explains_the_change_of_the_secret() {
       4  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
       5  reads     login as user         also checks members, alarms and Erlang cookie of each broker
       6  changes   delete Secret prodmq  the chart's own; no pod uses it any more
+      7  reads     compare with profile  version, settings, plugins, volume size and address
 
     forecast: expected problems, and how to prevent them
       EPHEMERAL  /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts
@@ -105,6 +106,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
        0.0s Secret prodmq deleted
+       0.0s the release matches the profile
     ");
     let lines: Vec<String> =
         run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();

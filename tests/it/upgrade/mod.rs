@@ -5,6 +5,8 @@ mod hooks;
 mod imported_release;
 mod pending;
 mod pod_management_policy;
+mod read_back;
+mod reconfigure;
 pub mod recreate_statefulset;
 mod to_version;
 mod versions;
@@ -73,6 +75,7 @@ fn plan_explains_changes_of_objects_and_pods() {
                        spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 1Gi
       3  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s
       4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+      5  reads     compare with profile  version, settings, plugins, volume size and address
     ");
 }
 
@@ -86,6 +89,7 @@ fn saves_definitions_before_running_helm() {
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
     let saved = run.wrote.iter().find(|file| file.contains(".local/state/mqctl/prodmq/")).unwrap();
     assert!(saved.ends_with("Z.json (600)"), "{saved}");

@@ -75,15 +75,16 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: 1 object changed; no restart
 
-      1  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept
+      1  changes   StatefulSet prodmq    deleted without its pods, for Helm to recreate; volumes are kept
                    podManagementPolicy: no pod restarts; takes effect the next time all pods start
-      2  changes   helm upgrade        1 object changed
+      2  changes   helm upgrade          1 object changed
                    ~ StatefulSet/prodmq
                        spec.podManagementPolicy: OrderedReady -> Parallel
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
                    resourcesPreset: none                    the default limits a broker to 384Mi of memory; set `resources` under `values`
-      3  waits     3 brokers booted    up to 10m
-      4  reads     login as user       also checks members, alarms and Erlang cookie of each broker
+      3  waits     3 brokers booted      up to 10m
+      4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+      5  reads     compare with profile  version, settings, plugins, volume size and address
     ");
     let size = plan(larger());
     size.assert_unchanged();
@@ -91,14 +92,15 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 16Gi default class
     summary: volume size 8Gi -> 16Gi; no restart
 
-      1  changes   enlarge 3 volumes   8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
-      2  changes   StatefulSet prodmq  deleted without its pods, for Helm to recreate; volumes are kept
+      1  changes   enlarge 3 volumes     8Gi -> 16Gi: data-prodmq-0, data-prodmq-1, data-prodmq-2; clients are not affected
+      2  changes   StatefulSet prodmq    deleted without its pods, for Helm to recreate; volumes are kept
                    storage: also for new volume claims
-      3  changes   helm upgrade        1 object changed
+      3  changes   helm upgrade          1 object changed
                    ~ StatefulSet/prodmq
                        spec.volumeClaimTemplates[data].spec.resources.requests.storage: 8Gi -> 16Gi
-      4  waits     3 brokers booted    up to 10m
-      5  reads     login as user       also checks members, alarms and Erlang cookie of each broker
+      4  waits     3 brokers booted      up to 10m
+      5  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+      6  reads     compare with profile  version, settings, plugins, volume size and address
     ");
 }
 
@@ -120,11 +122,12 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let run = world.run(&RECREATE).assert_exit(0);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
-       0.0s data-prodmq-0, data-prodmq-1, data-prodmq-2 enlarged to 16Gi
+       0.0s 16Gi requested for data-prodmq-0, data-prodmq-1, data-prodmq-2
        0.0s StatefulSet prodmq deleted without its pods; saved in ConfigMap prodmq-mqctl-evidence
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
     let verbs = run.changing_verbs();
     assert_eq!(verbs, ["patch", "apply", "delete", "upgrade", "apply"], "{run}");

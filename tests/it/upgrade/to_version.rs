@@ -65,6 +65,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
      16  changes   enable flags of 4.2              all stable feature flags; moves the metadata to Khepri; cannot be undone
      17  changes   helm upgrade                     image 4.3.6-management; restarts 3 brokers
      18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+     19  reads     compare with profile             version, settings, plugins, volume size and address
 
     warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
     ");

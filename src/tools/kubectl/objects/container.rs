@@ -75,6 +75,7 @@ impl EnvVar {
 #[serde(default, rename_all = "camelCase")]
 pub struct EnvVarSource {
     pub secret_key_ref: Option<SecretSource>,
+    pub config_map_key_ref: Option<SecretSource>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
@@ -82,9 +83,11 @@ pub struct EnvVarSource {
 pub struct EnvFrom {
     pub prefix: String,
     pub secret_ref: Option<SecretSource>,
+    pub config_map_ref: Option<SecretSource>,
 }
 
-/// A Secret as the source of one variable (`key`), of some files (`items`), or as a whole.
+/// A Secret as the source of one variable (`key`), of some files (`items`), or as a whole. A reference to a
+/// ConfigMap has the same fields.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SecretSource {

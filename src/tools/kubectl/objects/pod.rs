@@ -55,7 +55,7 @@ pub struct SecurityContext {
 pub struct Volume {
     pub name: String,
     pub secret: Option<SecretSource>,
-    pub config_map: Option<Value>,
+    pub config_map: Option<SecretSource>,
     projected: Option<Projected>,
     /// A source of another kind.
     #[serde(flatten)]

@@ -21,6 +21,13 @@ impl<'a> SecretUse<'a> {
         Self { secret: source.name(), key, name, is_optional: source.optional }
     }
 
+    fn of_files(source: &'a SecretSource) -> Vec<Self> {
+        if source.items.is_empty() {
+            return vec![Self::new(source, None, "")];
+        }
+        source.items.iter().map(|item| Self::new(source, Some(&item.key), &item.path)).collect()
+    }
+
     /// Returns the names of the variables or files that contain one of these keys.
     pub fn names_of(&self, keys: &[&str]) -> Vec<String> {
         match self.key {
@@ -49,13 +56,8 @@ impl Container {
 
 impl Volume {
     fn secret_files(&self) -> Vec<SecretUse<'_>> {
-        let mut uses = Vec::new();
-        for source in self.sources().filter_map(|volume| volume.secret.as_ref()) {
-            if source.items.is_empty() {
-                uses.push(SecretUse::new(source, None, ""));
-            }
-            uses.extend(source.items.iter().map(|item| SecretUse::new(source, Some(&item.key), &item.path)));
-        }
+        let sources = self.sources().filter_map(|volume| volume.secret.as_ref());
+        let mut uses: Vec<_> = sources.flat_map(SecretUse::of_files).collect();
         uses.retain(|used| !used.secret.is_empty());
         uses
     }
@@ -79,6 +81,24 @@ impl PodSpec {
             uses.extend(volume.secret_files());
             uses.extend(volume.driver_secret());
         }
+        uses
+    }
+
+    /// Returns the uses of ConfigMaps. `secret` is then the name of the ConfigMap.
+    pub fn config_map_uses(&self) -> Vec<SecretUse<'_>> {
+        let mut uses = Vec::new();
+        for container in self.all_containers() {
+            for variable in &container.env {
+                let source = variable.value_from.config_map_key_ref.as_ref();
+                uses.extend(source.map(|source| SecretUse::new(source, Some(&source.key), &variable.name)));
+            }
+            for from in &container.env_from {
+                uses.extend(from.config_map_ref.as_ref().map(|source| SecretUse::new(source, None, &from.prefix)));
+            }
+        }
+
+        let volumes = self.volumes.iter().flat_map(Volume::sources);
+        uses.extend(volumes.filter_map(|volume| volume.config_map.as_ref()).flat_map(SecretUse::of_files));
         uses
     }
 

@@ -1,6 +1,7 @@
 //! A Service.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -73,6 +74,15 @@ impl Service {
     /// Returns whether the Service is headless and gives DNS names only to pods that are ready.
     pub fn hides_not_ready_pods(&self) -> bool {
         self.is_headless() && !self.spec.publish_not_ready_addresses
+    }
+
+    /// Returns the address that the Service requests, unless the load balancer has assigned it.
+    pub fn unassigned_ip(&self) -> Option<&str> {
+        let requested = self.spec.load_balancer_ip.as_deref().filter(|_| self.service_type() == "LoadBalancer")?;
+        // An IPv6 address has several spellings.
+        let address: IpAddr = requested.parse().ok()?;
+        let is_assigned = self.load_balancer_addresses().iter().any(|assigned| assigned.parse() == Ok(address));
+        (!is_assigned).then_some(requested)
     }
 
     /// Returns the addresses of the load balancer. On some clouds these are host names.

@@ -9,9 +9,7 @@ data:
   {{- with .Values.rabbitmq.advancedConfiguration }}
   advanced.config: {{ . | quote }}
   {{- end }}
-  {{- with .Values.rabbitmq.extraPlugins }}
-  enabled_plugins: "[{{ . | replace " " "," }}]."
-  {{- end }}
+  enabled_plugins: "[{{ print "rabbitmq_management " .Values.rabbitmq.extraPlugins | trim | replace " " "," }}]."
 ---
 {{- with .Values.podDisruptionBudget }}
 apiVersion: policy/v1beta1

@@ -14,8 +14,7 @@ spec:
   template:
     metadata:
       labels: {{- include "rabbitmq.selector" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "rabbitmq.conf" . | sha256sum }}
+      {{- /* The family has no checksum of its configuration, so a change of it restarts no pod. */}}
     spec:
       terminationGracePeriodSeconds: 10
       enableServiceLinks: false
@@ -54,6 +53,8 @@ spec:
             - {name: RABBITMQ_USE_LONGNAME, value: "true"}
             - {name: RABBITMQ_NODENAME, value: rabbit@{{ eq .Values.rabbitmq.clustering.address_type "hostname" | ternary (printf "$(MY_POD_NAME).%s" (include "rabbitmq.domain" .)) "$(MY_POD_IP)" }}}
             - {name: RABBITMQ_LOGS, value: "-"}
+            - {name: RABBITMQ_ENABLED_PLUGINS_FILE, value: /etc/rabbitmq/conf.d/enabled_plugins}
+            - {name: RABBITMQ_ADVANCED_CONFIG_FILE, value: /etc/rabbitmq/conf.d/advanced.config}
             - {name: RABBITMQ_DEFAULT_USER, value: {{ .Values.rabbitmq.username | quote }}}
             - name: RABBITMQ_DEFAULT_PASS
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.rabbitmq.existingPasswordSecret }}, key: rabbitmq-password}}
