@@ -91,6 +91,7 @@ fn upgrade_writes_only_users_that_differ() {
                  - user `orders` in `/`: configure '', write '', read '.*'
                  ! user `orders` may lose access in `shop`, and clients may be connected
                  ! user `orders` may lose access in `/`, and clients may be connected
+    3  reads     compare with profile  version, settings, plugins, volume size and address
     ");
 }
 

@@ -38,11 +38,12 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     assert_snapshot!(plan.stdout, @r#"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   import definitions  d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
+      1  changes   import definitions    d.json: 1 virtual host, 1 user, 1 permission, 1 policy; nothing is deleted
                    + virtual host `reports`
                    ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
                    + user `reports`: tags []
                    + permission `reports reports`: configure "", write ".*", read ".*"
+      2  reads     compare with profile  version, settings, plugins, volume size and address
 
     warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
     "#);

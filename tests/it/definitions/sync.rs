@@ -85,6 +85,7 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
 
       1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
       2  DESTROYS  delete definitions    1 virtual host, 1 user, 1 permission, 1 queue, 1 binding; 1 binding may be in use
+      3  reads     compare with profile  version, settings, plugins, volume size and address
 
     - virtual host `old`
     - user `clerk`

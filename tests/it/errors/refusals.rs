@@ -245,8 +245,9 @@ fn protected_profile_requires_a_terminal() {
     assert_snapshot!(refused(&run, 64), @"
     $ mqctl delete prodmq --purge --yes --confirm prodmq   [exit 64]
     test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
+    warning: `prodmq` is protected: this plan runs only if you type its name at a terminal
     error: `prodmq` is protected: to delete its data, type its name at a terminal; nothing was changed
-    hint: or remove `protected: true` from the profile
+    hint: kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/protected-   # lifts the protection, unless the profile has `protected: true`
     see: mqctl explain CONSENT
     ");
 }

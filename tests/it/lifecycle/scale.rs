@@ -71,8 +71,8 @@ fn adds_members_after_brokers_have_joined() {
     changes helm upgrade
     waits 2 brokers booted
     reads login as user
-    reads compare with profile
     changes add queue members
+    reads compare with profile
     ");
     let run = refused(&world, &["scale", "prodmq", "3"], 0);
     assert!(run.stdout.contains("nothing to change"), "{run}");
@@ -273,7 +273,7 @@ fn status_and_doctor_warn_of_messages_on_one_volume() {
 #[test]
 fn upgrade_adds_missing_members() {
     let run = refused(&with_single_members(3), &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run), ["changes add queue members"]);
+    assert_eq!(steps(&run), ["changes add queue members", "reads compare with profile"]);
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn only_scale_changes_a_queue_that_was_declared_with_one_member() {
     refused(&world, &["plan", "prodmq", "--detailed-exitcode"], 0);
 
     let run = refused(&world, &["scale", "prodmq", "3", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run), ["changes add queue members"]);
+    assert_eq!(steps(&run), ["changes add queue members", "reads compare with profile"]);
 }
 
 #[test]
@@ -304,5 +304,5 @@ fn install_on_kept_volumes_adds_missing_members() {
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 
     let run = refused(&world, &["install", "prodmq", "--dry-run", "-o", "json"], 0);
-    assert_eq!(steps(&run).last().unwrap(), "changes add queue members");
+    assert_eq!(steps(&run).iter().nth_back(1).unwrap(), "changes add queue members");
 }
