@@ -62,7 +62,7 @@ static LISTENING: LazyLock<Regex> =
 
 /// Words of events about a client. The management plugin answers clients before the boot has ended.
 static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"(?i)connection <[0-9]|(accepting|closing) [\w .]*connection|login refused|access denied|\b(mqtt|stomp)\b")
+    pattern(r"connection <[0-9]|(?i:accepting|closing) [\w .]*connection|login refused|access denied|\b(MQTT|STOMP)\b")
 });
 
 /// How RabbitMQ names an object that a client may have declared, in a sentence and in an Erlang term.

@@ -98,6 +98,19 @@ fn names_of_queues_change_no_finding() {
     }
 }
 
+#[test]
+fn a_setting_of_a_protocol_is_no_text_from_a_client() {
+    let mut scenario = recorded("healthy-mnesia");
+    waits(&mut scenario, 0, "CrashLoopBackOff", "");
+    "2026-11-22 14:50:00.000001+00:00 [error] <0.1.0> You've tried to set mqtt.vhost, but there is no such setting.\n\
+     2026-11-22 14:50:01.000001+00:00 [error] <0.1.0> BOOT FAILED\n\
+     2026-11-22 14:50:01.000001+00:00 [error] <0.1.0> Error during startup: {error,failed_to_prepare_configuration}"
+        .clone_into(&mut scenario.logs[0]);
+
+    let found = diagnosis(&scenario);
+    assert!(found.iter().any(|title| title.contains("has no setting `mqtt.vhost`")), "{found:?}");
+}
+
 /// The doctor reads the whole log of a broker that is not ready, and keeps only parts of it.
 #[test]
 fn an_excerpt_keeps_no_line_without_the_beginning_of_its_event() {
