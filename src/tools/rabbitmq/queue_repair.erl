@@ -27,10 +27,17 @@ Offsets = fun(Q) -> [Offset || {Offset, _} <- maps:values(osiris_writer:query_re
 RequireCopies = fun(Q) -> Goal = lists:max(Offsets(Q)),
   Retry(fun() -> case 2 * length([Offset || Offset <- Offsets(Q), Offset >= Goal]) > length(maps:get(nodes, amqqueue:get_type_state(Fresh(Q)))) of
     true -> ok; false -> <<"most members of the stream still copy its messages">> end end, 120) end,
+% The coordinator accepts a new member at once, and the record of the stream lists it only after the election.
+% Until then `RequireCopies` would count the old members, and let the next member be added too early.
+AwaitStreamMember = fun(Q) -> {resource, Vhost, queue, StreamName} = amqqueue:get_name(Q),
+  Retry(fun() -> case lists:member(Broker, maps:get(nodes, amqqueue:get_type_state(Fresh(Q)))) andalso IsAlive(Q) of
+    true -> ok;
+    false -> rabbit_stream_queue:add_replica(Vhost, StreamName, Broker), <<"the stream did not get the member">> end end, 120) end,
 Add = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), RequireLeader(Q), Type(Q) =:= stream andalso RequireCopies(Q),
   Retry(fun() -> case Type(Q) of
     quorum -> rabbit_quorum_queue:add_member(V, N, Broker, 20000);
-    stream -> rabbit_stream_queue:add_replica(V, N, Broker) end end, 20) end,
+    stream -> rabbit_stream_queue:add_replica(V, N, Broker) end end, 20),
+  Type(Q) =:= stream andalso AwaitStreamMember(Q) end,
 Delete = fun(Q) -> {resource, V, queue, N} = amqqueue:get_name(Q), RequireLeader(Q),
   Retry(fun() -> case Type(Q) of
     quorum -> rabbit_quorum_queue:delete_member(V, N, Broker);
