@@ -21,7 +21,7 @@ fn fixes_help() {
     let denied = ["amqp_address_v1", "amqp_filter_set_bug", "queue_master_locator", "transient_nonexcl_queues"];
     assert_eq!(failing_clients(&world), denied);
     let found = findings(&world);
-    assert!(found.iter().any(|finding| finding["title"].to_string().contains("refuse no client")), "{found:#?}");
+    assert!(found.iter().any(|finding| finding["message"].to_string().contains("refuse no client")), "{found:#?}");
     apply_fix(&mut world, &found);
     assert_eq!(failing_clients(&world), [""; 0]);
     assert!(findings(&world).iter().all(|finding| finding["severity"] != "warning"));
