@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::families::table::{BUILTIN_SHORTCUTS, Path, ShortcutValues};
+use crate::chart::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
 use crate::chart::{
     BUILTIN_VERSION, ChartFamily, Contents, CustomChart, EmbeddedChart, ExternalChart, VALUES_DIGEST, ValuesLayout,
     builtin_contents,
@@ -59,6 +59,23 @@ impl ChartRef {
     pub(crate) fn ignored_values(&self) -> Vec<Path> {
         let table = self.external().and_then(|chart| Some((chart.parsed_version(), chart.family()?.table())));
         table.map_or_else(Vec::new, |(version, table)| table.ignored(version).collect())
+    }
+
+    /// Returns the values in which a user of Helm passes the password and the Erlang cookie.
+    pub(crate) fn credential_values(&self) -> Vec<(Path, SecretKind)> {
+        let kind =
+            |path: Path| if path.contains(&"password") { SecretKind::Password } else { SecretKind::ErlangCookie };
+        self.reserved_because(NO_SECRET).into_iter().map(|path| (path, kind(path))).collect()
+    }
+
+    /// Returns the values that name the keys of password and cookie in an existing Secret.
+    pub(crate) fn secret_key_values(&self) -> Vec<Path> {
+        self.reserved_because(OWN_SECRET)
+    }
+
+    fn reserved_because(&self, why: &str) -> Vec<Path> {
+        let reserved = self.family().map_or(&[][..], |family| family.table().reserved);
+        reserved.iter().filter(|value| value.why == why).map(|value| value.path).collect()
     }
 
     /// Returns the value that can name the first user in a chart that also reads the name from a Secret, as mqctl does.

@@ -19,6 +19,8 @@ pub struct ResourceNames {
     pub external_service: String,
     /// mqctl's own Secret with the credentials. It does not belong to the Helm release.
     pub secret: String,
+    /// mqctl's own Secret with the secret values that the profile refers to.
+    pub secret_values: String,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: String,
     /// The ConfigMap that lists the pods that the start gate holds back.

@@ -13,7 +13,9 @@ use clap::Args;
 ///
 /// --from-release creates the profile from a release that was installed without mqctl. The chart, values, size and user
 /// are those of the release. The running brokers confirm the credentials, which mqctl saves in the secrets file and in
-/// a Secret. If a secrets file with other credentials exists, mqctl keeps a copy of it. No pod restarts.
+/// a Secret. If a secrets file with other credentials exists, mqctl keeps a copy of it. Other secrets in the values
+/// move to the secrets file and to a second Secret. mqctl lists how the objects of the profile differ from those of the
+/// release. A difference without a reason needs --confirm RELEASE. No pod restarts.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  mqctl init prodmq                                                     ask for the settings\n  mqctl init prodmq --dry-run                                           show the plan only\n  mqctl init prodmq --namespace shop --size 20Gi --yes                  do not ask\n  mqctl init prodmq --from-release rabbit --chart ./charts/rabbitmq     import a release"

@@ -14,6 +14,7 @@ use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::objects::stateful_set::StatefulSetSpec;
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
 use crate::tools::rabbitmq::versions::Series;
+use crate::tools::secret::references::SecretValues;
 use crate::tools::secret::{SecretKind, SecretStore};
 
 use crate::tools::kubectl::lease_object::Lease;
@@ -47,6 +48,7 @@ mod readable;
 mod rebuild;
 pub(crate) mod render;
 mod scaled_to_zero;
+pub(crate) mod secret_readers;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
@@ -112,6 +114,9 @@ pub const ROTATING_ANNOTATION: &str = "mqctl/rotating";
 /// configuration changes and the chart does not restart them.
 pub const OUTDATED_PODS_ANNOTATION: &str = "mqctl/outdated-pods";
 
+/// The annotation of mqctl's Secret with the other Secrets that had the password at a rotation, each as `SECRET/KEY`.
+pub const COPIES_ANNOTATION: &str = "mqctl/password-copies";
+
 /// The metadata of mqctl's own Secret: everything except the secrets themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretAnnotations {
@@ -128,6 +133,8 @@ pub struct SecretAnnotations {
     pub rotating: Option<Vec<String>>,
     /// The uids of the pods that existed before the last change of their configuration.
     pub outdated_pods: Vec<String>,
+    /// The keys of other Secrets that had the password at a rotation.
+    pub password_copies: Vec<String>,
     /// The note of the last rebuild.
     pub rebuild: Option<String>,
     /// Whether a profile with `protected: true` has been applied.
@@ -153,6 +160,7 @@ impl SecretAnnotations {
             outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
             rotating: list(ROTATING_ANNOTATION),
             outdated_pods: list(OUTDATED_PODS_ANNOTATION).unwrap_or_default(),
+            password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),
         }
@@ -189,6 +197,8 @@ pub struct ClusterState {
     pub secret_annotations: SecretAnnotations,
     /// The secrets in mqctl's own Secret; `None` if it does not exist.
     pub secret: Option<SecretStore>,
+    /// The secret values in mqctl's Secret for them.
+    pub secret_values: SecretValues,
     /// The certificates in all other Secrets that were read.
     pub tls_secrets: Vec<TlsSecret>,
     /// The Secrets with copies of Helm's release records, which mqctl made before it repaired them.
@@ -285,6 +295,7 @@ impl ClusterState {
                 self.secret_annotations = SecretAnnotations::from_secret(&secret);
                 self.secret = Some(read_secret(&secret));
             }
+            "Secret" if is(&names.secret_values) => self.secret_values = objects::read::<SecretObject>(object)?.texts(),
             "Secret" if name.starts_with(&record::copies_of(&names.lease)) => self.copies.push(name.to_owned()),
             "Secret" => self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?)),
             "Lease" if is(&names.lease) => self.lease = Some(objects::read(object)?),

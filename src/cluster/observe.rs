@@ -65,6 +65,9 @@ impl<'a> StateQuery<'a> {
         objects.extend(names.pods.iter().map(|n| format!("pod/{n}")));
         objects.extend(names.claims.iter().map(|n| format!("persistentvolumeclaim/{n}")));
         objects.extend(profile.tls_secret().map(|n| format!("secret/{n}")));
+        if !profile.secret_value_names().is_empty() {
+            objects.push(format!("secret/{}", names.secret_values));
+        }
         if profile.certificate.is_generated {
             objects.push(format!("secret/{}", profile.authority_secret()));
         }

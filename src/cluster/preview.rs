@@ -53,6 +53,7 @@ pub(crate) fn preview(
     secrets: &SecretStore,
 ) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
     let has_secrets = render.0.stdin.0.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
+    let has_references = render.0.stdin.0.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
     let (mut changes, next_manifest, broker_replies) = compare(tools, target, render, brokers, secrets)?;
     let rendered = yaml::parse_documents(&next_manifest);
     let is_live =
@@ -68,6 +69,9 @@ pub(crate) fn preview(
         changes.redact(&|text| secrets.redact(text) != text);
         let rendered = yaml::parse_documents(&secrets.redact(&next_manifest));
         return Ok((UpgradePreview { changes, rendered, ..UpgradePreview::default() }, broker_replies));
+    }
+    if has_references || !secrets.values.is_empty() {
+        changes.redact(&|text| secrets.redact(text) != text);
     }
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
     let foreign = field_conflicts(tools, target, &objects, &checked)?;

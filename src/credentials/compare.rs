@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
+use super::copies::PasswordCopy;
 use super::{CredentialOrigin, ResolvedCredentials};
 use crate::profile::Profile;
 use crate::tools::rabbitmq::BrokerStatus;
@@ -71,6 +72,11 @@ pub fn local(found: &ResolvedCredentials, profile: &Profile) -> CredentialView {
 /// Returns the secrets in mqctl's own Secret.
 pub fn cluster(secret: &SecretStore) -> CredentialView {
     CredentialView::new("Secret in the cluster".to_owned(), secret)
+}
+
+/// Returns the entry for another Secret that has kept an old password.
+pub fn outdated_copy(copy: &PasswordCopy) -> CredentialView {
+    CredentialView { who: format!("Secret {}", copy.id()), cookie: None, password: PasswordView::Refused }
 }
 
 /// Returns what one pod reports: its running broker, and its cookie file if that contains another cookie. The broker

@@ -25,6 +25,7 @@ mod advice;
 pub(crate) mod broker_check;
 pub(crate) mod commands;
 pub mod compare;
+pub mod copies;
 pub(crate) mod rotation;
 mod source;
 
@@ -164,7 +165,7 @@ pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<R
 fn resolve_all(
     context: &Context,
     profile: &Profile,
-    from_file: SecretStore,
+    mut from_file: SecretStore,
     wanted: &[SecretKind],
 ) -> Result<ResolvedCredentials> {
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
@@ -176,6 +177,7 @@ fn resolve_all(
             found.insert(name, secret, CredentialOrigin::Profile(source.to_string()));
         }
     }
+    found.secrets.values = std::mem::take(&mut from_file.values);
     found.add_missing(from_file, &CredentialOrigin::File);
     Ok(found)
 }
@@ -201,6 +203,7 @@ pub(crate) fn check_against_cluster(
         found.in_cluster = SecretKind::BOTH.into_iter().all(|name| secret.get(name).is_some());
         found.add_missing(secret, &CredentialOrigin::Cluster);
     }
+    found.secrets.values.add_missing(&state.secret_values);
     let missing = found.to_generate();
     if !missing.is_empty() && state.has_existing_data() {
         return Err(not_found_error(&missing, profile, state));

@@ -33,7 +33,7 @@ impl Context {
         secrets: &mut SecretStore,
         plan_again: Option<&dyn Fn() -> Result<Plan>>,
     ) -> Result<ExitCode> {
-        let plan = &hooks::add_to(self, plan)?;
+        let plan = &hooks::add_to(self, plan, secrets)?;
         if self.globals.dry_run || plan.steps.is_empty() {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
             if !self.globals.dry_run {
@@ -48,7 +48,7 @@ impl Context {
 
         self.show(plan);
         if let (Consent::Prompted, Some(plan_again)) = (require_consent(self, plan)?, plan_again) {
-            outdated::require_same_effects(self, plan, &|| hooks::add_to(self, &plan_again()?))?;
+            outdated::require_same_effects(self, plan, &|| hooks::add_to(self, &plan_again()?, secrets))?;
         }
 
         let report = self.execute(plan, secrets)?;
@@ -64,7 +64,7 @@ impl Context {
             }
             return Ok(ExitCode::Success);
         }
-        let plan = &hooks::add_to(self, plan)?;
+        let plan = &hooks::add_to(self, plan, secrets)?;
         if plan.impact() > Impact::Additive {
             self.show(plan);
         }

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::plan::{Action, Plan, Step};
 use crate::tools::helm::hooks::{self, Hook, Operation, RevisionHooks};
-use crate::tools::process::{CommandOutput, CommandSpec};
+use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::{helm, yaml};
@@ -16,7 +16,7 @@ use crate::tools::{helm, yaml};
 const UNKNOWN: &str = "may run Helm hooks: Helm could not list them";
 
 /// Returns the plan with the hooks of each step.
-pub(super) fn add_to(context: &Context, plan: &Plan) -> Result<Plan> {
+pub(super) fn add_to(context: &Context, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
     let mut plan = plan.clone();
     let mut is_uninstalled = false;
 
@@ -31,7 +31,9 @@ pub(super) fn add_to(context: &Context, plan: &Plan) -> Result<Plan> {
                 Operation::Rollback => fetch_rollback_hooks(context, target)?,
                 // The only hook of the built-in chart is its test, but values can add the annotation to an object.
                 _ if is_builtin && !call.stdin.to_string().contains(hooks::ANNOTATION) => continue,
-                Operation::Install | Operation::Upgrade => render_hooks(context, target, call, is_uninstalled)?,
+                Operation::Install | Operation::Upgrade => {
+                    render_hooks(context, target, &with_secret_values(call, secrets), is_uninstalled)?
+                }
             };
             is_uninstalled |= operation == Operation::Delete;
             match found {
@@ -58,6 +60,19 @@ fn fetch_rollback_hooks(context: &Context, target: &Target) -> Result<Option<Vec
     let last = fetch_revision(context, target, None)?;
     let Some(previous) = last.and_then(|last| last.revision?.checked_sub(1)) else { return Ok(None) };
     Ok(fetch_revision(context, target, Some(previous))?.map(|revision| Operation::Rollback.hooks(&revision.objects)))
+}
+
+/// Replaces the references in the values, because a secret value may be a whole hook. If the plan has yet to generate
+/// the password, the chart renders with the references themselves.
+fn with_secret_values(upgrade: &CommandSpec, secrets: &SecretStore) -> CommandSpec {
+    let fill = |part: &StdinPart| match part {
+        StdinPart::JsonWithReferences(json) => match secrets.fill_json(json) {
+            Ok(filled) => StdinPart::hidden("values with secrets", filled.to_string()),
+            Err(_) => StdinPart::Text(json.clone()),
+        },
+        other => other.clone(),
+    };
+    upgrade.clone().with_stdin(upgrade.stdin.0.iter().map(fill).collect())
 }
 
 /// Renders the hooks of `helm upgrade --install`. `is_uninstalled` says whether an earlier step removes the release.

@@ -36,6 +36,7 @@ pub(crate) fn require_writable(plan: &Plan) -> Result<()> {
 fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
     match action {
         Action::ReplaceSecrets { file, .. }
+        | Action::WriteSecretValues(file)
         | Action::ActivateNextSecret { file: Some(file), .. }
         | Action::BackUpSecretsFile { copy: file, .. }
         | Action::WriteFile { path: file, .. } => Some((file, "use a profile in a folder that you can write to")),
@@ -94,6 +95,7 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::UseNextIfUnset(name) => run.secrets.use_next_if_unset(*name),
         Action::BackUpSecretsFile { file, copy } => secrets_file::back_up(file, copy)?,
         Action::ReplaceSecrets { file, names } => secrets_file::write_secrets(file, run.secrets, names)?,
+        Action::WriteSecretValues(file) => secrets_file::write_values(file, &run.secrets.values)?,
         Action::ActivateNextSecret { name, file } => {
             run.secrets.activate_next(*name);
             if let Some(file) = file {

@@ -179,9 +179,15 @@ fn total(state: &ClusterState) -> String {
 fn next_steps(release: &Release, state: &ClusterState, purge: bool, service: &str) -> Vec<String> {
     let name = &release.profile.name;
     if purge {
-        return vec![format!(
+        let mut lines = vec![format!(
             "purged. Profile and secrets file are kept: mqctl install {name} creates an empty cluster with the same credentials."
         )];
+        if !state.secret_values.is_empty() {
+            let secret = &release.names.secret_values;
+            lines
+                .push(format!("Secret {secret} is kept too: it may have the only copy of the profile's secret values"));
+        }
+        return lines;
     }
     let volumes: Vec<&str> = state.claims.iter().map(|c| c.metadata.name.as_str()).collect();
     let volumes = if volumes.is_empty() { String::new() } else { format!("volumes {}, ", volumes.join(", ")) };

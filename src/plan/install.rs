@@ -6,9 +6,9 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
-    Action, Condition, ExpectedHealth, Plan, PlanNotes, Step, default_queue_type, distribution, drift, expected_health,
-    expose, notes, object_changes, pending_release, preconditions, protection, reconfigure, recreate_statefulset,
-    replaced_secrets, rollout, store_credentials, upgrade, upgrade_path, users,
+    Action, Condition, ExpectedHealth, Impact, Plan, PlanNotes, Step, default_queue_type, distribution, drift,
+    expected_health, expose, notes, object_changes, pending_release, preconditions, protection, reconfigure,
+    recreate_statefulset, replaced_secrets, rollout, secret_values, store_credentials, upgrade, upgrade_path, users,
 };
 use crate::chart::ChartRef;
 use crate::cluster::{ClusterState, Pod, PodState, StatefulSet};
@@ -96,8 +96,14 @@ fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
     steps.extend(reconfigure::note_outdated_pods(change));
     steps.extend(recreate_statefulset::before_helm(change));
     steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)));
+    // As long as the Secret differs from the secrets file, the next run knows that Helm still needs the new values.
+    steps.extend(store_values(change));
     steps.extend(replace_stuck(change));
     steps
+}
+
+fn store_values(change: &ReleaseChange<'_>) -> Option<Step> {
+    secret_values::write_secret(change.release, change.state, &change.credentials.secrets.values)
 }
 
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
@@ -107,6 +113,8 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let mut warnings: Vec<String> = notes::warnings(change).collect();
     warnings.extend(distribution::warnings(change));
     warnings.extend(preconditions::password_warning(change));
+    warnings.extend(masked_removal(change));
+    warnings.extend(replaced_secrets::warnings(change));
     warnings.extend(users::warning(change));
     warnings.extend(protection::warning(change.release, change.state));
     warnings.extend(change.import.into_iter().flat_map(|import| import.warnings.clone()));
@@ -182,6 +190,7 @@ fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
         && change.credentials.to_generate().is_empty()
         && change.credentials.missing_in_file().is_empty()
         && change.has_complete_secret()
+        && store_values(change).is_none()
         && !drift::upgrade_fixes_drift(change.release, change.state)
         && renders_the_same(change, values)
 }
@@ -226,7 +235,8 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     notes.extend(reused_volumes(change));
     notes.extend(notes::unseen(change).map(|one| format!("~ {}", one.message)));
     notes.extend(replaced_secrets::why(change));
-    let mut step = with_chart(Step::changes(title, detail).notes(notes), change);
+    let impact = if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
+    let mut step = with_chart(Step::new(impact, title, detail).notes(notes), change);
     if let Some(preview) = change.preview() {
         default_queue_type::declare_effects(&mut step, &preview.changes);
     }
@@ -236,6 +246,12 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
         step = step.run(kubectl::scale(&change.release.target, change.release.profile.replicas));
     }
     step.run(call).done(format!("helm release {done}"))
+}
+
+/// Returns a warning if the next revision removes something that the plan cannot show.
+fn masked_removal(change: &ReleaseChange<'_>) -> Option<String> {
+    let places = change.preview()?.changes.masked_removals.join(", ");
+    (!places.is_empty()).then(|| format!("this upgrade removes content that the plan masks: {places}"))
 }
 
 /// Returns a text such as `1 StatefulSet, 2 Services, 4 other objects`.

@@ -56,6 +56,7 @@ pub mod rotate;
 pub(crate) mod save_evidence;
 pub(crate) mod scale;
 pub(crate) mod script;
+pub(crate) mod secret_values;
 pub mod step;
 pub(crate) mod stop;
 mod store_credentials;

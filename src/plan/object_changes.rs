@@ -45,7 +45,7 @@ pub(super) fn is_version_label(field: &FieldChange) -> bool {
     field.path.strip_suffix(VERSION_LABEL).is_some_and(|path| path.ends_with("metadata.labels."))
 }
 
-fn of_object(change: &ObjectChange) -> Vec<String> {
+pub(super) fn of_object(change: &ObjectChange) -> Vec<String> {
     match change.what {
         ChangeKind::Created => vec![format!("+ {}", change.object)],
         ChangeKind::Removed => vec![format!("- {}", change.object)],

@@ -74,6 +74,8 @@ pub struct NextRevision {
     pub answers: Vec<(String, Result<BrokerStatus, String>)>,
     /// The API server's reason why the volumes cannot grow.
     pub cannot_grow: Option<String>,
+    /// The chart's own Secrets that applications read, each with one such object, such as `Deployment/shop`.
+    pub read_by_others: Vec<(String, String)>,
     /// The file that the definitions are saved to.
     pub backup: PathBuf,
 }

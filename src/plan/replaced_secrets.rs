@@ -9,6 +9,7 @@
 use serde_json::Value;
 
 use super::Step;
+use crate::cluster::preview::UpgradePreview;
 use crate::cluster::{ClusterState, REPLACED_SECRETS_ANNOTATION};
 use crate::plan::release_change::ReleaseChange;
 use crate::profile::Release;
@@ -26,6 +27,26 @@ pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterStat
 
 fn replaced(change: &ReleaseChange<'_>) -> Vec<String> {
     change.preview().map_or_else(Vec::new, |preview| deleted_while_in_use(&preview.changes.objects, change.state))
+}
+
+/// Returns the Secrets that this revision or an earlier one has replaced, and that still exist.
+pub(crate) fn outgoing(preview: Option<&UpgradePreview>, state: &ClusterState) -> Vec<String> {
+    let mut secrets = state.secret_annotations.outgoing.clone();
+    secrets.extend(preview.into_iter().flat_map(|preview| deleted_while_in_use(&preview.changes.objects, state)));
+    secrets.sort();
+    secrets.dedup();
+    secrets
+}
+
+fn read_by_others<'a>(change: &ReleaseChange<'a>) -> impl Iterator<Item = &'a (String, String)> {
+    change.next.into_iter().flat_map(|next| &next.read_by_others)
+}
+
+/// Names the Secrets that leave the release with this revision, but stay for an application.
+pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<String> {
+    let leaving = replaced(change);
+    let kept = read_by_others(change).filter(|(secret, _)| leaving.contains(secret));
+    kept.map(|(secret, reader)| format!("Secret {secret} leaves the release, but is kept: {reader} reads it")).collect()
 }
 
 /// Returns why the pods restart, if they switch to mqctl's Secret.
@@ -62,12 +83,13 @@ pub(super) fn note(secrets: &[String], release: &Release) -> CommandSpec {
 }
 
 /// Returns the step that deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
-/// still refer to.
+/// or applications still refer to.
 pub(super) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let next = next_stateful_set(change);
     // If the StatefulSet is unreadable, its pods may need any Secret.
     let next = if next.is_null() { StatefulSet::default() } else { objects::parse(next).ok()? };
-    let mut secrets = [change.state.secret_annotations.outgoing.clone(), replaced(change)].concat();
+    let mut secrets = outgoing(change.preview(), change.state);
+    secrets.retain(|secret| !read_by_others(change).any(|(read, _)| read == secret));
     secrets.retain(|secret| !next.spec.template.spec.uses_secret(secret));
     delete_secrets(secrets, change.release)
 }

@@ -68,6 +68,8 @@ pub enum Action {
         file: PathBuf,
         names: Vec<SecretKind>,
     },
+    /// Adds the secret values of the chart to this secrets file.
+    WriteSecretValues(PathBuf),
     /// Makes the new secret of a rotation the current one, also in the secrets file if it is stored there.
     ActivateNextSecret {
         name: SecretKind,
@@ -176,6 +178,7 @@ impl Action {
             | Self::UseNextIfUnset(_)
             | Self::BackUpSecretsFile { .. }
             | Self::ReplaceSecrets { .. }
+            | Self::WriteSecretValues(_)
             | Self::ActivateNextSecret { .. }
             | Self::WriteFile { .. }
             | Self::ExtractChart(..)

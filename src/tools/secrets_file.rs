@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use super::atomic_file::{self, Readers};
 use super::input_file::{self, Kind};
 use super::secret::placeholder::source_instead;
+use super::secret::references::{SecretValues, credential_named, is_reference, reference};
 use super::secret::{Secret, SecretKind, SecretStore};
 use super::{digest, git, yaml};
 use crate::error::Failure;
@@ -76,8 +77,13 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
     reject_references(&document)?;
     for (key, value) in map {
         let place = position_prefix(document.place(&[key.as_str()]));
-        let Some(name) = SecretKind::BOTH.into_iter().find(|n| n.key() == key) else {
-            return Err(format!("{place}unknown key; one of `erlangCookie`, `password`"));
+        if key == VALUES {
+            let expected = "expected names of letters, digits and `._-`, each with a string in quotes";
+            secrets.values = parse_values(value).ok_or_else(|| format!("{place}`{VALUES}`: {expected}"))?;
+            continue;
+        }
+        let Some(name) = credential_named(key) else {
+            return Err(format!("{place}unknown key; one of `erlangCookie`, `password`, `{VALUES}`"));
         };
         let secret = value.as_str().and_then(Secret::new);
         let secret = secret.ok_or_else(|| format!("{place}`{key}`: expected a non-empty string in quotes"))?;
@@ -87,6 +93,20 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
         secrets.insert(name, secret);
     }
     Ok(secrets)
+}
+
+/// The key under which the file has the secret values that the profile refers to.
+const VALUES: &str = "values";
+
+fn parse_values(entries: &Value) -> Option<SecretValues> {
+    let mut values = SecretValues::default();
+    for (name, text) in entries.as_object()? {
+        if !is_reference(&reference(name)) || credential_named(name).is_some() {
+            return None;
+        }
+        values.insert(name, text.as_str()?);
+    }
+    Some(values)
 }
 
 /// Rejects references that another program should have replaced: the brokers would use the reference itself as the
@@ -175,6 +195,34 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, names: &[SecretKind]) -
     // The reason never contains a secret.
     if let Err(reason) = parse_file(&new) {
         return Err(anyhow!("cannot change `{}`: {reason}", path.display()));
+    }
+    atomic_file::write(path, &new, Readers::OwnerOnly)
+}
+
+/// Adds these secret values to the file, and keeps its other values and lines.
+pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
+    ignore_in_git(path)?;
+    let old = read_private(path)?.unwrap_or_else(|| Zeroizing::new(HEAD.to_owned()));
+    let unchangeable = |reason: String| anyhow!("cannot change `{}`: {reason}", path.display());
+    let mut all = values.clone();
+    if *old != HEAD {
+        all.add_missing(&parse_file(&old).map_err(unchangeable)?.values);
+    }
+
+    let mut new = Zeroizing::new(String::new());
+    let mut is_in_values = false;
+    for line in old.lines() {
+        let continues = is_in_values && (line.is_empty() || line.starts_with([' ', '#']));
+        is_in_values = continues || line.starts_with(&format!("{VALUES}:"));
+        if !is_in_values {
+            new.extend([line, "\n"]);
+        }
+    }
+    let entries = all.reveal_all().map(|(name, text)| (name.to_owned(), Value::from(text))).collect();
+    new.extend([VALUES, ":\n", &Zeroizing::new(yaml::block(&entries, 2))]);
+
+    if parse_file(&new).map_err(unchangeable)?.values != all {
+        return Err(unchangeable("a value would not read back unchanged".to_owned()));
     }
     atomic_file::write(path, &new, Readers::OwnerOnly)
 }

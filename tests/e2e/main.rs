@@ -81,6 +81,7 @@ mod running;
 mod scale;
 #[path = "../examples/scripts.rs"]
 mod scripts;
+mod secret_values;
 #[path = "../examples/shown.rs"]
 mod shown;
 mod status;
@@ -155,6 +156,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(dialect_life::tests());
     tests.extend(force_boot_restarts::tests());
     tests.extend(from_release::tests());
+    tests.extend(secret_values::tests());
     tests.extend(taken_over::tests());
     tests.extend(repair::tests());
     tests.extend(upgrade_repairs::tests());

@@ -1,6 +1,8 @@
 //! The chart bitnami/rabbitmq, 7.0.0 to 16.0.16. The data on the volumes have the same layout in every version: 12.14.0
 //! only changed the mount path in the container.
 
+use serde_json::{Value, json};
+
 use super::ProfileField;
 use super::table::{
     DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
@@ -36,6 +38,16 @@ const fn unquoted_password(versions: VersionRange) -> PasswordRule {
 
 const fn is_shell_safe(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
+}
+
+/// Returns the default preset `micro` with the memory of the built-in chart. As there, the CPU has no limit, because a
+/// throttled broker misses the ticks of its peers.
+/// Source: bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
+fn preset_with_more_memory() -> Value {
+    json!({
+        "requests": {"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"},
+        "limits": {"memory": "1Gi", "ephemeral-storage": "2Gi"},
+    })
 }
 
 /// 9.0.0 renamed the keys whose rows use these two ranges.
@@ -105,10 +117,11 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         DefaultOverride {
             versions: from(13, 0, 0),
             brokers: ALL,
-            path: &["resourcesPreset"],
-            value: OverrideValue::Text("none"),
-            unless: Some(&["resources"]),
-            why: "the default limits a broker to 384Mi of memory; set `resources` under `values`",
+            // `resourcesPreset: none` would remove the requests too, and Kubernetes evicts such a pod first.
+            path: &["resources"],
+            value: OverrideValue::Mapping(preset_with_more_memory),
+            unless: Some(&["resourcesPreset"]),
+            why: "the default preset limits a broker to 384Mi of memory, and throttles its CPU",
         },
     ],
     reserved: &[

@@ -141,7 +141,7 @@ pub(crate) struct DefaultOverride {
 pub(crate) enum OverrideValue {
     On,
     Number(u32),
-    Text(&'static str),
+    Mapping(fn() -> Value),
 }
 
 impl OverrideValue {
@@ -149,7 +149,7 @@ impl OverrideValue {
         match self {
             Self::On => true.into(),
             Self::Number(number) => number.into(),
-            Self::Text(text) => text.into(),
+            Self::Mapping(build) => build(),
         }
     }
 }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::adopt::read_to_rotate;
-use super::certificate;
+use super::{certificate, dependents};
 use crate::cli::credentials::Rotate;
 use crate::cluster::ClusterState;
 use crate::cluster::observe::require_permissions_for;
@@ -54,7 +54,9 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
     let backup = file.as_deref().filter(|_| next == NewSecretSource::NotYetApplied).and_then(secrets_file::backup_path);
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let plan = rotate(&RotationInput { release: &release, state: &state, what, next, file, backup, timeout });
+    let input = RotationInput { release: &release, state: &state, what, next, file, backup, timeout };
+    let mut plan = rotate(&input);
+    dependents::add(context, &input, &mut plan, &mut found.secrets)?;
     require_permissions_for(plan.calls(), &state, target)?;
     context.run_plan(&plan, &mut found.secrets)
 }

@@ -27,6 +27,14 @@ pub(super) struct Rendering {
 
 /// Refuses a chart that would get a secret as a value, because the export would contain it.
 pub(super) fn require_secret_references(profile: &Profile) -> Result<(), Failure> {
+    let referred = Vec::from_iter(profile.referred_secrets()).join(", ");
+    if !referred.is_empty() {
+        let path = profile.path.display();
+        let text = format!("{path}: `values` refers to secrets ({referred}), and an export must not contain secrets");
+        return Err(Failure::new(ExitCode::InvalidProfile, text)
+            .hint("put them into an existing Secret, and name that Secret in the chart's value for it"));
+    }
+
     let secrets: Vec<String> = profile.chart.plain_secrets().iter().map(|kind| format!("the {kind}")).collect();
     if secrets.is_empty() {
         return Ok(());

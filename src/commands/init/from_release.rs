@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::release::{self, Chart, ImportedProfile, ReleaseSnapshot};
+use super::release::{self, Chart, ComparisonInput, ImportedProfile, ReleaseSnapshot};
 use super::{answers_from_flags, draft, may_replace, questions, read_files};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{self, ChartLocation, ChartRequest, LookupError};
@@ -26,7 +26,7 @@ use crate::terminal::prompt::Interactivity;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::units::ReleaseName;
-use crate::tools::yaml;
+use crate::tools::{secrets_file, yaml};
 
 pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
@@ -62,30 +62,51 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
     let chart = Chart { reference: &reference, look: &look, profile: path };
     let known: Vec<&SecretStore> = own_secret.iter().map(|candidate| &candidate.secrets).collect();
     let imported = release::to_profile(&reading, answers, &chart, &known);
-    let ImportedProfile { draft, secrets, warnings } =
-        imported.map_err(|failure| refused.take().unwrap_or_else(|| failure.into()))?;
-    let candidates = own_secret.into_iter().chain([Candidate { holder: Holder::Values, secrets }]).collect();
-    import(args, context, &draft, candidates, warnings)
+    let imported = imported.map_err(|failure| refused.take().unwrap_or_else(|| failure.into()))?;
+    import(args, context, &reading, imported, own_secret)
 }
 
-/// Reads the release, checks its credentials, and carries out the plan.
+/// Checks the credentials of the release, compares the profile with its objects, and carries out the plan.
 fn import(
     args: &Init,
     context: &Context,
-    draft: &ProfileDraft,
-    candidates: Vec<Candidate>,
-    mut warnings: Vec<String>,
+    reading: &ReleaseSnapshot,
+    imported: ImportedProfile,
+    own_secret: Option<Candidate>,
 ) -> Result<ExitCode> {
-    let profile = &draft.profile;
-    let release = &context.release(profile.clone())?;
-    let found = credentials::local(context, profile)?;
+    let ImportedProfile { draft, alternatives, secret_values, secrets, mut warnings } = imported;
+    let release = &context.release(draft.profile.clone())?;
+    let found = credentials::local(context, &release.profile)?;
     let mut state = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
-    require_same_user(draft, &release.target, &state)?;
-    warnings.extend(resized_volume(draft, &state));
+    require_same_user(&draft, &release.target, &state)?;
+    warnings.extend(resized_volume(&draft, &state));
+
+    let secrets_file = found.file.clone();
+    let has_values_in_file = found.secrets.values.contains_all(&secret_values);
+    let replaces_values = !secret_values.conflicts_with(&found.secrets.values).is_empty();
+    let backup = if replaces_values { secrets_file::backup_path(&secrets_file) } else { None };
+
+    let candidates = own_secret.into_iter().chain([Candidate { holder: Holder::Values, secrets }]).collect();
     let request = adopt::AdoptionRequest { release, new_password: false, written: false };
     let (adoption, mut secrets) = request.plan(context, found, &mut state, candidates)?;
-    let files = read_files(draft, may_replace(args, context))?;
-    let plan = take_over(ImportInput { files, adoption, state: &state, warnings })?;
+    secrets.values = secret_values;
+
+    let drafts: Vec<&ProfileDraft> = std::iter::once(&draft).chain(&alternatives).collect();
+    let profiles: Vec<_> = drafts.iter().map(|draft| &draft.profile).collect();
+    let input = ComparisonInput { context, reading, release, state: &state, secrets: &secrets };
+    let (chosen, comparison) = input.choose(&profiles)?;
+
+    let plan = take_over(ImportInput {
+        files: read_files(drafts[chosen], may_replace(args, context))?,
+        release,
+        adoption,
+        comparison,
+        secret_values: &secrets.values,
+        secrets_file: (!has_values_in_file).then_some(secrets_file),
+        backup,
+        state: &state,
+        warnings,
+    })?;
     context.run_plan(&plan, &mut secrets)
 }
 

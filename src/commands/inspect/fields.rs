@@ -251,7 +251,9 @@ impl Page<'_> {
             from_profile.filter_map(|(path, field)| Some(derived(&path, field.derived_from()?))).collect();
         fields.retain(|field| !field.value.is_null());
         for change in self.release.profile.overrides(None) {
-            fields.push(value_field(change.path, change.value, Origin::Correction { message: change.why }));
+            for (path, value) in change.settings() {
+                fields.push(value_field(&[&path], value, Origin::Correction { message: change.why }));
+            }
         }
         fields
     }

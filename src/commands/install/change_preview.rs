@@ -9,13 +9,14 @@ use super::network_policies;
 use crate::chart;
 use crate::cluster::preview::{UpgradePreview, preview};
 use crate::cluster::render::render_chart;
+use crate::cluster::secret_readers;
 use crate::context::Context;
 use crate::credentials;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::execute::backup;
 use crate::plan::release_change::{NextRevision, ReleaseChange};
-use crate::plan::{drift, install, recreate_statefulset, version_check};
+use crate::plan::{drift, install, recreate_statefulset, replaced_secrets, version_check};
 use crate::profile::definitions::Definitions;
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::tools::secret::SecretKind;
@@ -149,7 +150,9 @@ fn next_revision(
     };
     credentials::check_against_brokers(change.credentials, change.release, &answers, known)?;
     let backup = backup::file(context, &change.release.target)?;
-    Ok(Some(NextRevision { preview, answers, cannot_grow, backup }))
+    let outgoing = replaced_secrets::outgoing(preview.as_ref(), change.state);
+    let read_by_others = secret_readers::fetch(&context.tools, change.release, &outgoing)?;
+    Ok(Some(NextRevision { preview, answers, cannot_grow, read_by_others, backup }))
 }
 
 /// Returns the API server's error if the volumes have to grow but cannot.

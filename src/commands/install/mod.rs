@@ -28,7 +28,8 @@ use crate::plan::drift::{Difference, DriftInput};
 use crate::plan::install;
 use crate::plan::release_change::{Operation, OptIns, ReleaseChange};
 use crate::plan::{
-    Impact, Plan, certificate, lint, pending_release, preconditions, read_back, rebuild, scale, upgrade_path,
+    Impact, Plan, certificate, lint, pending_release, preconditions, read_back, rebuild, scale, secret_values,
+    upgrade_path,
 };
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
@@ -176,6 +177,7 @@ pub(super) fn plan_change(
         opt_ins,
     };
     preconditions::check_local(&change)?;
+    secret_values::require_all(&change)?;
     let with_leaving = scaling::fetch_leaving(context, &change)?;
     let scaling = scaling::fetch_checked(context, &change, with_leaving.as_ref())?;
     let pending = PendingDefinitions::fetch(context, &change)?;

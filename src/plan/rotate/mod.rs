@@ -19,6 +19,7 @@ use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration};
 use crate::tools::{kubectl, rabbitmq};
 
+pub(crate) mod dependents;
 mod with_probe_login;
 
 /// The input of the planner.

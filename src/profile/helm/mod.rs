@@ -6,6 +6,7 @@ mod names;
 pub(crate) mod overrides;
 mod values;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -19,7 +20,7 @@ use crate::chart::{
 use crate::error::Failure;
 use crate::tools::helm::ChartSource;
 use crate::tools::process::StdinPart;
-use crate::tools::secret::{self, Secret, SecretKind};
+use crate::tools::secret::{self, Secret, SecretKind, references};
 use overrides::IN_ORDER;
 
 pub(crate) use builtin::expected_digest;
@@ -218,7 +219,23 @@ impl Profile {
     /// Returns the values for Helm's standard input, with placeholders where secrets are filled in.
     pub fn values_for_stdin(&self, values: &Value) -> Vec<StdinPart> {
         let secrets = self.chart.external().map(ExternalChart::secret_values).unwrap_or_default();
-        values::with_placeholders(values, &secrets)
+        let mark_references = |part| match part {
+            StdinPart::Text(json) if !references::names_in(&json).is_empty() => StdinPart::JsonWithReferences(json),
+            other => other,
+        };
+        values::with_placeholders(values, &secrets).into_iter().map(mark_references).collect()
+    }
+
+    /// Returns the names of all secrets that `values:` refers to, including the password and the cookie.
+    pub(crate) fn referred_secrets(&self) -> BTreeSet<String> {
+        references::names_in(&Value::Object(self.values.clone()).to_string())
+    }
+
+    /// Returns the names of the secret values that the secrets file or the cluster must have.
+    pub(crate) fn secret_value_names(&self) -> BTreeSet<String> {
+        let mut names = self.referred_secrets();
+        names.retain(|name| references::credential_named(name).is_none());
+        names
     }
 
     /// Returns the values for a Helm revision during a recovery, or `None` if the chart cannot force a boot. The

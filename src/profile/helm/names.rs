@@ -23,6 +23,7 @@ impl Profile {
             external_service: format!("{release}-external"),
             lease: format!("{release}-mqctl"),
             secret: format!("{release}-mqctl-credentials"),
+            secret_values: format!("{release}-mqctl-values"),
             evidence: format!("{release}-mqctl-evidence"),
             start_gate: format!("{release}-hold"),
             volume_readers: numbered(&format!("{release}-mqctl-reader")),

@@ -8,6 +8,7 @@ use crate::chart::version::{Version, VersionRange, from};
 use crate::chart::{self, ChartRef, ExternalChart, PARALLEL, POLICY, ValuesLayout};
 use crate::profile::Profile;
 use crate::terminal::output;
+use crate::tools::yaml;
 
 pub(super) const IN_ORDER: &str = "OrderedReady";
 const IMMUTABLE: &str = "as in the existing StatefulSet, because this field is immutable";
@@ -26,13 +27,29 @@ pub(crate) struct Override {
     pub(crate) why: &'static str,
 }
 
+impl Override {
+    /// Returns each single value with its path, such as `resources.limits.memory`.
+    pub(crate) fn settings(&self) -> Vec<(String, Value)> {
+        let key = self.path.join(".");
+        match &self.value {
+            Value::Object(map) => {
+                yaml::leaves(&key, map).into_iter().map(|(path, value)| (path.join("."), value)).collect()
+            }
+            value => vec![(key, value.clone())],
+        }
+    }
+}
+
 /// Returns one line for each value, such as `podManagementPolicy: Parallel   pods in order wait for …`.
 pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
-    let setting = |entry: &Override| {
-        let value = entry.value.as_str().map_or_else(|| entry.value.to_string(), str::to_owned);
-        format!("{}: {value}", entry.path.join("."))
-    };
-    let rows: Vec<Vec<String>> = overrides.iter().map(|entry| vec![setting(entry), entry.why.to_owned()]).collect();
+    let mut rows = Vec::new();
+    for entry in overrides {
+        let mut why = entry.why.to_owned();
+        for (path, value) in entry.settings() {
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            rows.push(vec![format!("{path}: {value}"), std::mem::take(&mut why)]);
+        }
+    }
     output::table(&rows)
 }
 

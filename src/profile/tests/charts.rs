@@ -171,12 +171,15 @@ fn extends_probes_that_would_kill_a_waiting_broker() {
 }
 
 #[test]
-fn disables_the_small_preset_unless_the_profile_sets_resources() {
-    let preset = |version, more: &str| value(&of_version(ChartFamily::Bitnami, version, more), "resourcesPreset");
-    assert_eq!(preset("13.0.0", ""), "none");
-    assert_eq!(preset("12.15.0", ""), Value::Null);
-    assert_eq!(preset("13.0.0", "values: {resources: {limits: {memory: 1Gi}}}\n"), Value::Null);
-    assert_eq!(preset("13.0.0", "values: {resourcesPreset: large}\n"), "large");
+fn replaces_the_small_preset_unless_the_profile_sets_resources() {
+    let resources = |version, more: &str| value(&of_version(ChartFamily::Bitnami, version, more), "resources");
+    assert_eq!(resources("13.0.0", "")["limits"]["memory"], "1Gi");
+    assert_eq!(resources("12.15.0", ""), Value::Null);
+    assert_eq!(
+        resources("13.0.0", "values: {resources: {limits: {memory: 2Gi}}}\n"),
+        json!({"limits": {"memory": "2Gi"}})
+    );
+    assert_eq!(resources("13.0.0", "values: {resourcesPreset: large}\n"), Value::Null);
 }
 
 #[test]

@@ -14,12 +14,14 @@ use serde_json::{Map, Value, json};
 
 use super::Profile;
 use crate::chart::{self, ChartFamily, ChartRef};
+use crate::tools::secret::references;
 use crate::tools::target::INSTANCE;
 use crate::tools::yaml;
 use table::Rule;
 
 const NO_VALUE: &str = "mqctl knows no value of the new chart for this";
 const REFUSED: &str = "the new chart sets this itself, or does not accept the value";
+const SECRET_VALUE: &str = "it refers to a secret value, which only the old release has";
 const TEMPLATE: &str = "only the old chart can render this template";
 
 /// What tells a template of Helm from one of Prometheus or Vault, and from Erlang terms.
@@ -254,6 +256,9 @@ fn refusal(path: &str, value: &Value) -> Option<&'static str> {
     let text = value.to_string();
     if text.contains("{{") && HELM_WORDS.iter().any(|word| text.contains(word)) {
         return Some(TEMPLATE);
+    }
+    if !references::names_in(&text).is_empty() {
+        return Some(SECRET_VALUE);
     }
     let mut profile = json!({"format": super::FORMAT, "namespace": "draft"});
     chart::set(&mut profile["values"], &keys(path), value.clone());

@@ -9,6 +9,7 @@ use crate::profile::ports;
 use crate::profile::shortcuts::Shortcut;
 use crate::tools::erlang::{terms, without_comments};
 use crate::tools::rabbitmq::well_known_passwords::DEFAULTS as WELL_KNOWN_PASSWORDS;
+use crate::tools::secret::references::is_reference;
 
 /// The settings of the profile that its values must not contradict.
 pub(super) struct ProfileSettings<'a> {
@@ -186,7 +187,7 @@ impl Search<'_> {
         if key.ends_with(".data_dir") {
             return self.data();
         }
-        let is_template = value.starts_with("{{") || value == "CHANGEME";
+        let is_template = value.starts_with("{{") || value == "CHANGEME" || is_reference(value);
         match key {
             "default_user_tags.administrator" if value == "false" => {
                 Some("mqctl needs its user as an administrator; delete this")
@@ -253,6 +254,11 @@ impl Search<'_> {
     /// Checks an environment variable of the broker, or a variable in rabbitmq-env.conf.
     fn variable(&self, name: &str, value: &str) -> Option<&'static str> {
         match name {
+            "RABBITMQ_DEFAULT_PASS" | "RABBITMQ_PASSWORD" | "RABBITMQ_ERLANG_COOKIE" | "RABBITMQ_ERL_COOKIE"
+                if is_reference(value) =>
+            {
+                None
+            }
             "RABBITMQ_DEFAULT_USER" | "RABBITMQ_USERNAME" => self.user(value),
             "RABBITMQ_DEFAULT_PASS" | "RABBITMQ_DEFAULT_PASS_FILE" | "RABBITMQ_PASSWORD" | "RABBITMQ_PASSWORD_FILE" => {
                 Some(PASSWORD)

@@ -14,6 +14,7 @@ use crate::profile::errors::{Diagnostics, nearest};
 use crate::profile::shortcuts::{Shortcut, path_in_profile};
 use crate::profile::{Profile, Warning};
 use crate::tools::secret::in_values::at;
+use crate::tools::secret::references::reference;
 use crate::tools::yaml::{self, sanitize};
 
 /// Checks the values, including those that the shortcuts stand for. `schema` is the chart's values.schema.json.
@@ -62,6 +63,10 @@ pub(super) fn without_reserved_keys(
     let contents = chart.contents();
     for (key, field, why) in reserved {
         let Some(value) = chart::find_in(&values, &key) else { continue };
+        // Templates in other values may need the password, although the pods read it from mqctl's Secret.
+        if chart.credential_values().iter().any(|(path, kind)| *path == key && *value == reference(kind.key())) {
+            continue;
+        }
         if contents.is_default(&key, value) || field.is_some_and(|field| repeats(file, field, value)) {
             remove(&mut values, &key);
         } else {

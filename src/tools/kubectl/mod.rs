@@ -74,6 +74,11 @@ pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])
 }
 
+/// Reads the Secrets of the namespace, except for Helm's records, which are large.
+pub fn list_secrets(target: &Target) -> CommandSpec {
+    call(target, &["get", "secrets", "--field-selector", "type!=helm.sh/release.v1", "--output", "json"])
+}
+
 /// Reads all objects of one kind in all namespaces.
 pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--all-namespaces", "--output", "json"])
@@ -341,6 +346,11 @@ pub fn note_stop(target: &Target, note: Option<&StopNote>) -> CommandSpec {
 /// Sets an annotation on a Secret.
 pub fn annotate_secret(target: &Target, secret: &str, key: &str, value: &str) -> CommandSpec {
     call(target, &["annotate", "secret", secret, "--overwrite", &format!("{key}={value}")])
+}
+
+/// Changes some keys of a Secret. The patch is passed on standard input.
+pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> CommandSpec {
+    call(target, &["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"]).with_stdin(vec![patch])
 }
 
 /// Removes an annotation from a Secret.

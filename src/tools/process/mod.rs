@@ -76,6 +76,38 @@ pub enum StdinPart {
     JsonSecret(SecretKind),
     /// Text that a plan must not contain, or that is too large for a plan.
     Source(Arc<dyn StdinSource>),
+    /// JSON whose strings contain references to secrets.
+    JsonWithReferences(String),
+}
+
+impl StdinPart {
+    /// Wraps a text that contains secrets. Only its name is printed.
+    pub(crate) fn hidden(name: &str, text: String) -> Self {
+        Self::Source(Arc::new(HiddenText { name: name.to_owned(), text: Zeroizing::new(text) }))
+    }
+}
+
+struct HiddenText {
+    name: String,
+    text: Zeroizing<String>,
+}
+
+impl StdinSource for HiddenText {
+    fn read(&self) -> Result<Zeroizing<String>> {
+        Ok(self.text.clone())
+    }
+}
+
+impl fmt::Display for HiddenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl fmt::Debug for HiddenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "HiddenText({})", self.name)
+    }
 }
 
 /// Text that mqctl reads when the child process starts. Only the name of the source is printed.
@@ -129,7 +161,7 @@ impl fmt::Display for Stdin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for part in &self.0 {
             match part {
-                StdinPart::Text(text) => f.write_str(text)?,
+                StdinPart::Text(text) | StdinPart::JsonWithReferences(text) => f.write_str(text)?,
                 StdinPart::Secret(secret) | StdinPart::JsonSecret(secret) => write!(f, "({secret})")?,
                 StdinPart::Source(source) => write!(f, "({source})")?,
             }
@@ -144,6 +176,13 @@ impl Stdin {
         self.0.iter().find_map(|part| if let StdinPart::Source(source) = part { source.explain(reply) } else { None })
     }
 
+    /// Returns the text for `-vv`. It leaves out the objects of a Helm release, because a chart may render a secret
+    /// value into any field.
+    fn for_trace(&self) -> String {
+        let text = self.to_string();
+        if text.contains("meta.helm.sh/release-name") { "(objects of the Helm release)".to_owned() } else { text }
+    }
+
     fn fill(&self, secrets: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
         let mut bytes = Zeroizing::new(Vec::new());
         for part in &self.0 {
@@ -152,6 +191,7 @@ impl Stdin {
                 StdinPart::Secret(kind) => secrets.resolve(*kind)?.to_base64(),
                 StdinPart::JsonSecret(kind) => secrets.resolve(*kind)?.to_json(),
                 StdinPart::Source(source) => source.read()?,
+                StdinPart::JsonWithReferences(json) => secrets.fill_json(json)?,
             };
             bytes.extend_from_slice(text.as_bytes());
         }
@@ -289,7 +329,7 @@ impl CommandRunner {
             output::print_trace(&format!("+ {call}   [{code}, {:.2} s]", begun.elapsed().as_secs_f64()));
         }
         if self.verbosity > 1 && !call.stdin.0.is_empty() {
-            output::print_trace(&format!("  < {}", call.stdin));
+            output::print_trace(&format!("  < {}", call.stdin.for_trace()));
         }
         Ok(reply)
     }

@@ -19,9 +19,11 @@ use crate::error::exit_code::ExitCode;
 pub use fingerprint::Fingerprint;
 
 pub(crate) mod detector;
+pub(crate) mod extraction;
 mod fingerprint;
 pub(crate) mod in_values;
 pub(crate) mod placeholder;
+pub mod references;
 
 /// The length of a generated secret. The secret has only letters and digits, because charts put secrets into URLs, sed
 /// scripts and unquoted configuration.
@@ -195,20 +197,24 @@ impl fmt::Debug for Secret {
 
 /// The secrets of a release that mqctl has found or generated, at most one of each kind.
 #[derive(Debug, Default)]
-pub struct SecretStore(BTreeMap<SecretKind, Secret>);
+pub struct SecretStore {
+    by_kind: BTreeMap<SecretKind, Secret>,
+    /// The secrets that the values of the profile refer to.
+    pub(crate) values: references::SecretValues,
+}
 
 impl SecretStore {
     pub fn get(&self, kind: SecretKind) -> Option<&Secret> {
-        self.0.get(&kind)
+        self.by_kind.get(&kind)
     }
 
     pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret) {
-        self.0.insert(kind, secret);
+        self.by_kind.insert(kind, secret);
     }
 
     /// Removes a secret and returns it.
     pub(crate) fn remove(&mut self, kind: SecretKind) -> Option<Secret> {
-        self.0.remove(&kind)
+        self.by_kind.remove(&kind)
     }
 
     /// Replaces the current secret with the new one of a rotation, if there is one.
@@ -230,11 +236,18 @@ impl SecretStore {
 
     /// Replaces these secrets in a text with their names. Also finds them as base64 and as a JSON string.
     pub(crate) fn redact(&self, text: &str) -> String {
-        let mut known: Vec<_> = self.0.iter().collect();
+        let mut known: Vec<_> = self.by_kind.iter().collect();
         // The longest secret comes first. If a shorter secret is part of it, the rest of the longer one would stay in
         // the text.
         known.sort_by_key(|(_, secret)| std::cmp::Reverse(secret.0.len()));
         let mut text = text.to_owned();
+        // A short value may be a common word.
+        for (name, value) in self.values.reveal_all().filter(|(_, value)| value.trim().len() >= MIN_SECRET_LENGTH) {
+            let json = Zeroizing::new(serde_json::Value::from(value.trim()).to_string());
+            for form in [value.trim(), &json[1..json.len() - 1]] {
+                text = text.replace(form, &references::reference(name));
+            }
+        }
         for (kind, secret) in known {
             let (base64, json) = (secret.to_base64(), secret.to_json());
             let escaped = json.strip_prefix('"').and_then(|json| json.strip_suffix('"')).unwrap_or(&secret.0);
@@ -304,10 +317,10 @@ mod tests {
     #[test]
     fn debug_output_hides_secrets() {
         let secret = |text| Secret::new(text).unwrap();
-        let secrets = SecretStore(BTreeMap::from([
-            (SecretKind::ErlangCookie, secret("canarycookie")),
-            (SecretKind::Password, secret("canaryword")),
-        ]));
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::ErlangCookie, secret("canarycookie"));
+        secrets.insert(SecretKind::Password, secret("canaryword"));
+        secrets.values.insert("token", "canary");
         assert!(!format!("{secrets:?}").contains("canary"));
     }
 

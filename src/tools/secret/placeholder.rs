@@ -3,8 +3,9 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex_lite::{Captures, Regex};
 
+use super::references::REFERENCE;
 use crate::tools::pattern::pattern;
 
 const VARIABLE: &str = "{env: NAME}";
@@ -70,10 +71,34 @@ pub(crate) fn after_variable(text: &str) -> Option<&str> {
     VARIABLES.iter().find_map(|variable| Some(&text[variable.find(text)?.end()..]))
 }
 
+/// An action of a Go template, such as `{{- if .Values.tls }}`.
+pub(super) static TEMPLATE_ACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{[^{}\n]*\}\}"));
+
+/// Replaces mqctl's references and Helm's template expressions with a plain variable: they only say where a secret is.
+/// An expression stays if one of its string literals could become its result, as with `default "…"`.
+pub(super) fn without_expressions(text: &str) -> String {
+    const VARIABLE: &str = "{{x}}";
+    const TAKE_NAMES: [&str; 7] = ["include", "template", "required", "index", "if", "else", "with"];
+
+    let replace = |found: &Captures<'_>| {
+        let action = &found[0];
+        let words: Vec<&str> = action.split(|c: char| c.is_whitespace() || "{}()-".contains(c)).collect();
+        let reads_values = words.iter().any(|word| word.starts_with(['.', '$']));
+        let function = words.iter().find(|word| !word.is_empty());
+        let takes_names = function.is_some_and(|word| TAKE_NAMES.contains(word)) && !words.contains(&"default");
+        let is_plain = reads_values && (takes_names || !action.contains(['"', '`']));
+        if is_plain { VARIABLE } else { action }.to_owned()
+    };
+    if !text.contains("{{") && !text.contains("(mqctl-") {
+        return text.to_owned();
+    }
+    TEMPLATE_ACTION.replace_all(&REFERENCE.replace_all(text, VARIABLE), replace).into_owned()
+}
+
 /// Returns whether a line contains a reference that neither Helm nor a broker replaces.
 pub(crate) fn has_reference(line: &str) -> bool {
-    static REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"ref\+.*://|op://|ENC\[AES|<path:|vault:secret/"));
-    REFERENCE.is_match(line)
+    static FOREIGN: LazyLock<Regex> = LazyLock::new(|| pattern(r"ref\+.*://|op://|ENC\[AES|<path:|vault:secret/"));
+    FOREIGN.is_match(line)
 }
 
 #[cfg(test)]

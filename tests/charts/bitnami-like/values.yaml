@@ -10,6 +10,7 @@ image: {registry: docker.io, repository: library/rabbitmq, tag: 4.0.5-management
 auth:
   username: user
   password: ""
+  securePassword: true
   existingPasswordSecret: ""
   # From 12.7.0, and from 12.8.0.
   existingSecretPasswordKey: ""
@@ -22,6 +23,18 @@ usePasswordFiles: true
 # Every start of a node with data loads its own copy, whatever the others have.
 clustering: {enabled: true, addressType: hostname, forceBoot: false}
 loadDefinition: {enabled: false, existingSecret: ""}
+# Secrets by name, each with its files. They are templates.
+extraSecrets: {}
+# A template. Users change settings in a copy of it.
+configuration: |-
+  log.console = true
+  loopback_users.guest = false
+  {{- if and .Values.auth.password (not .Values.auth.securePassword) }}
+  default_pass = {{ .Values.auth.password }}
+  {{- end }}
+  {{- if .Values.loadDefinition.enabled }}
+  load_definitions = /app/load_definition.json
+  {{- end }}
 extraConfiguration: ""
 advancedConfiguration: ""
 extraPlugins: ""

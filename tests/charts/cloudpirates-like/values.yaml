@@ -21,7 +21,8 @@ auth:
   existingPasswordKey: password
   existingErlangCookieKey: erlang-cookie
 config: {extraConfiguration: "", advancedConfiguration: ""}
-definitions: {enabled: false, existingSecret: ""}
+# The broker imports them at each boot. Without `existingSecret` they are in a ConfigMap, with their passwords.
+definitions: {enabled: false, existingSecret: "", users: [], vhosts: [], permissions: []}
 # Without it each pod is a broker of its own.
 peerDiscoveryK8sPlugin: {enabled: false, addressType: hostname, useLongname: true}
 additionalPlugins: []

@@ -65,6 +65,10 @@ pub fn nowhere(secret: &str, run: &Transcript) {
     assert!(!shows(&run.stdout, secret) && !shows(&run.stderr, secret), "shown: {run}");
     for call in &run.calls {
         assert!(!call.args.iter().any(|arg| shows(arg, secret)), "in an argument of {call}");
+        // An import renders the chart with the values that Helm has already.
+        if call.program == "helm" && call.verb() == "template" && run.line.contains("--from-release") {
+            continue;
+        }
         let meant = ["create", "apply", "exec"].contains(&call.verb());
         assert!(meant || !shows(&call.stdin, secret), "fed to {call}");
         assert!(!call.stdin.contains(secret), "fed in plain to {call}");

@@ -5,6 +5,7 @@ mod adopt_chart_secret;
 mod adopt_new_password;
 pub mod certificate;
 mod command_approval;
+mod copies;
 pub mod leaks;
 mod manual_password;
 mod rotate;

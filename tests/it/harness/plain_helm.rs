@@ -126,6 +126,7 @@ pub fn answers(world: &World, family: &Family, history: &str) {
     world.respond("helm get values * --all *", 0, &family.all().to_string(), "");
     world.respond("helm get values *", 0, &family.given.to_string(), "");
     world.write("cluster/manifest", &family.manifest("prodmq"));
+    world.write("cluster/template", &family.manifest("prodmq"));
 }
 
 /// Three brokers run with the test secrets from the Secret of the chart. Helm has no answers yet.

@@ -136,7 +136,7 @@ apply_secret() {
     secret=${stdin##*'{"apiVersion":"v1","kind":"Secret"'}
     between "$secret" '"name":"' '"'
     # What another field manager noted stays.
-    noted=$(grep -soE '"mqctl/(booted-tag|protected)":"[^"]*",' "$cluster/secret.$found" | tr -d '\n')
+    noted=$(grep -soE '"mqctl/(booted-tag|protected|password-copies)":"[^"]*",' "$cluster/secret.$found" | tr -d '\n')
     printf '%s' "{\"apiVersion\":\"v1\",\"kind\":\"Secret\"${secret%]*}" >"$cluster/secret.$found"
     if [ "$noted" ]; then sed -i "s|\"annotations\":{|&$noted|" "$cluster/secret.$found"; fi
 }
@@ -211,6 +211,7 @@ apply() {
             between "$stdin" '"name":"' '"'
             printf '%s' "$stdin" >"$cluster/configmap.$found"
             ;;
+        *'"name":"prodmq-mqctl-values"'*) printf '%s' "$stdin" >"$cluster/secret.prodmq-mqctl-values" ;;
         *'"kind":"Secret"'*) apply_secret ;;
     esac
     case $stdin in

@@ -1,7 +1,7 @@
 //! `mqctl init NAME --from-release RELEASE` creates a profile for a release of plain Helm, and confirms its secrets.
 
 use insta::assert_snapshot;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::charts::external::release;
 use crate::credentials::leaks::nowhere;
@@ -64,6 +64,7 @@ fn creates_a_profile_from_a_stable_release() {
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl upgrade prodmq
     stdout | no pod was changed; the first upgrade restarts the pods, so that they read cookie and password from Secret prodmq-mqctl-credentials
     stderr | test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
+    stderr |    0.0s compared with the release: no differences
     stderr |    0.0s profiles/prodmq.yaml written
     stderr |    0.0s profiles/.gitignore written
     stderr |    0.0s prodmq.secrets.yaml written
@@ -74,20 +75,161 @@ fn creates_a_profile_from_a_stable_release() {
     4. reads helm history prodmq --output json HELM_TARGET
     5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     6. reads helm list --output json (in any state) HELM_TARGET
-    7. reads kubectl TARGET create '--validate=false' --filename - --output json
+    7. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "livenessProbe": {
+      <     "initialDelaySeconds": 600
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    8. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "livenessProbe": {
+      <     "initialDelaySeconds": 600
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    9. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "existingErlangSecret": "prodmq-mqctl-credentials",
+      <     "existingPasswordSecret": "prodmq-mqctl-credentials",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management",
+      <     "username": "user"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    10. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "registry": "docker.io",
+      <     "repository": "library/rabbitmq",
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    11. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    12. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+      < {
+      <   "fullnameOverride": "prodmq",
+      <   "image": {
+      <     "debug": true,
+      <     "tag": "4.3.6-management"
+      <   },
+      <   "persistence": {
+      <     "size": "8Gi"
+      <   },
+      <   "rabbitmq": {
+      <     "erlangCookie": "CANARYCOOKIE0123456789",
+      <     "password": "canary-password-0123456789",
+      <     "plugins": "rabbitmq_management"
+      <   },
+      <   "replicas": 3,
+      <   "service": {
+      <     "type": "LoadBalancer"
+      <   }
+      < }
+    13. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (20 access reviews)
-    8. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    9. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    15. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    10. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    16. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    11. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    17. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
       < (the question to a broker)
-    12. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq
-    13. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
-    14. reads kubectl TARGET get statefulsets --output json
-    15. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    18. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq
+    19. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
+    20. reads kubectl TARGET get statefulsets --output json
+    21. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < {
       <   "apiVersion": "v1",
       <   "items": [
@@ -118,7 +260,7 @@ fn creates_a_profile_from_a_stable_release() {
       <   ],
       <   "kind": "List"
       < }
-    16. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
+    22. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name
       < {
       <   "apiVersion": "v1",
       <   "data": {
@@ -146,8 +288,8 @@ fn creates_a_profile_from_a_stable_release() {
       <   },
       <   "type": "Opaque"
       < }
-    17. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
-    18. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    23. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
+    24. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)
@@ -165,10 +307,11 @@ fn creates_a_profile_from_a_bitnami_release() {
     $ mqctl init prodmq --from-release prodmq -n rabbitmq --chart ./charts/bitnami-like --dry-run   [exit 0]
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
-      1  changes   profiles/prodmq.yaml             new; explains every field, with defaults commented out
-      2  changes   profiles/.gitignore              keeps *.secrets.yaml out of Git
-      3  changes   prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
-      4  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
+      1  reads     compare with the release         the profile renders the same objects
+      2  changes   profiles/prodmq.yaml             new; explains every field, with defaults commented out
+      3  changes   profiles/.gitignore              keeps *.secrets.yaml out of Git
+      4  changes   prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq
+      5  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from Secret prodmq
     ");
     let run = world.run(&[&init[..], &["--yes", "-vv", "-o", "json"]].concat()).assert_exit(0);
     canaries(&world, &run);
@@ -263,27 +406,6 @@ fn confirms_credentials_from_values() {
     assert!(run.stdout.contains("Erlang cookie and password from the release's values"), "{run}");
     let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
-}
-
-#[test]
-fn removes_and_lists_other_secrets_in_values() {
-    let mut family = stable();
-    family.given["rabbitmq"]["extraConfiguration"] =
-        "heartbeat = 60\nauth_ldap.dn_lookup_bind.password = other-canary\n".into();
-    family.given["rabbitmq"]["env"] = json!({"API_TOKEN": "other-canary", "LANG": "C"});
-    family.given["note"] = format!("it is {PASSWORD}").into();
-    let world = plain(&family);
-    let run = world.run(&[&STABLE[..], &["-vv"]].concat()).assert_exit(0);
-    canaries(&world, &run);
-    nowhere("other-canary", &run);
-    assert!(!text(&world, FILE).contains("other-canary") && text(&world, FILE).contains("LANG: C"), "{run}");
-    assert!(fields(&world).contains("extraConfiguration: |\n      heartbeat = 60\n"), "{}", fields(&world));
-    for path in ["note", "rabbitmq.env.API_TOKEN", "rabbitmq.extraConfiguration[auth_ldap.dn_lookup_bind.password]"] {
-        let said = format!(
-            "warning: `values.{path}` was left out because it looks like a secret; the plan shows what that changes\n"
-        );
-        assert!(run.stderr.contains(&said), "{path}: {run}");
-    }
 }
 
 /// The first broker waits in a deadlock. It confirms the cookie, but accepts no login.

@@ -4,6 +4,7 @@ mod checks;
 mod complete_values;
 pub mod from_release;
 mod from_release_rejected;
+mod nothing_lost;
 pub mod questions;
 
 use std::fs;

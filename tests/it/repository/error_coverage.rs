@@ -120,7 +120,7 @@ const LIST: &[(&str, &[&str])] = &[
             "reports_credentials_that_no_broker_can_confirm",
         ],
     ),
-    ("release of plain helm: other secrets among its values", &["removes_and_lists_other_secrets_in_values"]),
+    ("release of plain helm: other secrets among its values", &["refuses_an_upgrade_without_the_secret_values"]),
     (
         "upgrade of such a release: killed while its own Secret is kept",
         &["next_run_deletes_the_secret_after_an_interrupted_upgrade"],

@@ -13,8 +13,10 @@ use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::{kubectl, yaml};
 
+pub(crate) use comparison::ComparisonInput;
 pub(crate) use to_profile::{Chart, ImportedProfile, to_profile};
 
+mod comparison;
 mod refusals;
 mod to_profile;
 
@@ -29,6 +31,8 @@ pub(crate) struct ReleaseSnapshot {
     pub(crate) values: Map<String, Value>,
     /// All values, including the defaults of the chart.
     pub(crate) all: Value,
+    /// The objects of the revision, as Helm stores them.
+    pub(crate) manifest: String,
     /// The StatefulSet in the manifest of the revision; `live` is the one in the cluster.
     pub(crate) rendered: StatefulSet,
     pub(crate) live: StatefulSet,
@@ -98,6 +102,7 @@ impl ReleaseSnapshot {
             failed,
             values: helm::read_values(&replies[0])?,
             all: helm::read_values(&replies[1])?.into(),
+            manifest,
             live,
             rendered,
             revision,

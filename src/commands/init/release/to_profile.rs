@@ -1,5 +1,5 @@
 //! The profile that describes an imported release. Chart, image, size and user become fields. All other values go under
-//! `values:`, except secrets. Pure.
+//! `values:`, with references in place of secrets. Pure.
 
 use std::path::Path;
 
@@ -14,8 +14,9 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::{ChartLookupFn, Image, InvalidProfile, Profile, name_of, remove};
 use crate::tools::kubectl::objects::stateful_set::{ClaimTemplate, StatefulSet};
-use crate::tools::secret::SecretStore;
-use crate::tools::secret::in_values::{self, ExtractedSecrets};
+use crate::tools::secret::extraction::move_secrets;
+use crate::tools::secret::references::{SecretValues, reference};
+use crate::tools::secret::{Secret, SecretKind, SecretStore};
 
 /// The chart of the release.
 pub(crate) struct Chart<'a> {
@@ -28,6 +29,10 @@ pub(crate) struct Chart<'a> {
 /// The result of the import.
 pub(crate) struct ImportedProfile {
     pub(crate) draft: ProfileDraft,
+    /// The same profile, but the chart also gets the password as a value, and then the cookie too, as in the release.
+    /// Templates may use them for more than the chart's own Secret.
+    pub(crate) alternatives: Vec<ProfileDraft>,
+    pub(crate) secret_values: SecretValues,
     /// The Erlang cookie and the password, if the values contained them.
     pub(crate) secrets: SecretStore,
     pub(crate) warnings: Vec<String>,
@@ -46,16 +51,36 @@ pub(crate) fn to_profile(
     let answers = fields(reading, answers);
     let (bare, dialect) = with_chart(reading, &answers, chart)?;
     let answers = with_user(reading, answers, &bare)?;
+
     let mut values = reading.values.clone();
-    let taken = extract_secrets(&mut values, &bare, known);
+    let secrets = take_credentials(&mut values, &bare);
     bare.chart.contents().remove_defaults(&mut values);
     let unread = leave_out_unread(&mut values, &bare);
     parallel(reading, &bare, &mut values);
-    let answers = answers.with_release(ImportedRelease { values, ..imported_release(reading, chart, dialect) });
-    let draft = answers.draft(chart.profile, chart.look).map_err(|error| invalid_profile(reading, &error))?;
+    let known: Vec<&SecretStore> = known.iter().copied().chain([&secrets]).collect();
+    let user = answers.get(InitField::Username).unwrap_or(&bare.credentials.username);
+    let secret_values = move_secrets(&mut values, &known, user);
+
+    let draft_with = |values: &Value| {
+        let values = values.as_object().cloned().unwrap_or_default();
+        let release = ImportedRelease { values, ..imported_release(reading, chart, dialect) };
+        let draft = answers.clone().with_release(release).draft(chart.profile, chart.look);
+        draft.map_err(|error| invalid_profile(reading, &error))
+    };
+    let mut values = Value::Object(values);
+    let draft = draft_with(&values)?;
     require_same_chart(reading, &draft.profile)?;
-    let warnings = warnings(reading, &taken).into_iter().chain(unread).collect();
-    Ok(ImportedProfile { warnings, secrets: taken.secrets, draft })
+
+    let mut alternatives = Vec::new();
+    for (path, kind) in bare.chart.credential_values() {
+        if secrets.get(kind).is_some() {
+            chart::set(&mut values, path, reference(kind.key()).into());
+            alternatives.push(draft_with(&values)?);
+        }
+    }
+
+    let warnings = warnings(reading).into_iter().chain(unread).collect();
+    Ok(ImportedProfile { draft, alternatives, secret_values, secrets, warnings })
 }
 
 /// Takes the fields from the live StatefulSet. Its claim template, which is immutable, contains the storage class.
@@ -168,17 +193,32 @@ fn other_user(reading: &ReleaseSnapshot, user: &str, flag: &str) -> Failure {
     Failure::before_changes(ExitCode::Mismatch, text).hint("omit --username").code(ErrorCode::Username)
 }
 
-/// Removes the values that mqctl sets itself, and all secrets. Cookie and password are next to their Secret's name.
-fn extract_secrets(values: &mut Map<String, Value>, bare: &Profile, known: &[&SecretStore]) -> ExtractedSecrets {
+/// Removes the values that mqctl sets itself, and returns the cookie and the password among them.
+fn take_credentials(values: &mut Map<String, Value>, bare: &Profile) -> SecretStore {
+    let mut secrets = SecretStore::default();
+    for (path, kind) in bare.chart.credential_values() {
+        take_secret(values, path, kind, &mut secrets);
+    }
+
     let own = bare.chart.own_values();
-    let credentials = own.iter().filter(|(_, field)| *field == "credentials");
-    let holders: Vec<&in_values::Path<'_>> = credentials.filter_map(|(path, _)| Some(path.split_last()?.1)).collect();
-    let taken = in_values::extract_secrets(values, &holders, known);
-    let user = bare.chart.other_user().map(|(path, _)| path);
-    for path in own.iter().map(|(path, _)| path.as_slice()).chain(user) {
+    let others = bare.chart.secret_key_values().into_iter().chain(bare.chart.other_user().map(|(path, _)| path));
+    for path in own.iter().map(|(path, _)| path.as_slice()).chain(others) {
         remove(values, path);
     }
-    taken
+    secrets
+}
+
+fn take_secret(values: &mut Map<String, Value>, path: &[&str], kind: SecretKind, secrets: &mut SecretStore) {
+    let secret = match chart::find_in(values, path) {
+        Some(Value::String(text)) => Secret::new(text),
+        // `helm --set` converts digits to a number.
+        Some(Value::Number(number)) => Secret::new(&number.to_string()),
+        _ => None,
+    };
+    if let Some(secret) = secret {
+        secrets.insert(kind, secret);
+    }
+    remove(values, path);
 }
 
 /// Removes values that the chart does not read, which a profile must not contain. Returns a warning for each.
@@ -225,16 +265,13 @@ fn require_same_chart(reading: &ReleaseSnapshot, profile: &Profile) -> Result<()
     Ok(())
 }
 
-fn warnings(reading: &ReleaseSnapshot, taken: &ExtractedSecrets) -> Vec<String> {
+fn warnings(reading: &ReleaseSnapshot) -> Vec<String> {
     let failed = reading.failed.map(|failed| {
         let deployed = reading.revision.revision;
         format!("revision {failed} has failed; the profile describes revision {deployed}, which is deployed")
     });
-    let left = taken.others.iter().map(|path| {
-        format!("`values.{path}` was left out because it looks like a secret; the plan shows what that changes")
-    });
     let bare = claim(reading)
         .is_none()
         .then(|| "its brokers have no volumes: every restart deletes their data, also during an upgrade".to_owned());
-    failed.into_iter().chain(left).chain(bare).collect()
+    failed.into_iter().chain(bare).collect()
 }

@@ -1,5 +1,7 @@
 //! Compares a new manifest with the deployed one, object by object and field by field. Pure.
 
+mod masked_removal;
+
 use serde::Serialize;
 use serde_json::Value;
 
@@ -44,6 +46,8 @@ pub struct ManifestDiff {
     pub restarts_pods: bool,
     /// Changed fields that are immutable in a StatefulSet, such as `spec.volumeClaimTemplates`.
     pub immutable: Vec<String>,
+    /// The fields that lose something which their masks hide, each with its object.
+    pub masked_removals: Vec<String>,
 }
 
 /// The mutable fields of a StatefulSet's `spec`. The API server rejects a change of any other field.
@@ -101,6 +105,7 @@ impl ManifestDiff {
         changes.compare_operator_stateful_sets(&old, &new);
         for object in old.iter().filter(|o| !new.iter().any(|n| object_name(n) == object_name(o)) && !is_kept(o)) {
             changes.push(object, ChangeKind::Removed, Vec::new());
+            changes.masked_removals.extend(masked_removal::in_removed_object(object));
         }
         changes
     }
@@ -143,6 +148,12 @@ impl ManifestDiff {
         let has_secret =
             |field: &FieldChange| [&field.from, &field.to].into_iter().flatten().any(|text| is_secret(text));
         for change in self.objects.iter_mut().filter(|change| change.fields.iter().any(has_secret)) {
+            for path in change.shrinking_paths() {
+                let place = format!("{} {path}", change.object);
+                if !self.masked_removals.contains(&place) {
+                    self.masked_removals.push(place);
+                }
+            }
             change.fields.iter_mut().for_each(FieldChange::mask);
         }
     }
@@ -157,6 +168,7 @@ impl ManifestDiff {
             let shown = (masked(before), masked(after));
             let old = Side { value: before, shown: &shown.0 };
             diff_values(&mut fields, "", old, Side { value: after, shown: &shown.1 });
+            self.masked_removals.extend(masked_removal::in_changed_object(before, after));
         }
         if kind(after) == "Secret" {
             fields.iter_mut().for_each(FieldChange::mask);
@@ -222,6 +234,16 @@ pub(crate) fn object_name(object: &Value) -> String {
 }
 
 impl ObjectChange {
+    /// Returns the fields that are removed, or that lose more lines than they gain.
+    fn shrinking_paths(&self) -> Vec<&str> {
+        let shrinks = |path: &&str| {
+            let fields = self.fields.iter().filter(|field| field.path == *path);
+            fields.clone().filter(|field| field.from.is_some()).count()
+                > fields.filter(|field| field.to.is_some()).count()
+        };
+        self.fields.iter().map(|field| field.path.as_str()).filter(shrinks).collect()
+    }
+
     fn set_field(&mut self, field: FieldChange) {
         match self.fields.iter_mut().find(|one| one.path == field.path) {
             Some(one) => *one = field,

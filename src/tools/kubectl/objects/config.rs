@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use zeroize::Zeroizing;
 
 use super::Metadata;
 use crate::tools::secret::Secret;
+use crate::tools::secret::references::SecretValues;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -26,6 +30,18 @@ pub struct SecretObject {
 impl SecretObject {
     pub(crate) fn decode(&self, key: &str) -> Option<Secret> {
         Secret::from_base64(self.data.get(key)?)
+    }
+
+    /// Decodes all keys that contain text. Unlike `decode`, it keeps line breaks at the end.
+    pub(crate) fn texts(&self) -> SecretValues {
+        let mut texts = SecretValues::default();
+        for (key, data) in &self.data {
+            let Ok(bytes) = STANDARD.decode(data).map(Zeroizing::new) else { continue };
+            if let Ok(text) = std::str::from_utf8(&bytes) {
+                texts.insert(key, text);
+            }
+        }
+        texts
     }
 }
 

@@ -112,7 +112,7 @@ fn words(key: &str) -> Vec<String> {
 /// `default_pass = …`, `{default_pass, <<"…">>}`, `"password": "…"` or `--pass …`. Also searches inside base64.
 pub(crate) fn contains_secret(text: &str) -> bool {
     // JSON may escape each slash, and the `&` of a URL.
-    search(&text.replace("\\/", "/").replace("\\u0026", "&"), true)
+    search(&placeholder::without_expressions(text).replace("\\/", "/").replace("\\u0026", "&"), true)
 }
 
 fn search(text: &str, encoded: bool) -> bool {

@@ -43,7 +43,7 @@ list ROOT VERSION. */}}
 
 {{- define "rabbitmq.resources" -}}
 {{- if and (not .Values.resources) (eq .Values.resourcesPreset "micro") (eq (include "rabbitmq.since" (list . "13.0.0")) "true") -}}
-{requests: {memory: 256Mi}, limits: {memory: 384Mi}}
+{requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 384Mi}}
 {{- else -}}
 {{ toYaml .Values.resources }}
 {{- end -}}
@@ -59,8 +59,7 @@ list ROOT VERSION. */}}
 {{- end }}
 
 {{- define "rabbitmq.conf" -}}
-log.console = true
-loopback_users.guest = false
+{{ tpl .Values.configuration . }}
 {{ .Values.extraConfiguration }}
 {{- if .Values.auth.tls.enabled }}
 listeners.ssl.default = 5671

@@ -10,6 +10,18 @@ data:
   advanced.config: {{ . | b64enc }}
   {{- end }}
 ---
+{{- range $name, $files := .Values.extraSecrets }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  labels: {{- include "rabbitmq.labels" $ | nindent 4 }}
+stringData:
+  {{- range $file, $text := $files }}
+  {{ $file }}: {{ tpl $text $ | toJson }}
+  {{- end }}
+---
+{{- end }}
 {{- if .Values.pdb.create }}
 apiVersion: {{ eq (include "rabbitmq.since" (list . "8.1.0")) "true" | ternary "policy/v1" "policy/v1beta1" }}
 kind: PodDisruptionBudget

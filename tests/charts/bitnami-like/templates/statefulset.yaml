@@ -27,6 +27,9 @@ spec:
       labels: {{- include "rabbitmq.selector" . | nindent 8 }}
       annotations:
         checksum/config: {{ include "rabbitmq.conf" . | sha256sum }}
+        {{- if not (and .Values.auth.existingPasswordSecret .Values.auth.existingErlangSecret) }}
+        checksum/secret: {{ print .Values.auth.password .Values.auth.erlangCookie | sha256sum }}
+        {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ eq (include "rabbitmq.since" (list . "8.2.0")) "true" | ternary (int .Values.terminationGracePeriodSeconds) 10 }}
       enableServiceLinks: false

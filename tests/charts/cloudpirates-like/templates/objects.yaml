@@ -18,12 +18,25 @@ data:
     {{- if .Values.peerDiscoveryK8sPlugin.enabled }}
     {{- include "rabbitmq.formation" . | nindent 4 }}
     {{- end }}
+    {{- if .Values.definitions.enabled }}
+    load_definitions = /etc/rabbitmq-definitions/defs.json
+    {{- end }}
     {{- .Values.config.extraConfiguration | nindent 4 }}
   enabled_plugins: "[{{ join "," (concat (list "rabbitmq_management") .Values.additionalPlugins) }}]."
   {{- with .Values.config.advancedConfiguration }}
   advanced.config: {{ . | quote }}
   {{- end }}
 ---
+{{- if and .Values.definitions.enabled (not .Values.definitions.existingSecret) }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-definitions
+  labels: {{- include "rabbitmq.labels" . | nindent 4 }}
+data:
+  defs.json: {{ pick .Values.definitions "users" "vhosts" "permissions" | toPrettyJson | toJson }}
+---
+{{- end }}
 {{- if .Values.rbac.create }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -115,7 +115,11 @@ spec:
           configMap: {name: {{ $name }}-config}
         {{- if .Values.definitions.enabled }}
         - name: definitions
-          secret: {secretName: {{ .Values.definitions.existingSecret }}}
+          {{- with .Values.definitions.existingSecret }}
+          secret: {secretName: {{ . }}}
+          {{- else }}
+          configMap: {name: {{ $name }}-definitions}
+          {{- end }}
         {{- end }}
         {{- with .Values.persistence }}
         {{- if not .enabled }}

@@ -1,0 +1,289 @@
+//! The profile of `mqctl init --from-release` renders the objects of the release, and its secret values reach Helm.
+
+use serde_json::{Value, json};
+
+use crate::harness::objects::PASSWORD;
+use crate::harness::plain_helm::{FILE, Family, bitnami, plain, text};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+
+const INIT: [&str; 7] = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
+const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
+const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
+const MINE: &str = "prodmq-mqctl-credentials";
+const VALUES_SECRET: &str = "cluster/secret.prodmq-mqctl-values";
+const TOKEN: &str = "other-canary";
+
+fn with_secret_values() -> Family {
+    let mut family = bitnami();
+    family.given["extraConfiguration"] =
+        format!("heartbeat = 60\nauth_ldap.dn_lookup_bind.password = {TOKEN}\n").into();
+    family.given["extraEnvVars"] = json!([{"name": "API_TOKEN", "value": TOKEN}, {"name": "LANG", "value": "C"}]);
+    family.given["extraSecrets"] = json!({"load": {"notes": format!("line one\n{TOKEN}\n\n")}});
+    family
+}
+
+/// Imports the release. Its next revision reads mqctl's Secret.
+fn imported(family: &Family) -> World {
+    let world = plain(family);
+    world.run(&INIT).assert_exit(0);
+    world.object("next", &json!({"manifest": family.manifest(MINE)}));
+    let mut set = family.stateful_set(MINE);
+    set["metadata"]["generation"] = 2.into();
+    set["status"] = json!({"observedGeneration": 2, "updatedReplicas": 3, "readyReplicas": 3});
+    world.chart("statefulset.prodmq", &set);
+    world.chart("release", &crate::charts::external::release(family.version));
+    world
+}
+
+#[track_caller]
+fn values_for_helm(run: &Transcript) -> Value {
+    let helm = run.changes().into_iter().find(|call| call.program == "helm");
+    serde_json::from_str(&helm.unwrap_or_else(|| panic!("no upgrade: {run}")).stdin).unwrap()
+}
+
+#[track_caller]
+fn assert_hidden(run: &Transcript) {
+    for secret in [TOKEN, PASSWORD] {
+        assert!(!run.output().contains(secret), "{run}");
+        assert!(!run.calls.iter().flat_map(|call| &call.args).any(|arg| arg.contains(secret)), "{run}");
+    }
+}
+
+#[test]
+fn helm_gets_the_secret_values_from_the_file_or_from_the_cluster() {
+    let family = with_secret_values();
+    for lost in [SECRETS_FILE, VALUES_SECRET] {
+        let world = imported(&family);
+        let profile = text(&world, FILE);
+        assert!(!profile.contains(TOKEN) && profile.contains("heartbeat = 60"), "{profile}");
+        world.remove(lost);
+
+        let run = world.run(&[&UPGRADE[..], &["-vv"]].concat()).assert_exit(0);
+        assert_hidden(&run);
+        for key in ["extraConfiguration", "extraEnvVars", "extraSecrets"] {
+            assert_eq!(values_for_helm(&run)[key], family.given[key], "{run}");
+        }
+        assert!(world.path(VALUES_SECRET).exists(), "{run}");
+    }
+}
+
+#[test]
+fn import_prints_no_secret_value_and_finishes_in_one_run() {
+    let world = plain(&with_secret_values());
+    assert_hidden(&world.run(&[&INIT[..], &["-vv"]].concat()).assert_exit(0));
+    assert!(text(&world, SECRETS_FILE).contains(TOKEN));
+    world.run(&INIT).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn refuses_an_upgrade_without_the_secret_values() {
+    let world = imported(&with_secret_values());
+    let file = text(&world, SECRETS_FILE);
+    world.write(SECRETS_FILE, file.split_once("values:").unwrap().0);
+    world.remove(VALUES_SECRET);
+
+    let run = world.run(&UPGRADE).assert_exit(65);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("extraEnvVars.API_TOKEN") && run.stderr.contains("under `values:`"), "{run}");
+
+    world.write(SECRETS_FILE, &file);
+    world.run(&UPGRADE).assert_exit(0);
+}
+
+#[test]
+fn replaces_a_secret_value_in_the_cluster_only_with_the_name_of_the_release() {
+    let world = imported(&with_secret_values());
+    world.write(SECRETS_FILE, &text(&world, SECRETS_FILE).replace(TOKEN, "outdated-canary"));
+    world.run(&UPGRADE).assert_exit(64).assert_unchanged();
+
+    let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    assert_eq!(values_for_helm(&run)["extraEnvVars"][0]["value"], "outdated-canary");
+}
+
+#[test]
+fn refuses_to_export_secret_values() {
+    let run = imported(&with_secret_values()).run(&["export", "values", "prodmq"]).assert_exit(65);
+    assert!(run.stderr.contains("an export must not contain secrets"), "{run}");
+}
+
+#[test]
+fn keeps_template_expressions_in_the_profile() {
+    let mut family = bitnami();
+    family.given["configuration"] =
+        "{{- if .Values.auth.password }}\ndefault_pass = {{ .Values.auth.password }}\n{{- end }}\n\
+        a.password = {{ required \"set 'ldap.bindpw'\" .Values.ldap.bindpw }}\nconsumer_timeout = 7\n"
+            .into();
+    family.given["extraSecrets"] = json!({"load": {"file": r#"{"password": "{{ .Values.auth.password }}"}"#}});
+
+    let profile: Value = serde_yaml::from_str(&text(&imported(&family), FILE)).unwrap();
+    for key in ["configuration", "extraSecrets"] {
+        assert_eq!(profile["values"][key], family.given[key]);
+    }
+}
+
+/// A chart that renders its value `auth.password` into a file of definitions.
+fn with_password_in_a_template() -> World {
+    let family = bitnami();
+    let manifest = |password: &str| {
+        let file = json!({"users": [{"name": "user", "password": password}]}).to_string();
+        let secret = json!({"kind": "Secret", "metadata": {"name": "load"}, "stringData": {"file": file}});
+        format!("{}---\n{secret}\n", family.manifest("prodmq"))
+    };
+    let world = plain(&family);
+    world.write("cluster/manifest", &manifest(PASSWORD));
+    world.object("next", &json!({"manifest": manifest(PASSWORD)}));
+    world.respond(&format!("helm template * < *{PASSWORD}*"), 0, &manifest(PASSWORD), "");
+    world.write("cluster/template", &manifest(""));
+    world.run(&INIT).assert_exit(0);
+    world.object("statefulset.prodmq", &{
+        let mut set = family.stateful_set(MINE);
+        set["metadata"]["generation"] = 1.into();
+        set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});
+        set
+    });
+    for file in std::fs::read_dir(world.path("chart")).unwrap() {
+        std::fs::remove_file(file.unwrap().path()).unwrap();
+    }
+    world.chart("release", &crate::charts::external::release(family.version));
+    world
+}
+
+#[test]
+fn chart_gets_the_password_if_a_template_needs_it_also_after_a_rotation() {
+    let world = with_password_in_a_template();
+    assert!(text(&world, FILE).contains("(mqctl-secret password)"), "{}", text(&world, FILE));
+
+    let run = world.run(&ROTATE).assert_exit(0);
+    let secrets: Value = serde_yaml::from_str(&text(&world, SECRETS_FILE)).unwrap();
+    assert_ne!(secrets["password"], PASSWORD);
+    assert_eq!(values_for_helm(&run)["auth"]["password"], secrets["password"], "{run}");
+}
+
+#[test]
+fn rotation_applies_no_other_change_of_the_profile() {
+    let world = with_password_in_a_template();
+    let next = text(&world, "cluster/manifest").replace(&bitnami().manifest("prodmq"), &bitnami().manifest(MINE));
+    world.object("next", &json!({"manifest": next}));
+
+    let run = world.run(&ROTATE).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("hint: mqctl upgrade prodmq"), "{run}");
+
+    world.run(&UPGRADE).assert_exit(0);
+    world.write("cluster/manifest", &next);
+    world.run(&ROTATE).assert_exit(0);
+}
+
+#[test]
+fn lists_each_deliberate_difference_under_its_reason() {
+    let family = bitnami();
+    let world = plain(&family);
+    let with_limit =
+        family.manifest(MINE).replace(r#""image":"#, r#""resources":{"limits":{"memory":"1Gi"}},"image":"#);
+    world.respond("helm template * < *\"limits\"*", 0, &with_limit, "");
+    world.respond(&format!("helm template * < *{MINE}*"), 0, &family.manifest(MINE), "");
+
+    let run = world.run(&INIT).assert_exit(0);
+    let parts = [
+        "deliberate: the pods read cookie and password from Secret prodmq-mqctl-credentials",
+        "secretKeyRef.name: prodmq -> prodmq-mqctl-credentials",
+        "deliberate: mqctl sets `resources`",
+        "containers[rabbitmq].resources: +",
+    ];
+    let places = parts.map(|part| run.stderr.find(part).unwrap_or_else(|| panic!("{part}: {run}")));
+    assert!(places.is_sorted() && !run.stderr.contains("UNEXPLAINED"), "{run}");
+}
+
+#[test]
+fn unexplained_difference_needs_the_name_of_the_release() {
+    let family = bitnami();
+    let world = plain(&family);
+    let extra = json!({"kind": "ConfigMap", "metadata": {"name": "from-a-post-renderer"}});
+    world.write("cluster/manifest", &format!("{}---\n{extra}\n", family.manifest("prodmq")));
+    world.object("next", &json!({"manifest": family.manifest("prodmq")}));
+
+    let run = world.run(&INIT).assert_exit(64);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("UNEXPLAINED") && run.stderr.contains("- ConfigMap/from-a-post-renderer"), "{run}");
+    assert!(!world.path(FILE).exists());
+
+    world.run(&[&INIT[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+}
+
+#[test]
+fn chart_that_does_not_render_is_not_taken_for_equal() {
+    let world = plain(&bitnami());
+    world.respond("helm template *", 1, "", "Error: found in Chart.yaml, but missing in charts/ directory: common");
+    let run = world.run(&INIT).assert_exit(64);
+    assert!(run.stderr.contains("could not compare") && run.stderr.contains("missing in charts/"), "{run}");
+}
+
+#[test]
+fn masked_removal_needs_the_name_of_the_release() {
+    let family = bitnami();
+    let users = |users: Value| json!({"users": users}).to_string();
+    let [first, second] = ["a", "b"].map(|name| json!({"name": name, "password": TOKEN}));
+    let both = users(json!([first, second]));
+    let conf = format!("heartbeat = 60\nldap.password = {TOKEN}\n");
+
+    for (kind, old, new, exit) in [
+        ("ConfigMap", &both, users(json!([first, {"name": "b"}])), 64),
+        ("ConfigMap", &both, users(json!([first, {"name": "b", "password": ""}])), 64),
+        ("ConfigMap", &both, users(json!([first, {"name": "c", "password": TOKEN}])), 64),
+        ("ConfigMap", &both, users(json!([second, first, {"name": "c", "password": TOKEN}])), 0),
+        ("ConfigMap", &both, both.replace(TOKEN, "changed-canary"), 0),
+        ("ConfigMap", &conf, "heartbeat = 60\n".to_owned(), 64),
+        ("ConfigMap", &conf, conf.replace("heartbeat = 60\n", ""), 0),
+        ("Secret", &conf, conf.replace("heartbeat", "channel_max"), 64),
+        ("Secret", &conf, conf.replace("60", "30"), 0),
+        ("Secret", &both, String::new(), 64),
+    ] {
+        let manifest = |file: &str| {
+            let field = if kind == "Secret" { "stringData" } else { "data" };
+            let object = json!({"kind": kind, "metadata": {"name": "load"}, field: {"file": file}});
+            format!("{}---\n{object}\n", family.manifest(MINE))
+        };
+        let world = imported(&family);
+        world.write("cluster/manifest", &manifest(old));
+        world.object("next", &json!({"manifest": manifest(&new)}));
+
+        let run = world.run(&UPGRADE);
+        assert_eq!(run.code, Some(exit), "{new}\n{run}");
+        assert_hidden(&run);
+        if exit != 0 {
+            run.assert_unchanged();
+            assert!(run.stderr.contains(&format!("the plan masks: {kind}/load data.file")), "{run}");
+            world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+        }
+    }
+}
+
+#[test]
+fn checksum_of_the_replaced_secret_is_no_masked_removal() {
+    let family = bitnami();
+    let world = imported(&family);
+    let mut set = family.stateful_set("prodmq");
+    set["spec"]["template"]["metadata"] = json!({"annotations": {"checksum/secret": "0123abcd"}});
+    world.write("cluster/manifest", &format!("---\n{set}\n"));
+    world.run(&UPGRADE).assert_exit(0);
+}
+
+#[test]
+fn brokers_keep_requests_without_the_preset() {
+    let values = values_for_helm(&imported(&bitnami()).run(&UPGRADE).assert_exit(0));
+    assert_eq!(values["resources"]["requests"], json!({"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"}));
+    assert_eq!(values["resources"]["limits"]["memory"], "1Gi");
+}
+
+#[test]
+fn keeps_the_secret_of_the_chart_while_an_application_reads_it() {
+    let world = imported(&bitnami());
+    let pod = json!({"containers": [{"name": "shop", "envFrom": [{"secretRef": {"name": "prodmq"}}]}]});
+    let shop = json!({"kind": "Deployment", "metadata": {"name": "shop"}, "spec": {"template": {"spec": pod}}});
+    world.object("deployment.shop", &shop);
+
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.stderr.contains("is kept: Deployment/shop reads it"), "{run}");
+    assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
+}
