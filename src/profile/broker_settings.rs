@@ -10,10 +10,15 @@ use crate::chart::ChartRef;
 use crate::tools::pattern::pattern;
 use crate::tools::rabbitmq::settings::BrokerSettings;
 use crate::tools::secret::detector::contains_secret;
+use crate::tools::secret::references;
 use crate::tools::yaml::walk;
 
 /// Matches a Helm action after which the following lines may not be rendered.
 static CONDITION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\{\{-?\s*(if|range|with)\b"));
+
+fn is_or_refers_to_secret(text: &str) -> bool {
+    contains_secret(text) || !references::names_in(text).is_empty()
+}
 
 impl Profile {
     /// Returns what the brokers must run with. Secrets are left out, and so is what only Helm or the container's
@@ -23,7 +28,7 @@ impl Profile {
 
         for (key, text) in self.configuration_texts() {
             if key.contains("advanced") {
-                let is_literal = !text.contains("{{") && !text.contains("encrypted") && !contains_secret(text);
+                let is_literal = !text.contains("{{") && !text.contains("encrypted") && !is_or_refers_to_secret(text);
                 settings.advanced = is_literal.then(|| text.to_owned());
             } else if !CONDITION.is_match(text) {
                 settings.lines.extend(text.lines().filter_map(parse_line));
@@ -32,7 +37,7 @@ impl Profile {
 
         settings.lines.retain(|key, value| {
             let is_resolved_later = ["{{", "$(", "encrypted:"].iter().any(|mark| value.contains(mark));
-            !is_resolved_later && key != "default_pass" && !contains_secret(&format!("{key} = {value}"))
+            !is_resolved_later && key != "default_pass" && !is_or_refers_to_secret(&format!("{key} = {value}"))
         });
         settings
     }

@@ -80,8 +80,12 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       2  changes   helm upgrade          1 object changed
                    ~ StatefulSet/prodmq
                        spec.podManagementPolicy: OrderedReady -> Parallel
-                   livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-                   resourcesPreset: none                    the default limits a broker to 384Mi of memory; set `resources` under `values`
+                   livenessProbe.initialDelaySeconds: 600       a broker may wait 300 s for its peers, but the default probe kills it after 270 s
+                   resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
+                   resources.limits.memory: 1Gi
+                   resources.requests.cpu: 250m
+                   resources.requests.ephemeral-storage: 50Mi
+                   resources.requests.memory: 512Mi
       3  waits     3 brokers booted      up to 10m
       4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
       5  reads     compare with profile  version, settings, plugins, volume size and address
