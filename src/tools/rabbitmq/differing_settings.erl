@@ -47,26 +47,32 @@ differingSettings => T(fun() ->
          {ok, Files} <- [erl_prim_loader:list_dir(Folder)], File <- Files, lists:suffix(".schema", File)],
     {Translations, Mappings, _} = cuttlefish_schema:files(SchemaFiles),
 
+    % A renamed setting keeps its old name as an alias, such as `channel_max` in RabbitMQ 4.3. Older versions have none.
+    Aliases = try
+      [{Alias, cuttlefish_mapping:variable(Mapping)} || Mapping <- Mappings, Alias <- cuttlefish_mapping:aliases(Mapping)]
+    catch error:undef -> [] end,
+    Resolve = fun(Name) -> proplists:get_value(Name, Aliases, Name) end,
+
     % Settings of a plugin that does not run have no mapping.
     PathsOf = fun(Variable) ->
       [[list_to_atom(Word) || Word <- string:tokens(cuttlefish_mapping:mapping(Mapping), ".")]
         || Mapping <- Mappings, cuttlefish_variable:is_fuzzy_match(Variable, cuttlefish_mapping:variable(Mapping))]
     end,
-    Requested = [{Variable, Value, Path}
-      || {Variable, Value} <- conf_parse:parse(binary_to_list(ConfText)), [Path | _] <- [PathsOf(Variable)]],
+    Requested = [{Name, Value, Path}
+      || {Name, Value} <- conf_parse:parse(binary_to_list(ConfText)), [Path | _] <- [PathsOf(Resolve(Name))]],
 
     % Several lines can make up one value, such as the list of listeners. So the lines of the chart are needed too.
     #{config_files := ConfFiles} = rabbit_prelaunch_conf:get_config_state(),
-    Existing = [Line || {Variable, _} = Line <- cuttlefish_conf:files(ConfFiles), PathsOf(Variable) =/= []],
-    Replace = fun({Variable, Value, _}, Lines) -> lists:keystore(Variable, 1, Lines, {Variable, Value}) end,
+    Existing = [{Resolve(Name), Value} || {Name, Value} <- cuttlefish_conf:files(ConfFiles), PathsOf(Resolve(Name)) =/= []],
+    Replace = fun({Name, Value, _}, Lines) -> lists:keystore(Resolve(Name), 1, Lines, {Resolve(Name), Value}) end,
 
     % Without validators: they would look for files that only the next pod mounts.
     Generated = cuttlefish_generator:map({Translations, Mappings, []}, lists:foldl(Replace, Existing, Requested)),
     true = is_list(Generated),
 
     % advanced.config replaces whole keys of an application.
-    [Compare(cuttlefish_variable:format(Variable), Path, Wanted)
-      || {Variable, _, Path} <- Requested, not lists:keymember(lists:sublist(Path, 2), 1, Advanced),
+    [Compare(cuttlefish_variable:format(Name), Path, Wanted)
+      || {Name, _, Path} <- Requested, not lists:keymember(lists:sublist(Path, 2), 1, Advanced),
          {ok, Wanted} <- [Lookup(Path, Generated)]]
   end,
 
