@@ -24,6 +24,7 @@ pub use baseline::Baseline;
 pub use helm_records::UnusableRecord;
 pub use objects::VolumeClaim;
 pub use pod::{Pod, PodState};
+pub use retired::RetiredSecrets;
 pub use scaled_to_zero::ScaledToZero;
 pub use stateful_set::StatefulSet;
 use tls_secret::TlsSecret;
@@ -47,6 +48,7 @@ pub(crate) mod queue_type;
 mod readable;
 mod rebuild;
 pub(crate) mod render;
+pub(crate) mod retired;
 mod scaled_to_zero;
 pub(crate) mod secret_readers;
 mod stateful_set;
@@ -199,6 +201,8 @@ pub struct ClusterState {
     pub secret: Option<SecretStore>,
     /// The secret values in mqctl's Secret for them.
     pub secret_values: SecretValues,
+    /// The secrets that the release had before its present ones.
+    pub retired: RetiredSecrets,
     /// The certificates in all other Secrets that were read.
     pub tls_secrets: Vec<TlsSecret>,
     /// The Secrets with copies of Helm's release records, which mqctl made before it repaired them.
@@ -246,6 +250,9 @@ impl ClusterState {
             state.add_object(object, names)?;
         }
         state.retain_release_volumes(names);
+        if let Some(in_use) = &state.secret {
+            state.retired.exclude_in_use(in_use);
+        }
         Ok(state)
     }
 
@@ -296,6 +303,7 @@ impl ClusterState {
                 self.secret = Some(read_secret(&secret));
             }
             "Secret" if is(&names.secret_values) => self.secret_values = objects::read::<SecretObject>(object)?.texts(),
+            "Secret" if is(&names.retired) => self.retired = RetiredSecrets::read(&objects::read(object)?),
             "Secret" if name.starts_with(&record::copies_of(&names.lease)) => self.copies.push(name.to_owned()),
             "Secret" => self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?)),
             "Lease" if is(&names.lease) => self.lease = Some(objects::read(object)?),

@@ -55,6 +55,7 @@ impl<'a> StateQuery<'a> {
         let Release { profile, names, .. } = self.release;
         let mut objects = vec![
             format!("statefulset/{}", names.stateful_set),
+            format!("secret/{}", names.retired),
             format!("secret/{}", names.secret),
             format!("lease/{}", names.lease),
             format!("service/{}", names.external_service),

@@ -59,6 +59,7 @@ fn examine_cluster(args: &Doctor, context: &Context, filter: &CodeFilter) -> Res
     let timeout = if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
     let snapshot = examine_until(context, &input, timeout, &is_healthy)
         .map_err(|error| unknown(context, "Findings", target, error))?;
+    credentials::warn_if_outdated(profile, &found.secrets, &snapshot.cluster);
     Ok((release, snapshot))
 }
 

@@ -3,6 +3,7 @@
 use super::broker_check::{CheckResult, Holder};
 use super::rotation::NewSecretSource;
 use super::{CredentialOrigin, ResolvedCredentials};
+use crate::cluster::RetiredSecrets;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -37,6 +38,8 @@ pub struct Adoption {
     pub next: NewSecretSource,
     /// Whether a booted broker checked the passwords. Such a broker can also set a new one.
     pub booted: bool,
+    /// Whether the brokers run with a retired cookie. Only a rotation can change that, so it is adopted.
+    pub has_retired_cookie: bool,
 }
 
 impl Adoption {
@@ -57,6 +60,7 @@ pub(crate) struct AdoptionInput<'a> {
     pub(crate) profile: &'a Profile,
     /// The origins of the local secrets. The secrets themselves are among the candidates.
     pub(crate) found: &'a ResolvedCredentials,
+    pub(crate) retired: &'a RetiredSecrets,
     pub(crate) new_password: bool,
     /// A pod that already has a cookie but does not run, so that mqctl cannot ask it.
     pub(crate) stopped_pod: Option<&'a str>,
@@ -89,8 +93,14 @@ fn secret_from<'a>(checked: &'a CheckResult, holder: &Holder, name: SecretKind) 
     checked.candidates.iter().find(|candidate| candidate.holder == *holder)?.secrets.get(name)
 }
 
-fn first_with(checked: &CheckResult, name: SecretKind) -> Option<usize> {
-    checked.candidates.iter().position(|candidate| candidate.secrets.get(name).is_some())
+/// Returns the index of the first candidate that has this secret, and not a retired one.
+fn first_with(input: &AdoptionInput<'_>, checked: &CheckResult, name: SecretKind) -> Option<usize> {
+    let is_current = |secret: &Secret| !input.retired.contains(secret);
+    checked.candidates.iter().position(|candidate| candidate.secrets.get(name).is_some_and(is_current))
+}
+
+fn is_retired(input: &AdoptionInput<'_>, checked: &CheckResult, index: Option<usize>, name: SecretKind) -> bool {
+    index.and_then(|n| checked.candidates[n].secrets.get(name)).is_some_and(|secret| input.retired.contains(secret))
 }
 
 /// Returns the index of the candidate with the right cookie. Returns nothing if no cookie was found and a new one can
@@ -99,7 +109,7 @@ fn choose_cookie(input: &AdoptionInput<'_>, checked: &CheckResult) -> Result<Opt
     if checked.answered {
         return Ok(checked.cookie);
     }
-    let known = first_with(checked, SecretKind::ErlangCookie);
+    let known = first_with(input, checked, SecretKind::ErlangCookie);
     let Some(pod) = input.stopped_pod.filter(|_| known.is_none()) else { return Ok(known) };
     let name = &input.profile.name;
     let text = format!("the Erlang cookie was not found: `{pod}` has it, but does not run and cannot be asked");
@@ -116,10 +126,21 @@ fn choose_cookie(input: &AdoptionInput<'_>, checked: &CheckResult) -> Result<Opt
 fn choose_password(input: &AdoptionInput<'_>, checked: &CheckResult) -> Result<Option<usize>, Failure> {
     // The password in a pod may be out of date. It is used only if a broker accepts it.
     let is_stored = |n: &usize| !matches!(checked.candidates[*n].holder, Holder::Broker(_));
-    let known =
-        if checked.booted { checked.password } else { first_with(checked, SecretKind::Password).filter(is_stored) };
-    if known.is_some() {
+    let known = if checked.booted {
+        checked.password
+    } else {
+        first_with(input, checked, SecretKind::Password).filter(is_stored)
+    };
+    // Brokers accept a retired password again if they start from an old copy of their volumes.
+    let accepts_retired = is_retired(input, checked, known, SecretKind::Password);
+    if known.is_some() && !accepts_retired {
         return Ok(known);
+    }
+    if accepts_retired && !input.new_password {
+        let Profile { name, release, .. } = input.profile;
+        let text = format!("the brokers of `{release}` accept a retired password, which mqctl does not adopt");
+        let hint = format!("replace it and keep the data: mqctl credentials adopt {name} --new-password");
+        return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).code(ErrorCode::CredMismatch));
     }
     if checked.answered && !checked.booted {
         let text = "the password was not found, and no broker is ready to check or change it";
@@ -205,6 +226,7 @@ fn compare(
         external_sources: Vec::new(),
         next,
         booted: checked.booted,
+        has_retired_cookie: is_retired(input, checked, cookie, SecretKind::ErlangCookie),
     };
     for (name, index) in [(SecretKind::ErlangCookie, cookie), (SecretKind::Password, password)] {
         let right = index.and_then(|n| checked.candidates[n].secrets.get(name)).map(Secret::fingerprint);

@@ -12,7 +12,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{Profile, Release, SecretSource};
-use crate::terminal::output;
+use crate::terminal::{command_name, output};
 use crate::tools::secret::{Secret, SecretKind, SecretStore};
 use crate::tools::secrets_file;
 use broker_check::BrokerAnswer;
@@ -26,6 +26,7 @@ pub(crate) mod broker_check;
 pub(crate) mod commands;
 pub mod compare;
 pub mod copies;
+pub(crate) mod outdated;
 pub(crate) mod rotation;
 mod source;
 
@@ -185,12 +186,14 @@ fn resolve_all(
 /// Adds the missing secrets from mqctl's Secret in the cluster, after checking that the two sides do not differ.
 ///
 /// # Errors
-/// Secrets that differ, an interrupted rotation, or volumes whose credentials were not found: exit 78, nothing changed.
+/// Secrets that differ or are retired, an interrupted rotation, or volumes whose credentials were not found: exit 78,
+/// nothing changed.
 pub(crate) fn check_against_cluster(
     mut found: ResolvedCredentials,
     profile: &Profile,
     state: &mut ClusterState,
 ) -> Result<ResolvedCredentials> {
+    outdated::require_current(profile, &found.secrets, state)?;
     if let Some(mut secret) = state.secret.take() {
         if let Some(name) = interrupted_rotation(&secret, &state.secret_annotations) {
             return Err(unfinished(name, profile));
@@ -302,6 +305,13 @@ pub(crate) fn check_against_brokers(
     let text = format!("the {what} of `{}` {verb} from the brokers'\n{}", profile.release, compare::table(&views));
     let failure = Failure::before_changes(ExitCode::Mismatch, text).code(ErrorCode::CredMismatch);
     Err(advice::AdviceInput { found, profile, target, answers }.advise(failure, &wrong).into())
+}
+
+/// Prints a warning for commands that only compare the secrets.
+pub(crate) fn warn_if_outdated(profile: &Profile, local: &SecretStore, state: &ClusterState) {
+    if let Some(outdated::Outdated { problem, hint }) = outdated::Outdated::find(profile, local, state) {
+        output::print_status(&format!("warning: {problem}\nhint: {}", command_name::localize(&hint)));
+    }
 }
 
 /// Returns the flag of `credentials rotate`. The cookie comes first: with a wrong one no broker can join the cluster.

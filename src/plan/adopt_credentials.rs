@@ -4,10 +4,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::retire_secrets::retire;
 use super::{Action, Plan, Step, rotate};
 use crate::cluster::{ClusterState, PodState};
 use crate::credentials::adoption::{Adoption, ChosenSecret};
 use crate::credentials::broker_check::Holder;
+use crate::credentials::rotation::NewSecretSource;
 use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
 use crate::tools::kubectl;
@@ -34,7 +36,7 @@ impl AdoptionInput<'_> {
 
 /// Plans an adoption, or the rest of an interrupted one.
 pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
-    let mut steps: Vec<Step> = write_file(input).into_iter().collect();
+    let mut steps: Vec<Step> = retire_superseded(input).into_iter().chain(write_file(input)).collect();
     if input.new_password() {
         steps.extend(new_password(input));
     } else if !input.adopted.to_secret.is_empty() {
@@ -48,6 +50,15 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
         timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.state, steps)
     }
+}
+
+fn retire_superseded(input: &AdoptionInput<'_>) -> Option<Step> {
+    let mut old = input.adopted.superseded.clone();
+    if input.adopted.next == NewSecretSource::Resumed {
+        // The interrupted rotation has recorded the old password, and the Secret may contain the new one already.
+        old.retain(|(kind, _)| *kind != SecretKind::Password);
+    }
+    retire(input.release, input.state, &old)
 }
 
 fn next_step(input: &AdoptionInput<'_>) -> String {
@@ -74,6 +85,11 @@ fn warnings(input: &AdoptionInput<'_>, steps: &[Step]) -> Vec<String> {
         warnings.push(format!(
             "mqctl cannot write to {source}: store the {what} {} there yourself (mqctl credentials show {name} --reveal)",
             print.long()
+        ));
+    }
+    if adopted.has_retired_cookie {
+        warnings.push(format!(
+            "the brokers still run with a retired Erlang cookie; replace it: mqctl credentials rotate {name} --cookie"
         ));
     }
     if !adopted.booted && !steps.is_empty() {
@@ -150,7 +166,8 @@ fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
     let AdoptionInput { release, state, adopted, timeout, .. } = *input;
     let (file, backup) = (Some(input.file.clone()), input.backup.clone());
     let what = SecretKind::Password;
-    let rotation = rotate::RotationInput { release, state, what, next: adopted.next, file, backup, timeout };
+    let rotation =
+        rotate::RotationInput { release, state, what, retires: &[], next: adopted.next, file, backup, timeout };
     if !adopted.booted {
         return rotate::store_pending_password(&rotation);
     }

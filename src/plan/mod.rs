@@ -51,6 +51,7 @@ pub mod release_change;
 pub(crate) mod repair_record;
 pub(crate) mod replaced_secrets;
 pub(crate) mod restart;
+mod retire_secrets;
 mod rollout;
 pub mod rotate;
 pub(crate) mod save_evidence;

@@ -79,7 +79,14 @@ impl AdoptionRequest<'_> {
         let candidates = cluster.into_iter().chain(others).chain([local]).collect();
         let checked = check_candidates(context, target, &profile.credentials.username, state, candidates)?;
         let stopped_pod = stopped_pod_with_cookie(state);
-        let input = adoption::AdoptionInput { profile, found: &found, new_password, stopped_pod, written };
+        let input = adoption::AdoptionInput {
+            profile,
+            found: &found,
+            retired: &state.retired,
+            new_password,
+            stopped_pod,
+            written,
+        };
         let (adopted, secrets) = decide(&input, checked)?;
         require_writable(&secrets, &found)?;
         let backup = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };

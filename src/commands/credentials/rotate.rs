@@ -11,7 +11,7 @@ use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::cluster::probe_login::{self, PasswordDelivery};
 use crate::context::Context;
 use crate::credentials::rotation::{self, NewSecretSource};
-use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::credentials::{self, CredentialOrigin, ResolvedCredentials, outdated};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -39,6 +39,11 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
         require_password_from_secret(&release, &state)?;
     }
     require_secret(profile)?;
+    // A resumed rotation takes no secret from the profile, which may still have the old one.
+    let resumes = state.secret.as_ref().is_some_and(|secret| secret.get(what.next()).is_some());
+    if !resumes {
+        outdated::require_current(profile, &found.secrets, &state)?;
+    }
     let cluster = state.secret.take().unwrap_or_default();
     let next = rotation::prepare(&mut found, cluster, what, profile, runs(&release, &state))?;
     require_accepted_by_chart(profile, &found)?;
@@ -54,7 +59,9 @@ pub(crate) fn run(args: &Rotate, context: &Context) -> Result<ExitCode> {
     let file = (!matches!(found.origin(what), CredentialOrigin::Profile(_))).then(|| found.file.clone());
     let backup = file.as_deref().filter(|_| next == NewSecretSource::NotYetApplied).and_then(secrets_file::backup_path);
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let input = RotationInput { release: &release, state: &state, what, next, file, backup, timeout };
+    let old = found.secrets.get(what).filter(|_| !resumes);
+    let retires = &Vec::from_iter(old.map(|secret| (what, secret.fingerprint())));
+    let input = RotationInput { release: &release, state: &state, what, retires, next, file, backup, timeout };
     let mut plan = rotate(&input);
     dependents::add(context, &input, &mut plan, &mut found.secrets)?;
     require_permissions_for(plan.calls(), &state, target)?;

@@ -30,6 +30,9 @@ pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
     let found = credentials::local(context, profile)?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]));
     let certificates = state.as_ref().ok().and_then(|state| Certificates::from_state(&release, state));
+    if let Ok(state) = &state {
+        credentials::warn_if_outdated(profile, &found.secrets, state);
+    }
     let cluster = state.map(|state| state.secret);
     let print = if args.reveal { output::print_verbatim } else { output::try_print_result };
     print(&if context.json() {

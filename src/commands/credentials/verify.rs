@@ -54,6 +54,7 @@ pub(crate) fn run(args: &Verify, context: &Context) -> Result<ExitCode> {
         compare::table(&views)
     });
     report_outdated(&release, &outdated);
+    credentials::warn_if_outdated(profile, &found.secrets, &state);
     if views.len() == 1 {
         let hint = format!("no Secret and no broker to compare with: mqctl install {}", profile.name);
         output::print_status(&command_name::localize(&hint));

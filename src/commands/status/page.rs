@@ -11,6 +11,7 @@ use crate::cluster::external_service::{self, ExternalAddress};
 use crate::cluster::helm_records::HelmRecords;
 use crate::cluster::{ClusterState, Pod, PodState, ScaledToZero};
 use crate::error::code::ErrorCode;
+use crate::credentials::outdated::Outdated;
 use crate::plan::drift::{self, Difference, DriftKind};
 use crate::profile::Release;
 use crate::terminal::output::{format_age, format_bytes, table};
@@ -339,6 +340,9 @@ impl Page<'_> {
     }
 
     fn credentials(&self) -> String {
+        if let Some(Outdated { problem, hint }) = Outdated::find(&self.release.profile, self.secrets, &self.state) {
+            return format!("{problem}; {hint}");
+        }
         let external = self.running().find_map(BrokerStatus::external_login);
         match (self.credentials_agree(), external) {
             (Some(false), _) => format!("they differ: mqctl credentials verify {}", self.release.profile.name),

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::install::log_in;
+use super::retire_secrets::retire;
 use super::{Action, Condition, Impact, Plan, Step, delete};
 use crate::cluster::ClusterState;
 use crate::cluster::probe_login::{self, PasswordDelivery, ProbeLogin};
@@ -14,7 +15,7 @@ use crate::credentials::rotation::NewSecretSource;
 use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
 use crate::tools::process::CommandSpec;
-use crate::tools::secret::SecretKind;
+use crate::tools::secret::{Fingerprint, SecretKind};
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration};
 use crate::tools::{kubectl, rabbitmq};
@@ -28,6 +29,8 @@ pub struct RotationInput<'a> {
     pub state: &'a ClusterState,
     /// The secret to rotate.
     pub what: SecretKind,
+    /// The secrets that the rotation retires. Empty if an earlier run or step has recorded them.
+    pub retires: &'a [(SecretKind, Fingerprint)],
     /// The origin of the new secret.
     pub next: NewSecretSource,
     /// The secrets file, if the secret is stored there.
@@ -45,7 +48,7 @@ pub fn rotate(input: &RotationInput<'_>) -> Plan {
         (_, SecretKind::Password) => new_password(input),
         _ => new_cookie(input),
     };
-    plan(input, steps)
+    plan(input, retire(input.release, input.state, input.retires).into_iter().chain(steps).collect())
 }
 
 fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {

@@ -24,6 +24,7 @@ impl Profile {
             lease: format!("{release}-mqctl"),
             secret: format!("{release}-mqctl-credentials"),
             secret_values: format!("{release}-mqctl-values"),
+            retired: format!("{release}-mqctl-retired"),
             evidence: format!("{release}-mqctl-evidence"),
             start_gate: format!("{release}-hold"),
             volume_readers: numbered(&format!("{release}-mqctl-reader")),

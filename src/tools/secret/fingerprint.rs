@@ -33,6 +33,11 @@ impl Fingerprint {
         if self.hidden { "hidden".to_owned() } else { format!("sha256:{}", self.digits) }
     }
 
+    /// Returns the digits even of a short secret. They may be stored in a Secret, but never printed.
+    pub(crate) fn digits(&self) -> &str {
+        &self.digits
+    }
+
     /// Returns whether a fingerprint in the form of [`Self::long`] belongs to the same secret. This also works if this
     /// fingerprint itself is hidden.
     pub fn is(&self, long: &str) -> bool {

@@ -8,6 +8,7 @@ mod command_approval;
 mod copies;
 pub mod leaks;
 mod manual_password;
+mod retired;
 mod rotate;
 pub mod rotate_login_probes;
 mod show;
