@@ -15,6 +15,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
 use crate::terminal::prompt::{self, Interactivity};
+use crate::terminal::shell;
 use crate::tools::helm::{self, ChartSource};
 use crate::tools::process::{CommandOutput, CommandRunner, Program};
 use crate::tools::secret::SecretStore;
@@ -177,12 +178,14 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     let text = format!("no chart `{name}` {version}: helm: {words}");
     let failure = Failure::before_changes(ExitCode::Unreachable, text);
     let Some(repository) = request.location.repository() else {
-        let host = reference.split('/').nth(2).unwrap_or_default();
+        let host = shell::quote(reference.split('/').nth(2).unwrap_or_default());
         return LookupError::Failed(
             failure.hint(format!("helm registry login {host}   # if the registry requires a login")).into(),
         );
     };
-    let hint = if words.contains(&format!("repo {repository} not found")) {
+    let is_unknown = words.contains(&format!("repo {repository} not found"));
+    let (repository, name) = (shell::quote(repository), shell::quote(name));
+    let hint = if is_unknown {
         format!("helm repo add {repository} URL   # the URL is in the chart's documentation")
     } else {
         format!("helm repo update {repository} && helm search repo {name} --versions")

@@ -353,12 +353,9 @@ fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()>
     let namespace = &target.namespace;
     let why = if words.is_empty() { String::new() } else { format!(" ({words})") };
     let text = format!("namespace `{namespace}` is being deleted{why}");
+    let wait = target.kubectl(&["wait", "--for=delete", &format!("namespace/{namespace}"), "--timeout=5m"]);
     Err(Failure::before_changes(ExitCode::TimedOut, text)
-        .hint(
-            target.kubectl(&format!(
-                "wait --for=delete namespace/{namespace} --timeout=5m   # then the same command again"
-            )),
-        )
+        .hint(format!("{wait}   # then the same command again"))
         .code(ErrorCode::Namespace)
         .into())
 }
@@ -411,7 +408,7 @@ fn refuse_without(state: &ClusterState, target: &Target, needs: impl Fn(&str) ->
     }
     let namespace = &target.namespace;
     let text = format!("not permitted in namespace `{namespace}`: {}", missing.join(", "));
-    let hint = target.kubectl("auth can-i --list");
+    let hint = target.kubectl(&["auth", "can-i", "--list"]);
     let mut failure = Failure::before_changes(ExitCode::PermissionDenied, text).hint(hint).code(ErrorCode::Rights);
     if missing.iter().all(|permission| permission.contains("networkpolicies")) {
         failure = failure.hint("values: {networkPolicy: {enabled: false}}   # in the profile");

@@ -68,5 +68,5 @@ pub(super) fn not_installed(profile: &Profile) -> Failure {
 
 /// Returns the command that shows whether the operator runs.
 pub(crate) fn show_pods(target: &Target) -> String {
-    target.kubectl(&format!("get pods --all-namespaces --selector {}", operator::SELECTOR))
+    target.kubectl(&["get", "pods", "--all-namespaces", "--selector", operator::SELECTOR])
 }

@@ -68,7 +68,7 @@ fn fetch_passwords(tools: &CommandRunner, release: &Release, namespace: Existenc
             return Err(missing_secret(user, target, namespace).into());
         };
         let password = usable_password(user, secret)
-            .map_err(|problem| refusal(user, &problem).hint(target.kubectl(&format!("edit secret {}", user.secret))))?;
+            .map_err(|problem| refusal(user, &problem).hint(target.kubectl(&["edit", "secret", &user.secret])))?;
         by_user.insert(user.name.clone(), password);
     }
     Ok(Passwords { target: target.clone(), by_user })
@@ -82,9 +82,10 @@ fn refusal(user: &ApplicationUser, problem: &str) -> Failure {
 fn missing_secret(user: &ApplicationUser, target: &Target, namespace: Existence) -> Failure {
     let mut failure = refusal(user, &format!("does not exist in namespace `{}`", target.namespace));
     if namespace == Existence::Missing {
-        failure = failure.hint(target.kubectl(&format!("create namespace {}", target.namespace)));
+        failure = failure.hint(target.kubectl(&["create", "namespace", &target.namespace]));
     }
-    let create = target.kubectl(&format!("create secret generic {} --from-file={}=/dev/stdin", user.secret, user.key));
+    let create =
+        target.kubectl(&["create", "secret", "generic", &user.secret, &format!("--from-file={}=/dev/stdin", user.key)]);
     failure.hint(format!("openssl rand -hex 16 | tr -d '\\n' | {create}"))
 }
 

@@ -14,6 +14,7 @@ use crate::doctor::unknown::unknown;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
+use crate::terminal::shell;
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::target::Target;
 use crate::tools::verdict;
@@ -60,6 +61,6 @@ fn report(context: &Context, target: &Target, bundle: &NewBundle, file: &str) {
     let verb = if is_written { "saved" } else { "would save" };
     output::print_result(&format!("{verb} {file}: {} files; the verdict of the doctor is {verdict}", files.len()));
     if is_written {
-        output::print_next_command(&format!("mqctl doctor --from-bundle {}", shell_words::quote(file)));
+        output::print_next_command(&format!("mqctl doctor --from-bundle {}", shell::quote(file)));
     }
 }

@@ -90,6 +90,6 @@ fn show(context: &Context, page: &Page<'_>) {
         command_name::localize(&page.to_text()).into_owned()
     });
     if context.variable("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
-        page.annotations().for_each(|line| output::print_status(&line));
+        page.annotations().for_each(|line| output::print_trace(&line));
     }
 }

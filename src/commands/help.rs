@@ -6,6 +6,7 @@ use crate::cli::help::{self, Help, PROFILE_TOPIC};
 use crate::cli::{self, synonyms};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::shell;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &Help) -> Result<ExitCode> {
@@ -41,7 +42,7 @@ fn print_command_help(words: &[String]) -> Result<ExitCode> {
         return Ok(output::print_usage_error(&page));
     }
     let topic = words.join(" ");
-    let search = format!("mqctl explain {}   # searches for it", shell_words::join(words));
+    let search = format!("mqctl explain {}   # searches for it", shell::join(words));
     let mut hints = synonyms::hints(&topic);
     if hints.is_empty() {
         hints = vec!["mqctl help   # lists all commands and topics", &search];

@@ -6,6 +6,7 @@ use crate::cluster::ClusterState;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::printable::one_line;
 use crate::tools::rabbitmq::open_users;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -36,7 +37,7 @@ pub(super) fn refuse(
 }
 
 fn refusal(target: &Target, pod: &str, users: &[String], first: &str) -> Failure {
-    let named = users.iter().map(|user| format!("`{user}`")).collect::<Vec<_>>().join(", ");
+    let named = users.iter().map(|user| format!("`{}`", one_line(user))).collect::<Vec<_>>().join(", ");
     let text = format!(
         "everyone can log in to `{}` as {named}: the password is the user name or a well-known default",
         target.release
@@ -45,7 +46,6 @@ fn refusal(target: &Target, pod: &str, users: &[String], first: &str) -> Failure
         "guest" => ("delete_user", ""),
         _ => ("change_password", "   # asks for the new password"),
     };
-    let words = shell_words::join(["rabbitmqctl", verb, first]);
-    let hint = target.kubectl(&format!("exec -it {pod} --container {} -- {words}{comment}", target.container));
+    let hint = target.exec_interactive(pod, &["rabbitmqctl", verb, first]) + comment;
     Failure::before_changes(ExitCode::Mismatch, text).hint(hint)
 }

@@ -6,6 +6,7 @@ use crate::cli::PlanArgs;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::OptIns;
+use crate::terminal::shell;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
@@ -21,7 +22,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
         if let Some(file) = file.as_deref() {
             words.extend(["--profile", file]);
         }
-        output::print_next_command(&command_name::localize(&shell_words::join(words)));
+        output::print_next_command(&command_name::localize(&shell::join(words)));
     }
     Ok(if args.detailed_exitcode && plan.changes() { ExitCode::ChangesFound } else { ExitCode::Success })
 }

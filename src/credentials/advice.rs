@@ -66,7 +66,7 @@ impl AdviceInput<'_> {
         }
         let failure = match other {
             Some(pod) if has_same => {
-                let restart = self.target.kubectl(&format!("delete pod {pod}"));
+                let restart = self.target.kubectl(&["delete", "pod", pod]);
                 failure.hint(format!("restart the broker that differs: {restart}"))
             }
             Some(_) => failure.hint(format!("use the cookie of the brokers: mqctl credentials adopt {name}")),

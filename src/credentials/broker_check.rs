@@ -115,7 +115,7 @@ fn answers(
         // A running broker has a cookie. Without its answer mqctl could choose a wrong one.
         Some((pod, error)) if answers.is_empty() => {
             let text = format!("`{pod}` runs but did not answer: {error}");
-            let hint = target.kubectl(&format!("logs {pod} --container {} --tail 20", target.container));
+            let hint = target.kubectl(&["logs", &pod, "--container", &target.container, "--tail", "20"]);
             Err(Failure::before_changes(ExitCode::Unreachable, text).hint(hint).into())
         }
         _ => Ok(answers),
@@ -136,7 +136,7 @@ impl Brokers<'_> {
                 let (expected, cookie) = (expected.short(), cookie.short());
                 let text =
                     format!("the brokers use different Erlang cookies: `{first}` has {expected}, `{pod}` has {cookie}");
-                let restart = self.target.kubectl(&format!("delete pod {pod}"));
+                let restart = self.target.kubectl(&["delete", "pod", pod]);
                 return Err(Failure::before_changes(ExitCode::Mismatch, text)
                     .hint(format!("restart the broker with the wrong one: {restart}"))
                     .code(ErrorCode::CredMismatch)

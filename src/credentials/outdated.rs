@@ -9,6 +9,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
+use crate::terminal::shell;
 use crate::tools::secret::{SecretKind, SecretStore};
 use crate::tools::secrets_file::secrets_file_path;
 
@@ -60,7 +61,7 @@ impl Outdated {
 /// Returns the hint after a purge, when the cluster has no secrets that could update the file.
 fn set_aside(file: &Path, name: &str) -> String {
     let copy = file.with_file_name(format!("retired.{name}.secrets.yaml"));
-    let paths = shell_words::join([file.to_string_lossy(), copy.to_string_lossy()]);
+    let paths = [shell::path(file), shell::path(&copy)].join(" ");
     format!("set it aside, so that mqctl generates new secrets: mv {paths}")
 }
 

@@ -7,6 +7,7 @@ use super::rules::{RULES, findings};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::cluster::PodState;
 use crate::error::code::ErrorCode;
+use crate::terminal::printable;
 use crate::tools::rabbitmq::{BrokerStatus, not_tested};
 use crate::tools::target::Target;
 use crate::tools::verdict::{self, Verdict};
@@ -118,7 +119,7 @@ impl<'a> Page<'a> {
             let name = &self.snapshot.profile.name;
             lines.push(format!("next: mqctl doctor {name} --wait --timeout 2m   # shows whether the brokers come up"));
         }
-        lines.join("\n")
+        printable::page(lines)
     }
 
     fn is_starting(&self) -> bool {
@@ -200,8 +201,8 @@ impl<'a> Page<'a> {
                 Severity::Warning => "warning",
                 Severity::Information => "notice",
             };
-            // Workflow commands need percent signs and line breaks escaped.
-            let text = format!("{title}; fix: {fix}").replace('%', "%25").replace('\n', "%0A");
+            // In a workflow command, a percent sign begins an escape sequence.
+            let text = printable::one_line(&format!("{title}; fix: {fix}")).replace('%', "%25");
             format!("::{kind} title={code}::{text}")
         })
     }

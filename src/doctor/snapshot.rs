@@ -115,6 +115,7 @@ impl Snapshot {
             target: Target {
                 context: profile.context.clone(),
                 namespace: profile.namespace.to_string(),
+                container: names.container.clone(),
                 ..Target::default()
             },
             set: object(&objects, "StatefulSet", &names.stateful_set),
@@ -197,7 +198,7 @@ impl Snapshot {
     }
 
     /// Returns a kubectl command to paste.
-    pub fn kubectl(&self, words: &str) -> String {
+    pub fn kubectl(&self, words: &[&str]) -> String {
         self.target.kubectl(words)
     }
 

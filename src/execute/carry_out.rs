@@ -14,7 +14,7 @@ use crate::plan::rebuild::LostMessages;
 use crate::plan::{Impact, Plan, Step};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt::Interactivity;
-use crate::terminal::{command_name, output};
+use crate::terminal::{command_name, output, printable};
 use crate::tools::secret::SecretStore;
 
 impl Context {
@@ -140,12 +140,12 @@ impl Context {
         let (path, verb) = (plan.target.path(), plan.verb);
         let mut lines = vec![format!("{path}: {verb}: {changes} to change, {destroys} to destroy")];
         lines.extend(plan.steps.iter().flat_map(Step::consent_lines));
-        lines.extend(plan.diffs().map(str::to_owned));
+        lines.extend(plan.diffs().flat_map(|diff| diff.split('\n')).map(str::to_owned));
         let forecast = plan.notes.forecast.iter().map(LintWarning::in_one_line);
         let warnings = plan.all_warnings().into_iter().map(|warning| format!("warning: {warning}"));
         lines.extend(forecast.chain(warnings).map(|line| command_name::localize(&line).into_owned()));
         lines.extend(plan.notes.lost_messages.iter().flat_map(LostMessages::lines));
-        output::print_status(&lines.join("\n"));
+        output::print_status(&printable::page(lines));
     }
 
     fn print_report(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {

@@ -120,8 +120,8 @@ fn not_empty(check: &TransferCheck, last: Option<&ClusterInventory>, limit: Dura
         format_duration(limit),
         named(&inventory.non_empty_queues())
     );
-    let status = format!("exec {} -- rabbitmqctl shovel_status   # shows the state of each shovel", check.new.pod);
-    timed_out(text).hint(check.new.target.kubectl(&status))
+    let status = check.new.target.kubectl(&["exec", &check.new.pod, "--", "rabbitmqctl", "shovel_status"]);
+    timed_out(text).hint(format!("{status}   # shows the state of each shovel"))
 }
 
 /// Counts both clusters after the transfer. Missing queues are no error here: the report at the end names them.

@@ -149,7 +149,7 @@ fn until_completed(run: &Execution<'_>, pod: &str, limit: Duration) -> Result<()
         if status["phase"] == "Failed" {
             // A pod that the node rejected for lack of resources has no log, but a message.
             let reason = status["message"].as_str().map(|message| format!(": {message}")).unwrap_or_default();
-            let logs = run.plan.target.kubectl(&format!("logs {pod}   # shows its output"));
+            let logs = run.plan.target.kubectl(&["logs", pod]) + "   # shows its output";
             let text = format!("the helper pod `{pod}` failed{reason}");
             return Err(Failure::new(ExitCode::Failed, text).hint(logs).into());
         }
@@ -324,10 +324,10 @@ fn not_ready(run: &Execution<'_>, last: Option<&ReleaseState>) -> anyhow::Error 
             }
         }
     }
-    let events = format!("get events --sort-by .lastTimestamp   # events of {}", run.plan.names.stateful_set);
+    let events = run.plan.target.kubectl(&["get", "events", "--sort-by", ".lastTimestamp"]);
     Failure::new(ExitCode::TimedOut, text)
         .hint(next_command(run, &last.pods))
-        .hint(run.plan.target.kubectl(&events))
+        .hint(format!("{events}   # events of {}", run.plan.names.stateful_set))
         .code(cause(&last.pods))
         .into()
 }

@@ -55,7 +55,7 @@ pub(crate) fn plan(release: &Release, state: &ClusterState, verb: &'static str, 
     let mut warnings = Vec::new();
     if state.has_rabbitmq_cluster() && state.release.is_none() {
         step = step.action(Action::DisownClaims);
-        let settings = release.target.kubectl(&format!("get rabbitmqcluster {} --output yaml", release.name()));
+        let settings = release.target.kubectl(&["get", "rabbitmqcluster", &release.target.release, "--output", "yaml"]);
         warnings
             .push(format!("the brokers restart, and lose the settings and plugins that the profile lacks: {settings}"));
     }

@@ -54,9 +54,11 @@ pub(crate) fn require_usable(release: &Release, state: &ClusterState, now: Times
     let Some(secret) = state.tls_secret(name) else {
         let mut failure = refuse("does not exist");
         if state.namespace == Existence::Missing {
-            failure = failure.hint(target.kubectl(&format!("create namespace {}", target.namespace)));
+            failure = failure.hint(target.kubectl(&["create", "namespace", &target.namespace]));
         }
-        return Err(failure.hint(target.kubectl(&format!("create secret tls {name} --cert tls.crt --key tls.key"))));
+        return Err(
+            failure.hint(target.kubectl(&["create", "secret", "tls", name, "--cert", "tls.crt", "--key", "tls.key"]))
+        );
     };
     match secret.defect(profile, now) {
         Some(defect) => Err(refuse(&defect).hint("correct the Secret, or write `generate: true` instead of `secret`")),
@@ -128,12 +130,15 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     if state.tls_secret(&authority).is_none() {
         if state.tls_secret(&secret).is_some() {
             let text = format!("Secret `{authority}` with the certificate authority that clients trust does not exist");
-            let replace = format!("delete secret {secret}   # or start over; clients may need a new ca.crt then");
+            let replace = target.kubectl(&["delete", "secret", &secret])
+                + "   # or start over; clients may need a new ca.crt then";
             let restore = match &stored.copy {
-                Some(copy) => target.kubectl(&format!("create --filename {}   # or another backup", copy.display())),
+                Some(copy) => {
+                    target.kubectl(&["create", "--filename", &copy.to_string_lossy()]) + "   # or another backup"
+                }
                 None => "restore the Secret from a backup".to_owned(),
             };
-            return Err(refusal(ErrorCode::Certificate, &text).hint(restore).hint(target.kubectl(&replace)));
+            return Err(refusal(ErrorCode::Certificate, &text).hint(restore).hint(replace));
         }
         let note = format!("creates Secret {authority}: a certificate authority for 20 years, outside the release");
         let copy = stored.copy.iter().map(|copy| format!("takes it from {}, or saves it there", copy.display()));

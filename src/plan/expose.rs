@@ -137,7 +137,8 @@ fn refuse_foreign(input: &ExposeInput<'_>) -> Result<()> {
     }
     let name = &input.release.names.external_service;
     let text = format!("the Service `{name}` already exists, and mqctl did not create it");
-    let hint = input.release.target.kubectl(&format!("get service {name} --show-labels   # rename or remove it first"));
+    let hint =
+        input.release.target.kubectl(&["get", "service", name, "--show-labels"]) + "   # rename or remove it first";
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
 }
 

@@ -16,6 +16,7 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::draft::ProfileDraft;
 use crate::profile::existing::ExistingFile;
 use crate::profile::{Namesake, Profile, Release};
+use crate::terminal::shell;
 use crate::tools::kubectl;
 use crate::tools::process::StdinPart;
 
@@ -71,7 +72,7 @@ pub(super) fn profile_args(profile: &Profile) -> String {
     if *path == PathBuf::from("profiles").join(format!("{}.yaml", profile.name)) {
         return profile.name.clone();
     }
-    format!("--profile {}", shell_words::quote(&path.to_string_lossy()))
+    format!("--profile {}", shell::quote(&path.to_string_lossy()))
 }
 
 pub(super) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {

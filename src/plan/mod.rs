@@ -9,6 +9,7 @@ use crate::chart::ResourceNames;
 use crate::cluster::ClusterState;
 use crate::profile::Release;
 use crate::terminal::command_name::{localize, localize_json};
+use crate::terminal::printable;
 use crate::tools::helm::manifest_diff::ObjectChange;
 use crate::tools::process::CommandSpec;
 use crate::tools::target::Target;
@@ -206,7 +207,7 @@ impl Plan {
         let warnings = self.all_warnings().into_iter().map(|warning| format!("warning: {warning}"));
         lines.extend(self.notes.lines().into_iter().chain(warnings).map(|line| localize(&line).into_owned()));
         lines.extend(self.notes.lost_messages.iter().flat_map(rebuild::LostMessages::lines));
-        lines.join("\n")
+        printable::page(lines)
     }
 
     /// Returns one line for each step, with its notes, and then the diffs of replaced files.
@@ -220,7 +221,7 @@ impl Plan {
             lines.extend(below.map(|line| format!("               {}", localize(&line))));
         }
         lines.push(String::new());
-        lines.extend(self.diffs().map(|diff| format!("{diff}\n")));
+        lines.extend(self.diffs().flat_map(|diff| diff.split('\n').chain([""])).map(str::to_owned));
         lines
     }
 

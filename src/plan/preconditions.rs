@@ -14,6 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::profile::{Profile, Release};
+use crate::terminal::shell;
 use crate::tools::kubectl;
 use crate::tools::secret::SecretKind;
 use crate::tools::target::Target;
@@ -131,8 +132,8 @@ pub(crate) fn deletes_volumes(target: &Target, set: &StatefulSet, events: &[&str
     let text =
         format!("Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)", target.release);
     let kept: Vec<String> = events.iter().map(|event| format!(r#""{event}":"Retain""#)).collect();
-    let patch = format!(r#"'{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{{}}}}}}}'"#, kept.join(","));
-    let patch = format!("patch statefulset {} --patch {patch}", target.stateful_set);
+    let patch = format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{{}}}}}}}"#, kept.join(","));
+    let patch = ["patch", "statefulset", &target.stateful_set, "--patch", &patch];
     Some(refusal(ErrorCode::Retention, &text).hint(target.kubectl(&patch)))
 }
 
@@ -255,7 +256,7 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
     let text = format!("the release `{}` already exists with chart `{chart}`", release.name());
     let failure = refusal(ErrorCode::ReleaseTaken, &text);
     if profile.uses_operator() || EmbeddedChart::from_title(chart).is_some() {
-        let migrate = format!("mqctl migrate {} --to-chart {}", profile.name, profile.chart_reference());
+        let migrate = shell::join(["mqctl", "migrate", &profile.name, "--to-chart", &profile.chart_reference()]);
         return Some(failure.hint(profile_hint(chart)).hint(format!("{migrate}   # after that, to change the chart")));
     }
     let import = format!(

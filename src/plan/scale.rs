@@ -12,6 +12,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::Release;
 use crate::recovery::queue_faults::{self, QueueFault};
+use crate::terminal::shell;
 use crate::tools::rabbitmq::inventory::ClusterInventory;
 use crate::tools::rabbitmq::membership::{self, Placement};
 use crate::tools::rabbitmq::pod_of;
@@ -291,7 +292,7 @@ impl ScaleInput<'_> {
             lines.push(format!("kept volumes: {}", kept.join(", ")));
         }
         if self.loses_queues() {
-            let file = shell_words::quote(&self.backup.display().to_string()).into_owned();
+            let file = shell::quote(&self.backup.display().to_string()).into_owned();
             lines.push(format!("declare the lost queues again, empty: mqctl definitions import {name} --file {file}"));
         }
         let may_use_mnesia = Series::parse(&profile.image.tag).is_some_and(|series| series <= LAST_WITH_MNESIA);

@@ -1,7 +1,7 @@
 //! Renders a plan as a kubectl script. A user who lacks the permissions can give it to an administrator. Pure.
 
 use super::{Action, Condition, Plan, Step};
-use crate::terminal::printable;
+use crate::terminal::{printable, shell};
 use crate::tools::process::{CommandSpec, StdinPart};
 
 /// Returns the script, without a line break at the end.
@@ -82,7 +82,8 @@ fn here_document(text: &str) -> String {
 fn wait(plan: &Plan, condition: &Condition) -> String {
     let seconds = plan.timeout.as_secs();
     let kubectl = kubectl(plan);
-    let pods = |pods: &[String]| pods.iter().map(|pod| format!("pod/{pod}")).collect::<Vec<_>>().join(" ");
+    let pods =
+        |pods: &[String]| pods.iter().map(|pod| shell::join([format!("pod/{pod}")])).collect::<Vec<_>>().join(" ");
     let ready = |list: &[String]| {
         let objects = pods(list);
         format!(
@@ -110,19 +111,20 @@ fn wait(plan: &Plan, condition: &Condition) -> String {
 }
 
 fn until_logged(plan: &Plan, list: &[String], words: &str) -> String {
-    let (kubectl, container) = (kubectl(plan), &plan.target.container);
+    let (kubectl, container) = (kubectl(plan), shell::quote(&plan.target.container));
     let one = |pod: &String| {
+        let pod = shell::quote(pod);
         format!("until {kubectl} logs {pod} --container {container} --tail 400 | grep -qE '{words}'; do sleep 1; done")
     };
     list.iter().map(one).collect::<Vec<_>>().join("\n")
 }
 
 fn exec(plan: &Plan, pod: &str, words: &str) -> String {
-    format!("{} exec {pod} --container {} -- timeout -k 2 60 {words}", kubectl(plan), plan.target.container)
+    format!("{} {words}", plan.target.exec(pod, &["timeout", "-k", "2", "60"]))
 }
 
 fn kubectl(plan: &Plan) -> String {
-    plan.target.kubectl("").trim_end().to_owned()
+    plan.target.kubectl(&[])
 }
 
 #[cfg(test)]

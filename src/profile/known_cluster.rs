@@ -9,6 +9,7 @@ use super::Profile;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::shell;
 use crate::tools::atomic_file::{self, Readers};
 use crate::tools::digest;
 
@@ -45,7 +46,7 @@ impl KnownCluster {
             known.trim(),
             self.cluster
         );
-        let hint = format!("if the profile belongs to the new one: rm {}", self.note.display());
+        let hint = format!("if the profile belongs to the new one: rm {}", shell::path(&self.note));
         Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).code(ErrorCode::Context).into())
     }
 

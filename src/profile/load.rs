@@ -163,7 +163,8 @@ fn names_in(folder: &Path) -> Vec<String> {
     let entries = fs_err::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
     let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let stems = files.filter_map(|file| file.strip_suffix(".yaml").map(str::to_owned));
-    stems.filter(|stem| !stem.is_empty() && !stem.ends_with(".secrets")).collect()
+    // Messages list these names, so a line break in one would begin a line of its own.
+    stems.filter(|stem| !stem.is_empty() && !stem.ends_with(".secrets") && !stem.contains(char::is_control)).collect()
 }
 
 /// The reason why a profile could not be loaded.

@@ -7,6 +7,7 @@ use super::{SearchPath, list};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
+use crate::terminal::shell;
 
 /// The commands that use the only profile. All others need its name, because they can delete data or lock clients out:
 /// an empty variable in `mqctl delete $NAME --yes` must not select a cluster.
@@ -42,7 +43,7 @@ pub(crate) fn only_profile(search_path: &SearchPath, command: &str) -> Result<Pa
             Ok(only.path.clone())
         }
         [only] => Err(failure(&format!("`{command}` always needs one"))
-            .hint(format!("mqctl {command} {}   # with the same flags", shell_words::quote(&only.name)))),
+            .hint(format!("mqctl {command} {}   # with the same flags", shell::quote(&only.name)))),
         several => {
             let names: Vec<&str> = several.iter().map(|entry| entry.name.as_str()).collect();
             Err(failure(&format!("several exist: {}", names.join(", "))).hint(format!("mqctl {command} NAME")))

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
+use crate::terminal::printable::one_line;
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState, QueueType};
 use crate::tools::units::named;
@@ -158,5 +159,8 @@ pub fn describe_missing_copies(faults: &[&QueueFault<'_>]) -> String {
 
 /// Returns one line for each virtual host that is stopped on a broker.
 pub fn describe_vhosts(cluster: &ClusterQueues) -> impl Iterator<Item = String> {
-    cluster.stopped_vhosts.iter().map(|it| format!("virtual host `{}` is stopped on {}", it.vhost, pod_of(&it.broker)))
+    cluster
+        .stopped_vhosts
+        .iter()
+        .map(|it| format!("virtual host `{}` is stopped on {}", one_line(&it.vhost), pod_of(&it.broker)))
 }

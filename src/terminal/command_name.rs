@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use serde_json::Value;
+use super::shell;
 
 /// The executable that kubectl looks for on PATH to run `kubectl mq`. The names of the manual pages begin with it, too.
 pub(crate) const PLUGIN: &str = "kubectl-mq";
@@ -31,7 +32,7 @@ pub(crate) fn is_plugin() -> bool {
 pub(crate) fn typed_without(flag: &str) -> Option<String> {
     let mut args: Vec<String> = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     args.remove(args.iter().position(|arg| arg == flag)?);
-    Some(format!("{} {}", typed(), shell_words::join(args)))
+    Some(format!("{} {}", typed(), shell::join(args)))
 }
 
 /// Returns the name of the program as the user types it.
@@ -46,7 +47,7 @@ static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
 /// profile.
 pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
     let flags = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
-    let words: Vec<String> = flags.map(|(flag, value)| format!(" --{flag} {}", shell_words::quote(value))).collect();
+    let words: Vec<String> = flags.map(|(flag, value)| format!(" --{flag} {}", shell::quote(value))).collect();
     TARGET_FLAGS.get_or_init(|| words.concat());
 }
 

@@ -9,5 +9,6 @@ pub(crate) mod printable;
 pub(crate) mod progress;
 pub(crate) mod prompt;
 pub(crate) mod screen;
+pub(crate) mod shell;
 pub(crate) mod spinner;
 mod words;

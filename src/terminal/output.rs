@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use super::printable::printable;
+use super::printable::{one_line, printable};
 use super::screen::Stream;
 use super::{command_name, layout, spinner};
 use crate::error;
@@ -51,7 +51,7 @@ pub(crate) fn print_status_verbatim(text: &str) {
     write_line(Stream::Stderr, &printable(text));
 }
 
-/// Prints a line of `-v` to stderr without wrapping and colours, but not with `-q`.
+/// Prints a line of `-v` or a workflow command to stderr without wrapping and colours, but not with `-q`.
 pub(crate) fn print_trace(text: &str) {
     if !QUIET.load(Ordering::SeqCst) {
         print_status_verbatim(text);
@@ -107,7 +107,7 @@ pub(crate) fn render(error: &anyhow::Error) -> String {
     let mut text = format!("error: {error:#}");
     for hint in error::failure_of(error).map_or(&[][..], |f| &f.hints) {
         text.push_str("\nhint: ");
-        text.push_str(&command_name::localize(hint));
+        text.push_str(&one_line(&command_name::localize(hint)));
     }
     if let Some(code) = error::error_code_of(error) {
         text.push_str("\nsee: ");
@@ -135,8 +135,9 @@ pub(crate) fn show_cursor() {
     write!(std::io::stderr(), "\x1b[?25h").ok();
 }
 
-/// Formats rows as left-aligned columns with three spaces between them and no trailing spaces.
+/// Formats rows as left-aligned columns with three spaces between them and no trailing spaces. Each row is one line.
 pub(crate) fn table(rows: &[Vec<String>]) -> Vec<String> {
+    let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |c: usize| rows.iter().filter_map(|r| r.get(c)).map(|t| t.chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns).map(width).collect();

@@ -23,6 +23,27 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(clean)
 }
 
+/// Returns the text as part of one line: like `printable`, but with `\n` for a line break. Clients choose the names of
+/// queues, and the rest of such a name could otherwise pass for a line of mqctl.
+pub(crate) fn one_line(text: &str) -> String {
+    printable(text).replace('\n', "\\n")
+}
+
+/// Joins the lines of a page. Only these line breaks remain, whatever the lines contain.
+pub(crate) fn page<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> String {
+    lines.into_iter().map(|line| one_line(line.as_ref())).collect::<Vec<_>>().join("\n")
+}
+
+/// Breaks up what the runner of GitHub Actions would obey: `::COMMAND::` at the start of a line, even after spaces, and
+/// `##[COMMAND]` anywhere. Source: actions/runner, `ActionCommand.cs`.
+pub(super) fn without_workflow_commands(page: &str) -> String {
+    let line = |line: &str| match line.trim_start().strip_prefix("::") {
+        Some(rest) if rest.contains("::") => line.replacen("::", ": :", 1),
+        _ => line.to_owned(),
+    };
+    page.split('\n').map(line).collect::<Vec<_>>().join("\n").replace("##[", "## [")
+}
+
 /// Returns the whole text on one line, with control characters as escape sequences such as `\n`. A user who approves a
 /// command must see all of it.
 pub(crate) fn escaped(text: &str) -> String {
@@ -36,7 +57,7 @@ pub(crate) fn replace_unprintable(c: char) -> char {
 
 /// Returns whether a terminal prints the character in its place. Some characters are not control characters, but are
 /// invisible or change the direction of the text around them.
-fn is_harmless(c: char) -> bool {
+pub(super) fn is_harmless(c: char) -> bool {
     let turns_text = matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     !c.is_control() && !turns_text
 }

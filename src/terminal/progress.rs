@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
-use super::printable::printable;
+use super::printable::one_line;
 use super::screen::Stream;
 use super::{output, spinner};
 
@@ -48,7 +48,7 @@ impl Progress {
     /// Shows a spinner until the step is finished.
     pub(crate) fn start_step(&self, title: &str) {
         let Some(bars) = &self.bars else { return };
-        let spinner = bars.add(ProgressBar::new_spinner().with_message(printable(title).into_owned()));
+        let spinner = bars.add(ProgressBar::new_spinner().with_message(one_line(title)));
         spinner.enable_steady_tick(Duration::from_millis(120));
         if let Ok(mut slot) = self.spinner.lock() {
             *slot = Some(spinner);
@@ -62,7 +62,7 @@ impl Progress {
             let took = format!("{seconds:.1} s");
             // The mark and the time take 11 columns.
             let room = Stream::Stderr.width().unwrap_or(usize::MAX).saturating_sub(11).min(60);
-            output::print_status(&format!("✓ {title:<room$} {took:>8}"));
+            output::print_status(&format!("✓ {:<room$} {took:>8}", one_line(title)));
         } else if !self.quiet {
             self.line(title);
         }
@@ -70,7 +70,7 @@ impl Progress {
 
     fn line(&self, text: &str) {
         let elapsed = format!("{:.1}s", self.started.elapsed().as_secs_f64());
-        output::print_status(&format!("{elapsed:>7} {text}"));
+        output::print_status(&format!("{elapsed:>7} {}", one_line(text)));
     }
 
     /// Records whether the API server answers, and prints a message if this has changed.
@@ -90,7 +90,7 @@ impl Progress {
         match &self.bars {
             // `println` of indicatif leaves the line without a line break, so that the next message would continue on
             // it.
-            Some(bars) => bars.suspend(|| output::print_status(text)),
+            Some(bars) => bars.suspend(|| output::print_status(&one_line(text))),
             None if self.quiet => {}
             None => self.line(text),
         }
@@ -103,7 +103,7 @@ impl Progress {
         let line = pods.entry(name.to_owned()).or_insert_with(|| Line { text: String::new(), bar: self.new_bar(name) });
         if let Some(bar) = &line.bar {
             bar.set_position(tenths);
-            bar.set_message(printable(state).into_owned());
+            bar.set_message(one_line(state));
         } else if line.text != state && !self.quiet {
             self.line(&format!("{name} {state}"));
         }

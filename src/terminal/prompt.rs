@@ -10,7 +10,7 @@ use dialoguer::theme::Theme;
 use dialoguer::{Input, Select};
 
 use super::output;
-use super::printable::printable;
+use super::printable::{one_line, printable};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 
@@ -79,7 +79,7 @@ pub(crate) fn input(prompt: &str, default: &str, refusal: impl Fn(&str) -> Optio
 /// Asks the user to select an item and returns its index. Enter selects the first item.
 pub(crate) fn select(prompt: &str, items: &[String]) -> Result<usize> {
     // The names of kube contexts and objects do not come from mqctl and may contain control characters.
-    let items: Vec<_> = items.iter().map(|item| printable(item)).collect();
+    let items: Vec<_> = items.iter().map(|item| one_line(item)).collect();
     run_prompt(|| Select::new().with_prompt(printable(prompt)).items(&items).default(0).interact())
 }
 

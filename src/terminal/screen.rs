@@ -5,7 +5,7 @@ use std::io::{Write as _, stderr, stdout};
 use anstream::{AutoStream, ColorChoice};
 use terminal_size::terminal_size_of;
 
-use super::printable::printable;
+use super::printable::{printable, without_workflow_commands};
 use super::{color, layout};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +48,7 @@ impl Stream {
             Some(width) => layout::fit(&page, width),
             None => page.into_owned(),
         };
+        let page = without_workflow_commands(&page);
         if self.has_color() { color::highlight(&page) } else { page }
     }
 }

@@ -1,6 +1,7 @@
 //! Builds the Git commands that mqctl needs and reads their output. Also finds missing `.gitignore` rules. This module
 //! starts no process.
 
+use crate::terminal::shell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ pub(crate) fn tracked_text(file: &Path) -> String {
 /// Returns the commands that make Git ignore the file. The secrets stay in the Git history, so they must be rotated,
 /// too.
 pub(crate) fn untrack(file: &Path) -> String {
-    let file = file.display();
+    let file = shell::path(file);
     format!(
         "git rm --cached {file} && echo '*.secrets.yaml' >> .gitignore   # then mqctl credentials rotate: the Git history keeps the old secrets"
     )

@@ -17,6 +17,7 @@ use super::{digest, git, yaml};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
+use crate::terminal::shell;
 
 /// Returns the path of the secrets file: `NAME.secrets.yaml` in the folder of the profile.
 pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
@@ -45,7 +46,9 @@ pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
     };
     if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
         let text = format!("`{}` is readable by other users", path.display());
-        return Err(Failure::new(ExitCode::InvalidProfile, text).hint(format!("chmod 600 {}", path.display())).into());
+        return Err(Failure::new(ExitCode::InvalidProfile, text)
+            .hint(format!("chmod 600 {}", shell::path(path)))
+            .into());
     }
     read_content(path).map(Some)
 }

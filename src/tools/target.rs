@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::terminal::shell;
+
 /// The label of the objects that mqctl creates itself. Its value is the release name.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 
@@ -44,21 +46,34 @@ impl Target {
 
     /// Returns a kubectl command for the user to paste. The command names the cluster and the namespace of this run, so
     /// that it works even if the current context changes. kubectl ignores the namespace for cluster-wide objects.
-    pub fn kubectl(&self, arguments: &str) -> String {
+    ///
+    /// Each argument is one word, and is quoted if necessary.
+    pub fn kubectl(&self, arguments: &[&str]) -> String {
         self.command_line("kubectl", "--context", arguments)
     }
 
     /// Returns a Helm command for the user to paste, for the same cluster and namespace as `kubectl`.
-    pub fn helm(&self, arguments: &str) -> String {
+    pub fn helm(&self, arguments: &[&str]) -> String {
         self.command_line("helm", "--kube-context", arguments)
     }
 
-    fn command_line(&self, program: &str, context: &str, arguments: &str) -> String {
+    /// Returns the kubectl command that runs a program in the broker's container, for the user to paste.
+    pub fn exec(&self, pod: &str, command: &[&str]) -> String {
+        self.kubectl(&[&["exec", pod, "--container", &self.container, "--"], command].concat())
+    }
+
+    /// Returns the command of `exec` for a program that asks the user a question.
+    pub fn exec_interactive(&self, pod: &str, command: &[&str]) -> String {
+        self.kubectl(&[&["exec", "-it", pod, "--container", &self.container, "--"], command].concat())
+    }
+
+    fn command_line(&self, program: &str, context_flag: &str, arguments: &[&str]) -> String {
         let file = self.kubeconfig.as_ref().map(|file| file.display().to_string());
-        let flags = [("--kubeconfig", file.as_deref()), (context, self.context.as_deref())];
-        let flags =
-            flags.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", shell_words::quote(value?))));
-        format!("{program}{} --namespace {} {arguments}", flags.collect::<String>(), self.namespace)
+        let mut words = vec![program];
+        words.extend(file.iter().flat_map(|file| ["--kubeconfig", file]));
+        words.extend(self.context.iter().flat_map(|context| [context_flag, context]));
+        words.extend(["--namespace", &self.namespace]);
+        shell::join(words.iter().chain(arguments))
     }
 
     /// Returns the first line of a report: the kube context, the namespace and the release.
@@ -102,11 +117,11 @@ mod tests {
     #[test]
     fn adds_cluster_and_namespace_to_commands() {
         let mut target = Target { namespace: "mq".to_owned(), ..Target::default() };
-        assert_eq!(target.kubectl("get pods"), "kubectl --namespace mq get pods");
+        assert_eq!(target.kubectl(&["get", "pods"]), "kubectl --namespace mq get pods");
         target.context = Some("me@prod eu".to_owned());
         target.kubeconfig = Some("/etc/k".into());
         assert_eq!(
-            [target.kubectl("get pods"), target.helm("history q")],
+            [target.kubectl(&["get", "pods"]), target.helm(&["history", "q"])],
             [
                 "kubectl --kubeconfig /etc/k --context 'me@prod eu' --namespace mq get pods",
                 "helm --kubeconfig /etc/k --kube-context 'me@prod eu' --namespace mq history q"

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
+use crate::terminal::printable::one_line;
+
 /// Describes the input that a parser expects. `Display` adds the word "expected" before the description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError(pub String);
@@ -255,7 +257,7 @@ const NAMED: usize = 5;
 /// Lists the first names, and adds `…` if there are more.
 pub(crate) fn named(names: &[String]) -> String {
     let more = if names.len() > NAMED { ", …" } else { "" };
-    names.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ") + more
+    names.iter().take(NAMED).map(|name| one_line(name)).collect::<Vec<_>>().join(", ") + more
 }
 
 pub(crate) fn show_queues(n: usize) -> String {

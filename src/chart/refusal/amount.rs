@@ -11,6 +11,7 @@ use crate::chart::settings::{Place, Setting};
 use crate::tools::kubectl::objects::container::Resources;
 use crate::tools::pattern::pattern;
 use crate::tools::units::parse_thousandths;
+use crate::tools::target::Target;
 
 /// The pods of the release, as a quota counts them.
 pub(crate) struct Pods<'a> {
@@ -30,9 +31,15 @@ pub(crate) struct Room {
 
 impl Room {
     /// Returns the arguments of the kubectl command that raises the quota to these limits.
-    pub(crate) fn patch(&self) -> String {
+    pub(crate) fn patch(&self, target: &Target) -> String {
         let hard: Value = self.hard.iter().cloned().collect::<Map<String, Value>>().into();
-        format!("patch resourcequota {} --patch '{}'", self.quota, json!({"spec": {"hard": hard}}))
+        target.kubectl(&[
+            "patch",
+            "resourcequota",
+            &self.quota,
+            "--patch",
+            &json!({"spec": {"hard": hard}}).to_string(),
+        ])
     }
 }
 

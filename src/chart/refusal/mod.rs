@@ -42,7 +42,7 @@ pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys, replicas: usize, 
     let refused = failure.code == Some(ErrorCode::Admission);
     let Wanted { mut settings, room } = if refused { wanted(&failure.message, &pods) } else { Wanted::default() };
     if let Some(room) = room {
-        failure.hints = vec![format!("{}   # then run the same command again", target.kubectl(&room.patch()))];
+        failure.hints = vec![format!("{}   # then run the same command again", room.patch(target))];
     }
     // A dry run also tries a pod. Later, the refused object is not a pod, so other labels of the pods may not help.
     let in_dry_run = failure.unchanged;

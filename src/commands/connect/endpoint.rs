@@ -47,7 +47,7 @@ pub(super) fn open_all(release: &Release, ports: &[ServicePort], pod: &Pod) -> R
     if endpoints.is_empty() {
         let service = release.names.client_service();
         let text = format!("Service `{service}` is missing or has no port for clients");
-        let hint = release.target.kubectl(&format!("describe service {service}"));
+        let hint = release.target.kubectl(&["describe", "service", service]);
         return Err(Failure::new(ExitCode::Mismatch, text).hint(hint).into());
     }
     Ok(endpoints)

@@ -16,6 +16,7 @@ use crate::profile::definitions::changes::{self, Change, ChangeKind};
 use crate::profile::definitions::content::read_document;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
 use crate::terminal::output;
+use crate::terminal::shell;
 
 /// The differences, and the names of the two sides.
 struct Comparison {
@@ -36,7 +37,7 @@ pub(crate) fn run(args: &DiffDefinitions, context: &Context) -> Result<ExitCode>
 fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
     let read = |file| read_document(file).map(Definitions::sorted);
     if old.extension().is_none() && old.metadata().is_err() {
-        let (old, new) = (old.display(), new.display());
+        let (old, new) = (shell::path(old), shell::path(new));
         return Err(Failure::new(
             ExitCode::Usage,
             format!("two arguments must be two files, and `{old}` is not a file"),

@@ -154,8 +154,8 @@ fn require_same_user(draft: &ProfileDraft, target: &Target, state: &ClusterState
         return Ok(());
     };
     let text = format!("the user of `{}` is `{user}`, but mqctl's Secret is for `{noted}`", draft.profile.release);
-    let secret = format!("get secret {}-mqctl-credentials --output yaml   # shows its release", draft.profile.release);
-    let hint = target.kubectl(&secret);
+    let secret = format!("{}-mqctl-credentials", draft.profile.release);
+    let hint = target.kubectl(&["get", "secret", &secret, "--output", "yaml"]) + "   # shows its release";
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).code(ErrorCode::Username).into())
 }
 

@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
 use crate::cluster::pod::image_parts;
+use crate::terminal::shell;
 
 /// A profile on this computer, and the release that it describes.
 pub(super) struct LocalProfile {
@@ -137,7 +138,7 @@ impl Entry {
         if let Some(chart) = self.chart.as_deref().and_then(EmbeddedChart::from_title) {
             import.extend(["--chart", chart.reference()]);
         }
-        (self.managed_by == ManagedBy::Helm).then(|| shell_words::join(import))
+        (self.managed_by == ManagedBy::Helm).then(|| shell::join(import))
     }
 
     pub(super) fn to_row(&self) -> Vec<String> {

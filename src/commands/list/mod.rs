@@ -13,6 +13,7 @@ use crate::cli::ListArgs;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{self, draft};
+use crate::terminal::shell;
 use crate::terminal::{command_name, output};
 use crate::tools::process::{CommandOutput, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
@@ -56,7 +57,7 @@ fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<Loca
         namespace: fields["namespace"].as_str()?.to_owned(),
         release: fields["release"].as_str().unwrap_or(&name).to_owned(),
         allows_context: fields["context"].as_str().is_none_or(|context| Some(context) == target.context.as_deref()),
-        argument: shell_words::join(arguments),
+        argument: shell::join(arguments),
         name,
     })
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{self, LoadError, Profile, ProfileEntry};
+use crate::terminal::shell;
 use crate::terminal::{command_name, output};
 
 pub(crate) fn run(context: &Context) -> ExitCode {
@@ -49,9 +50,13 @@ fn row(Row { profile, entry }: &Row) -> Vec<String> {
 fn note(profile: &Result<Profile, LoadError>, entry: &ProfileEntry) -> String {
     match (profile, &entry.hidden_by) {
         (_, Some(other)) => format!("hidden by {}", other.display()),
-        (Err(LoadError::Invalid(_)), None) => format!("has mistakes: mqctl profile check {}", entry.name),
+        (Err(LoadError::Invalid(_)), None) => {
+            format!("has mistakes: mqctl profile check {}", shell::quote(&entry.name))
+        }
         (Err(LoadError::Unreadable(_)), None) => "cannot be read".to_owned(),
-        (Err(LoadError::ChartLookup(_)), None) => format!("chart not checked: mqctl inspect {}", entry.name),
+        (Err(LoadError::ChartLookup(_)), None) => {
+            format!("chart not checked: mqctl inspect {}", shell::quote(&entry.name))
+        }
         (Ok(_), None) => String::new(),
     }
 }

@@ -15,6 +15,7 @@ use crate::credentials::outdated::Outdated;
 use crate::plan::drift::{self, Difference, DriftKind};
 use crate::profile::Release;
 use crate::terminal::output::{format_age, format_bytes, table};
+use crate::terminal::printable;
 use crate::tools::helm::HelmRelease;
 use crate::tools::kubectl::objects::{Service, VolumeClaim};
 use crate::tools::rabbitmq::{self, BrokerStatus, alarm};
@@ -160,7 +161,7 @@ impl Page<'_> {
             lines.push(format!("next: mqctl doctor {}", self.release.profile.name));
         }
         // Everything below the first line is indented, but empty lines stay empty.
-        lines.join("\n  ").replace("\n  \n", "\n\n")
+        printable::page(lines).replace('\n', "\n  ").replace("\n  \n", "\n\n")
     }
 
     /// Describes chart, version and revision. An interrupted upgrade leaves two versions. If one broker uses Mnesia,

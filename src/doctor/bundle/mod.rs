@@ -14,7 +14,7 @@ use crate::doctor::snapshot::Snapshot;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
-use crate::terminal::printable::printable;
+use crate::terminal::printable::{one_line, printable};
 use crate::tools::input_file::{self, Kind};
 use crate::tools::verdict::{FailedRead, Verdict};
 use archive::Files;
@@ -26,6 +26,7 @@ mod archive;
 mod attachments;
 mod evidence;
 mod helm_record;
+mod object_names;
 mod redact;
 mod saved_release;
 
@@ -82,7 +83,7 @@ fn has_same_findings(original: &Snapshot, masked: &Snapshot) -> bool {
 pub(crate) fn examine_file(context: &Context, file: &Path) -> Result<(Release, Snapshot)> {
     input_file::keep_reading();
     read(file).and_then(|files| replay(context, &files)).map_err(|error| {
-        let reason: String = format!("{error:#}").chars().take(500).collect();
+        let reason: String = one_line(&format!("{error:#}")).chars().take(500).collect();
         let text = format!("cannot read bundle `{}`: {reason}", file.display());
         Failure::new(ExitCode::InvalidProfile, text)
             .hint("name a complete archive that `mqctl bundle` has written")
@@ -100,6 +101,7 @@ fn read(file: &Path) -> Result<Files> {
 
 fn replay(context: &Context, files: &Files) -> Result<(Release, Snapshot)> {
     let (saved, secrets, recording) = evidence::from_files(files)?;
+    recording.calls.iter().try_for_each(|call| object_names::check_reply(&call.reply))?;
     context.tools.replay(recording);
     let release = saved.restore()?;
     let snapshot = examine(context, &DoctorInput { release: &release, secrets: &secrets })?;

@@ -3,10 +3,11 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::object_names;
 use super::redact::Redactor;
 use crate::chart::{ChartFamily, ChartMetadata, ChartRef, Contents, ExternalChart, RenderedNames, ValuesLayout};
 use crate::context::Context;
@@ -68,6 +69,7 @@ impl SavedRelease {
     }
 
     pub(super) fn restore(self) -> Result<Release> {
+        ensure!(!self.profile_path.contains(char::is_control), "the path of its profile contains a control character");
         let metadata = self.chart.metadata();
         let mut profile = profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| Ok(metadata.clone()))?;
         if let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) = &mut profile.chart {
@@ -78,7 +80,13 @@ impl SavedRelease {
         command_name::set_target_flags([("kubeconfig", kubeconfig), ("context", context), ("namespace", namespace)]);
         let namespace = namespace.map(str::parse).transpose().map_err(|expected| anyhow!("namespace: {expected}"))?;
         let target = profile.target(kubeconfig.map(PathBuf::from), self.context, namespace);
-        Ok(Release::new(profile, target))
+        let release = Release::new(profile, target);
+        let names = &release.names;
+        let rendered = [&names.stateful_set, &names.container].into_iter().chain(&names.services).chain(&names.claims);
+        for name in rendered {
+            object_names::check(name)?;
+        }
+        Ok(release)
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::chart::refusal;
 use crate::chart::settings::{self, Place, Setting, lines};
+use crate::terminal::shell;
 use crate::tools::pattern::LogPattern;
 
 pub(super) use rows::{ADMISSION, CLAIM, IMAGE, SCHEDULER, START};
@@ -80,19 +81,21 @@ const TOKENS: [(&str, Token); 16] = [
     ("{after}", |_| "     in the profile{then}".to_owned()),
     ("{then}", |_| ", then: mqctl upgrade {name}".to_owned()),
     ("{conf}", |case| settings::name(case.snapshot.profile.keys(), Place::Configuration)),
-    ("{volume}", |case| case.broker.claim.as_ref().map(|claim| claim.spec.volume_name.clone()).unwrap_or_default()),
+    ("{volume}", |case| shell::join(case.broker.claim.as_ref().map(|claim| &claim.spec.volume_name))),
     ("{account}", |case| {
         let account = case.broker.pod.object.spec.service_account_name.as_deref().unwrap_or("default");
-        format!("{}:{account}", case.snapshot.profile.namespace)
+        shell::join([format!("{}:{account}", case.snapshot.profile.namespace)])
     }),
     ("{name}", |case| case.snapshot.profile.name.clone()),
-    ("{pod}", |case| case.broker.name().to_owned()),
-    ("{node}", |case| case.broker.pod.node.clone().unwrap_or_else(|| "NODE".to_owned())),
-    ("{kubectl}", |case| case.snapshot.kubectl("").trim_end().to_owned()),
+    ("{pod}", |case| shell::join([case.broker.name()])),
+    ("{node}", |case| shell::join([case.broker.pod.node.as_deref().unwrap_or("NODE")])),
+    ("{kubectl}", |case| case.snapshot.kubectl(&[])),
 ];
 
 impl RemedyMatch<'_> {
     fn expand(&self, pattern: &Regex, text: &str) -> String {
+        // The groups come from logs and events, and the user may paste the whole line.
+        let is_command = text.contains("{kubectl}");
         let mut text = text.to_owned();
         for (token, value) in TOKENS {
             if text.contains(token) {
@@ -100,7 +103,9 @@ impl RemedyMatch<'_> {
             }
         }
         for name in pattern.capture_names().flatten() {
-            text = text.replace(&format!("{{{name}}}"), self.found.name(name).map_or("", |group| group.as_str()));
+            let group = self.found.name(name).map_or("", |group| group.as_str());
+            let word = if is_command { shell::quote(group) } else { group.into() };
+            text = text.replace(&format!("{{{name}}}"), &word);
         }
         text
     }

@@ -50,11 +50,9 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
         let fix = format!("mqctl recover {}", snapshot.profile.name);
         return Some(finding.fix(fix).risk(risk_of_recovery(&option.risk)));
     }
-    let container = &snapshot.names.container;
-    let forget = format!("exec {peer} --container {container} -- rabbitmqctl forget_cluster_node {}", &found["with"]);
     Some(
         finding
-            .fix(snapshot.kubectl(&forget))
+            .fix(snapshot.target.exec(&peer, &["rabbitmqctl", "forget_cluster_node", &found["with"]]))
             .risk("queues whose only copy was on this broker are already lost; see `mqctl recover` first"),
     )
 }

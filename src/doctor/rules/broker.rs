@@ -92,6 +92,7 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let what = plural(count, "command hangs", "commands hang");
     let ages: Vec<String> = hanging.iter().map(|vm| format_age(vm.age)).collect();
     let pids: Vec<String> = hanging.iter().map(|vm| vm.pid.to_string()).collect();
+    let kill: Vec<&str> = std::iter::once("kill").chain(pids.iter().map(String::as_str)).collect();
     let was_killed = was_killed(snapshot, broker);
     Some(
         Finding::error(ErrorCode::CliHung, format!("{count} {what} in the container of {pod} and use its memory"))
@@ -99,7 +100,7 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
             .subjects([pod])
             .evidence(format!("Erlang VMs besides the broker's, by age: {}", ages.join(", ")))
             .evidence_lines(was_killed.then_some("the container was OOMKilled"))
-            .fix(snapshot.kubectl(&format!("exec {pod} --container {container} -- kill {}", pids.join(" "))))
+            .fix(snapshot.target.exec(pod, &kill))
             .risk("none; about seven such commands use so much memory that the broker is killed"),
     )
 }

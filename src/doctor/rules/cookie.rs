@@ -56,7 +56,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     });
     let is_in_secret = snapshot.cookies.iter().any(|(place, stored)| *place == "mqctl's Secret" && stored.is(right));
     let fix = if is_in_secret {
-        snapshot.kubectl(&format!("delete pod {}", pods[0]))
+        snapshot.kubectl(&["delete", "pod", pods[0]])
     } else {
         format!("mqctl credentials verify {}", snapshot.profile.name)
     };
@@ -125,7 +125,7 @@ pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
         Finding::error(ErrorCode::Cookie, format!("{pod} cannot use its cookie file{when}"))
             .warning_if(broker.runs())
             .evidence(evidence)
-            .fix(snapshot.kubectl(&format!("delete pod {pod}")))
+            .fix(snapshot.kubectl(&["delete", "pod", pod]))
             .risk("none; the start writes the file again"),
     )
 }

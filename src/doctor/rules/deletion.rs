@@ -22,7 +22,7 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
         return Some(
             finding
                 .evidence(format!("finalizers: {}", metadata.finalizers.join(", ")))
-                .fix(snapshot.kubectl(&format!("get pod {pod} --output yaml")))
+                .fix(snapshot.kubectl(&["get", "pod", pod, "--output", "yaml"]))
                 .risk("if you remove a finalizer, its controller cannot finish its cleanup"),
         );
     }
@@ -30,7 +30,7 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
     Some(
         finding
             .evidence(format!("node: {node}"))
-            .fix(snapshot.kubectl(&format!("get node {node}")))
+            .fix(snapshot.kubectl(&["get", "node", node]))
             .risk("force the deletion only if the node is off; otherwise two pods may write to the same volume"),
     )
 }
@@ -46,12 +46,12 @@ pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
         return None;
     }
     let (name, pod) = (&claim.metadata.name, broker.name());
-    let keep = r#"'{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#;
+    let keep = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
     Some(
         Finding::error(ErrorCode::Terminating, format!("Kubernetes deletes {name} and its volume when {pod} stops"))
             .subjects([name])
             .evidence(format!("the claim was deleted at {deleted}, and still waits for its pod"))
-            .fix(snapshot.kubectl(&format!("patch persistentvolume {} --patch {keep}", claim.spec.volume_name)))
+            .fix(snapshot.kubectl(&["patch", "persistentvolume", &claim.spec.volume_name, "--patch", keep]))
             .risk(format!("until then, a restart of {pod} loses all data on this volume")),
     )
 }

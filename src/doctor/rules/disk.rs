@@ -30,8 +30,7 @@ pub(super) fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Str
     let claim = broker.claim.as_ref().and_then(|claim| Some((&claim.metadata.name, claim.requested_bytes()?)));
     let Some((name, size)) = claim else { return "enlarge the volume, if its storage allows that".to_owned() };
     let size = output::format_bytes(size * 2);
-    let patch = format!(r#"'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'"#);
-    snapshot.kubectl(&format!(
-        "patch persistentvolumeclaim {name} --patch {patch}     if its StorageClass allows expansion"
-    ))
+    let patch = format!(r#"{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}"#);
+    snapshot.kubectl(&["patch", "persistentvolumeclaim", name, "--patch", &patch])
+        + "     if its StorageClass allows expansion"
 }

@@ -26,8 +26,8 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
     let upgrade = format!("mqctl upgrade {}", snapshot.profile.name);
     let (problem, evidence, fix) = if snapshot.headless.is_null() {
         // A rollback to the current revision creates missing objects and changes nothing else.
-        let rollback = |revision| snapshot.target.helm(&format!("rollback {} {revision}", snapshot.profile.release));
-        let revision = snapshot.cluster.release.as_ref().map(|release| &release.revision);
+        let rollback = |revision| snapshot.target.helm(&["rollback", snapshot.profile.release.as_str(), revision]);
+        let revision = snapshot.cluster.release.as_ref().map(|release| release.revision.as_str());
         ("is missing", None, revision.map_or(upgrade, rollback))
     } else {
         ("selects none of its pods", Some(useless_selector(snapshot)?), upgrade)
@@ -82,7 +82,7 @@ pub(super) fn unresolved_peers(snapshot: &Snapshot) -> Option<Finding> {
         Finding::error(ErrorCode::Dns, format!("{} cannot resolve the host names of other brokers", pods.join(", ")))
             .subjects(pods)
             .evidence_lines(evidence)
-            .fix(dns.kubectl("get pods --selector k8s-app=kube-dns --output wide"))
+            .fix(dns.kubectl(&["get", "pods", "--selector", "k8s-app=kube-dns", "--output", "wide"]))
             .risk("none: the brokers continue by themselves when DNS works again"),
     )
 }
@@ -114,14 +114,14 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     let host = NO_NAME.captures(&event)?.name("host").map_or("the host name of a peer", |host| host.as_str());
     let hides = hides_waiting_pods(snapshot);
     let fix = match hides {
-        Some(_) => publishing(snapshot.headless["metadata"]["name"].as_str().unwrap_or_default()),
-        None => "get services,endpointslices".to_owned(),
+        Some(_) => snapshot.kubectl(&publishing(snapshot.headless["metadata"]["name"].as_str().unwrap_or_default())),
+        None => snapshot.kubectl(&["get", "services,endpointslices"]),
     };
     Some(
         Finding::error(ErrorCode::Dns, format!("{} cannot resolve {host}", broker.name()))
             .evidence(format!("log: {event}"))
             .evidence_lines(hides)
-            .fix(snapshot.kubectl(&fix))
+            .fix(fix)
             .risk("none; but do not change `clusterDomain` for existing volumes, because that renames the brokers"),
     )
 }

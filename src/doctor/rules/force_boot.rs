@@ -35,8 +35,7 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let fix = if snapshot.interrupted_recovery().is_some() {
         format!("mqctl recover {}", snapshot.profile.name)
     } else {
-        let (pod, container) = (broker.name(), &snapshot.names.container);
-        snapshot.kubectl(&format!("exec {pod} --container {container} -- rm {path}"))
+        snapshot.target.exec(broker.name(), &["rm", &path])
     };
     Some(finding(&[broker]).evidence(path).fix(fix))
 }

@@ -104,7 +104,7 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     let belong = pods_do(&names, "belongs", "belong");
     Some(match owner {
         Some(other) => Finding::warning(ErrorCode::Ownership, format!("{belong} to Helm release `{other}`"))
-            .fix(snapshot.target.helm(&format!("status {other}")))
+            .fix(snapshot.target.helm(&["status", other]))
             .risk(
                 "two releases overwrite each other's changes; delete neither before you know which one owns the object",
             ),

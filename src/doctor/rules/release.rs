@@ -111,7 +111,7 @@ pub(super) fn namespace(snapshot: &Snapshot) -> Option<Finding> {
     Some(
         Finding::error(ErrorCode::Namespace, format!("namespace `{}` is being deleted", snapshot.profile.namespace))
             .evidence_lines(Some(reason).filter(|reason| !reason.is_empty()))
-            .fix(snapshot.kubectl("get persistentvolumes"))
+            .fix(snapshot.kubectl(&["get", "persistentvolumes"]))
             .risk("Kubernetes also deletes the volume claims; only volumes with the reclaim policy Retain stay"),
     )
 }
@@ -181,7 +181,7 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
     Some(
         Finding::warning(ErrorCode::ConfNotRolled, title)
             .evidence(format!("StatefulSet: revision {revision}; no pod was recreated for 10 minutes"))
-            .fix(snapshot.kubectl(&format!("delete pod {}", pods[0])))
+            .fix(snapshot.kubectl(&["delete", "pod", pods[0]]))
             .risk("one broker restarts; delete the next pod only when all brokers are ready again")
             .subjects(pods),
     )

@@ -42,7 +42,7 @@ fn accepted_settings(snapshot: &Snapshot, message: &str) -> String {
     };
     let wanted = refusal::wanted(message, &pods);
     if let Some(room) = wanted.room {
-        return snapshot.kubectl(&room.patch());
+        return room.patch(&snapshot.target);
     }
     if wanted.settings.is_empty() {
         return "change the profile until the cluster accepts the pod, or ask an administrator for an exception"
@@ -78,7 +78,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
     let claim = broker.claim.as_ref().filter(|_| has_no_volume(snapshot, broker))?;
     let class = if claim.spec.storage_class_name.is_empty() { "the default" } else { &claim.spec.storage_class_name };
     let fix = remedy::fix(&remedy::CLAIM, broker.claim_warning.as_slice(), snapshot, broker);
-    let set_class = || snapshot.kubectl("get storageclasses     then `storage: {class: …}` in the profile");
+    let set_class = || snapshot.kubectl(&["get", "storageclasses"]) + "     then `storage: {class: …}` in the profile";
     Some(
         Finding::error(ErrorCode::PvcPending, format!("{} gets no volume", broker.name()))
             .subjects([&claim.metadata.name])
@@ -110,7 +110,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
     Some(
         Finding::error(ErrorCode::Unschedulable, format!("no node can run {}", pods.join(", ")))
             .evidence(message)
-            .fix(fix.unwrap_or_else(|| snapshot.kubectl(&format!("describe pod {}", pods[0]))))
+            .fix(fix.unwrap_or_else(|| snapshot.kubectl(&["describe", "pod", pods[0]])))
             .subjects(pods)
             .risk("none; the volumes and their data stay"),
     )

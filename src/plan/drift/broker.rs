@@ -9,12 +9,6 @@ use crate::profile::definitions::DefinitionsDiff;
 use crate::tools::rabbitmq::users::owner_tag;
 use crate::tools::rabbitmq::{BrokerStatus, BrokerUser};
 
-/// Returns a `rabbitmqctl` command that runs in a broker's container, for the user to paste.
-fn rabbitmqctl(input: &DriftInput<'_>, exec: &str, pod: &str, args: &[&str]) -> String {
-    let (container, args) = (&input.release.target.container, shell_words::join(args));
-    input.release.target.kubectl(&format!("{exec} {pod} --container {container} -- rabbitmqctl {args}"))
-}
-
 pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
     let running: Vec<(&str, &BrokerStatus)> =
         input.answers.iter().filter(|(_, answer)| answer.running == Some(true)).copied().collect();
@@ -95,13 +89,13 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
     }
     let (message, remedy, found) = match users.iter().find(|user| user.name == name) {
         None => {
-            let command = rabbitmqctl(input, "exec -it", pod, &["add_user", name]);
+            let command = input.release.target.exec_interactive(pod, &["rabbitmqctl", "add_user", name]);
             let remedy = format!("{command}   # asks for its password");
             (format!("the brokers have no user `{name}`"), remedy, "no such user".to_owned())
         }
         Some(user) if user.tags.iter().any(|tag| tag == TAG) => return None,
         Some(user) => {
-            let remedy = rabbitmqctl(input, "exec", pod, &["set_user_tags", name, TAG]);
+            let remedy = input.release.target.exec(pod, &["rabbitmqctl", "set_user_tags", name, TAG]);
             (format!("user `{name}` is not an administrator"), remedy, user.tags.join(", "))
         }
     };
@@ -117,7 +111,7 @@ fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Diff
         return None;
     }
     let message = "the brokers have the user `guest` with its well-known password";
-    let remedy = Remedy::Command(rabbitmqctl(input, "exec", pod, &["delete_user", GUEST]));
+    let remedy = Remedy::Command(input.release.target.exec(pod, &["rabbitmqctl", "delete_user", GUEST]));
     Some(Difference::new(DriftKind::Guest, "user/guest", message, remedy).between("no such user", GUEST))
 }
 

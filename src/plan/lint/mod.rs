@@ -71,7 +71,7 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarnin
 
 /// Adds the cluster to the kubectl commands in a fix. The rules only see the objects and do not know the cluster.
 pub(crate) fn on_cluster(fix: &str, target: &Target) -> String {
-    fix.replace(&in_namespace(&target.namespace).kubectl(""), &target.kubectl(""))
+    fix.replace(&in_namespace(&target.namespace).kubectl(&[]), &target.kubectl(&[]))
 }
 
 fn in_namespace(name: &str) -> Target {

@@ -183,8 +183,8 @@ fn deadlock(workload: &Workload<'_>) -> Option<LintWarning> {
 
 /// Returns the kubectl arguments that make a Service publish pods that are not ready. No chart of the known families
 /// has a value for this, and none reverts the change.
-pub(crate) fn publishing(service: &str) -> String {
-    format!(r#"patch service {service} --patch '{{"spec":{{"publishNotReadyAddresses":true}}}}'"#)
+pub(crate) fn publishing(service: &str) -> [&str; 5] {
+    ["patch", "service", service, "--patch", r#"{"spec":{"publishNotReadyAddresses":true}}"#]
 }
 
 /// Warns if the headless Service hides pods that are not ready, so that waiting brokers cannot find each other.
@@ -299,7 +299,7 @@ fn disruption_budget(workload: &Workload<'_>) -> Option<LintWarning> {
         fix
     } else {
         let (name, selector) = (workload.manifests.name, workload.selector());
-        let create = format!("create poddisruptionbudget {name} --selector {selector} --max-unavailable 1");
+        let create = ["create", "poddisruptionbudget", name, "--selector", &selector, "--max-unavailable", "1"];
         in_namespace(workload.manifests.namespace).kubectl(&create)
     };
     Some(warning(ErrorCode::PdbDrain, workload.set(), message, fix))

@@ -9,6 +9,7 @@ use crate::recovery::evidence::Verdict;
 use crate::recovery::node_reading::MetadataStore;
 use crate::recovery::shutdown_order::Confidence;
 use crate::recovery::strategy::Strategy;
+use crate::terminal::shell;
 use crate::tools::kubectl::helper_pod::HelperPod;
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::StdinPart;
@@ -105,12 +106,11 @@ impl Recovery<'_> {
     /// any more.
     pub(super) fn backup_notice(&self) -> Option<String> {
         let noted = self.input.noted.is_some_and(|noted| noted.copies);
-        let (pod, folder) = (&self.names.pods[0], format!("{}/mqctl-copy-of-*", self.names.data_dir));
         (noted || self.wants_copies()).then(|| {
-            let remove = format!("exec {pod} --container {} -- sh -c 'rm -r {folder}'", self.names.container);
+            let remove = format!("rm -r {}/mqctl-copy-of-*", shell::quote(&self.names.data_dir));
             format!(
                 "copies of the old folders are on the volumes; if no data is missing, delete them in each pod:\n    {}",
-                self.target.kubectl(&remove)
+                self.target.exec(&self.names.pods[0], &["sh", "-c", &remove])
             )
         })
     }

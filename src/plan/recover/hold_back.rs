@@ -38,7 +38,7 @@ pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
         let (setting, first) = (profile.in_order_setting(), &names.pods[0]);
         return failure.hint(format!("{setting}   # in the profile: then only {first} starts")).hint(then);
     }
-    let hold = target.kubectl(&format!("create configmap {}", names.start_gate));
+    let hold = target.kubectl(&["create", "configmap", &names.start_gate]);
     failure
         .hint(format!("printf '%s\\n' {pods} | {hold} --from-file=pods=/dev/stdin   # holds all brokers back"))
         .hint(format!("{then}   # starts the newest first"))

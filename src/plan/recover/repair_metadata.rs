@@ -130,11 +130,14 @@ pub(super) fn with_booted(set: Value, booted: Option<&str>, target: &Target) -> 
         None => {
             let text = format!("mqctl does not know which version ran before {image}");
             let name = set.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
-            let command = format!(
-                "set image statefulset/{name} {}=IMAGE   # the version before the upgrade; then run mqctl again",
-                target.container
-            );
-            Err(Failure::before_changes(ExitCode::Mismatch, text).hint(target.kubectl(&command)))
+            let command = target.kubectl(&[
+                "set",
+                "image",
+                &format!("statefulset/{name}"),
+                &format!("{}=IMAGE", target.container),
+            ]);
+            Err(Failure::before_changes(ExitCode::Mismatch, text)
+                .hint(format!("{command}   # the version before the upgrade; then run mqctl again")))
         }
     }
 }

@@ -77,6 +77,6 @@ fn unknown_secret(target: &Target, secret: &str) -> Failure {
     let text = format!("pods need Secret `{secret}`, which does not exist, and mqctl does not know its content");
     Failure::before_changes(ExitCode::Mismatch, text).hint(format!(
         "create it, then run the same command again: {}",
-        target.kubectl(&format!("create secret generic {secret} --from-file=KEY=FILE"))
+        target.kubectl(&["create", "secret", "generic", secret, "--from-file=KEY=FILE"])
     ))
 }

@@ -36,6 +36,7 @@ pub(super) fn check(
     errors: &mut Diagnostics,
 ) -> Option<Profile> {
     format(file.format, errors);
+    check_name(path, errors);
     let release = file.release.clone().or_else(|| default_release(path, errors));
     if file.namespace.is_none() {
         missing("namespace", "rabbitmq", errors);
@@ -94,6 +95,18 @@ pub(super) fn check(
         timeouts: file.timeouts.clone(),
     };
     Some(Profile { warnings: [warnings(&profile), known_names::warnings(file, &profile.image)].concat(), ..profile })
+}
+
+/// Rejects a name that a shell or mqctl itself would not take as one plain argument, because every hint repeats it.
+fn check_name(path: &Path, errors: &mut Diagnostics) {
+    let name = name_of(path);
+    if name.starts_with('-') || !name.chars().all(|c| c.is_alphanumeric() || "._-+@".contains(c)) {
+        let text = format!(
+            "`{}` is no valid name of a profile: rename the file, with letters, digits, `.`, `_` and `-`",
+            sanitize(&name)
+        );
+        errors.at_value(&[], text);
+    }
 }
 
 fn format(format: Option<i64>, errors: &mut Diagnostics) {

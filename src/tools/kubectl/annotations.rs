@@ -1,5 +1,7 @@
 //! Annotations that record what an earlier mqctl run has done or started.
 
+use crate::terminal::shell;
+
 /// The annotation of mqctl's Secret that names the image tag whose brokers have booted on the volumes. The annotation
 /// `mqctl/image-tag` names the requested tag, which may be a typing error and may never have run.
 pub const BOOTED_TAG: &str = "mqctl/booted-tag";
@@ -29,7 +31,8 @@ impl Migration {
     const QUORUM: &str = " quorum";
 
     pub(crate) fn read(note: &str) -> Self {
-        let to = note.split(' ').next().unwrap_or(note).to_owned();
+        // Hints repeat the name. Quoting changes no valid one.
+        let to = shell::quote(note.split(' ').next().unwrap_or(note)).into_owned();
         Self { to, retired: note.contains(Self::RETIRED), to_quorum: note.contains(Self::QUORUM) }
     }
 

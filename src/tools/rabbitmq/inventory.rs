@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::shovels::{PREFIX, Shovel, USER};
 use super::{one_line, with_all_queues};
+use crate::terminal::printable;
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
@@ -130,7 +131,7 @@ fn shown(word: &str) -> String {
 impl Queue {
     /// Returns the virtual host and the name, for people.
     pub fn shown(&self) -> String {
-        self.names().join(" ")
+        printable::one_line(&self.names().join(" "))
     }
 
     /// Returns the virtual host and the name, decoded.
@@ -156,7 +157,7 @@ impl ClientConnection {
     /// Describes the connection for people, such as `10.1.2.3:4711 (user shop)`.
     pub fn shown(&self) -> String {
         let port = self.port.map_or_else(String::new, |port| format!(":{port}"));
-        format!("{}{port} (user {})", shown(&self.host), shown(&self.user))
+        printable::one_line(&format!("{}{port} (user {})", shown(&self.host), shown(&self.user)))
     }
 }
 

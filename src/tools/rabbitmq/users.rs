@@ -17,6 +17,7 @@ use super::connections::{Connections, with_connections};
 use super::{first_words, marked_line, one_line};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::printable;
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
 use crate::tools::secret::Secret;
@@ -81,8 +82,8 @@ pub(crate) struct UserProblem {
 
 impl UserProblem {
     pub(crate) fn message(&self) -> String {
-        let Self { user, kind, detail } = self;
-        match kind.as_str() {
+        let (user, detail) = (printable::one_line(&self.user), printable::one_line(&self.detail));
+        match self.kind.as_str() {
             "foreign" => format!("`users`: the brokers have a user `{user}` that mqctl did not create"),
             "pattern" => format!("`users`: the permission `{detail}` of `{user}` is not a regular expression"),
             "password" => {
@@ -97,13 +98,16 @@ impl UserProblem {
         match self.kind.as_str() {
             "foreign" => {
                 let owner = owner_tag(target);
-                let words = shell_words::join([self.user.as_str(), &owner].into_iter().chain(self.detail.lines()));
-                let command = format!("exec {pod} --container {container} -- rabbitmqctl set_user_tags {words}");
-                format!("choose another name, or let mqctl change and delete this user: {}", target.kubectl(&command))
+                let mut command = vec!["rabbitmqctl", "set_user_tags", &self.user, &owner];
+                command.extend(self.detail.lines());
+                format!(
+                    "choose another name, or let mqctl change and delete this user: {}",
+                    target.exec(&pod, &command)
+                )
             }
             "pattern" => "correct it in the profile; `.*` matches all names".to_owned(),
             "password" => "store another password in its Secret".to_owned(),
-            _ => target.kubectl(&format!("logs {pod} --container {container}")),
+            _ => target.kubectl(&["logs", &pod, "--container", container]),
         }
     }
 }

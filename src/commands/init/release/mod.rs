@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use crate::chart;
 use crate::cluster::pod_secrets;
 use crate::credentials::broker_check::{Candidate, Holder};
+use crate::terminal::shell;
 use crate::tools::helm::{self, Revision};
 use crate::tools::kubectl::objects::{pod::PodSpec, stateful_set::StatefulSet};
 use crate::tools::process::{self, CommandOutput, CommandRunner};
@@ -114,7 +115,10 @@ impl ReleaseSnapshot {
         let (name, version) = chart::split_title(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));
         match chart::EmbeddedChart::from_name(name) {
             Some(own) => format!("add --chart {}", own.reference()),
-            None => format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}"),
+            None => {
+                let (name, version) = (shell::quote(name), shell::quote(version));
+                format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}")
+            }
         }
     }
 }

@@ -37,7 +37,7 @@ fn operator(target: &Target) -> Failure {
     let release = &target.release;
     refusal(&format!("`{release}` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported"))
         .hint("write a profile with `chart: operator`, and adopt the cluster: see mqctl's docs/operator.md")
-        .hint(target.kubectl(&format!("get rabbitmqcluster {release} --output yaml   # shows its settings")))
+        .hint(target.kubectl(&["get", "rabbitmqcluster", release, "--output", "yaml"]) + "   # shows its settings")
 }
 
 /// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.
@@ -52,7 +52,7 @@ pub(super) fn busy(target: &Target, release: &HelmRelease) -> Result<(), Failure
         .hint("run the same command again when Helm has ended")
         .code(ErrorCode::HelmPending);
     Err(if release.is_interrupted_upgrade() {
-        failure.hint(target.helm(&format!("rollback {name}   # if Helm is not running any more")))
+        failure.hint(target.helm(&["rollback", name]) + "   # if Helm is not running any more")
     } else {
         failure
     })
@@ -61,7 +61,7 @@ pub(super) fn busy(target: &Target, release: &HelmRelease) -> Result<(), Failure
 /// Returns the error for an uninstalled release, of which only the history is left.
 pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
     refusal(&format!("`{}` is {}: none of its revisions is deployed", target.release, release.status))
-        .hint(target.helm(&format!("history {}", target.release)))
+        .hint(target.helm(&["history", &target.release]))
 }
 
 /// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
@@ -78,7 +78,7 @@ pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Val
     match sets.len() {
         1 => Ok(sets.remove(0)),
         0 => Err(refusal(&format!("`{release}` uses chart `{}`, which does not run RabbitMQ", revision.chart))
-            .hint(target.helm("list"))
+            .hint(target.helm(&["list"]))
             .code(ErrorCode::ReleaseTaken)),
         _ => {
             let names: Vec<&str> = sets.iter().map(|set| set.metadata.name.as_str()).collect();
@@ -91,5 +91,5 @@ pub(super) fn stateful_set(target: &Target, revision: &Revision, manifest: &[Val
 /// Returns the error for a StatefulSet that was deleted outside Helm.
 pub(super) fn missing_statefulset(target: &Target, name: &str) -> Failure {
     refusal(&format!("StatefulSet `{name}` of release `{}` does not exist any more", target.release))
-        .hint(format!("restore it first: {}", target.helm(&format!("rollback {}", target.release))))
+        .hint(format!("restore it first: {}", target.helm(&["rollback", &target.release])))
 }

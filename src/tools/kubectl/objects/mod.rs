@@ -114,11 +114,30 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
+/// Removes the line breaks from the fields that Kubernetes does not validate and that mqctl prints. Any user who may
+/// create an event or set an annotation could otherwise add lines to an error or a page.
+fn keep_on_one_line(key: &str, field: &mut Value) {
+    match (key, field) {
+        ("message" | "reason" | "holderIdentity" | "image", Value::String(text)) if text.contains('\n') => {
+            *text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        }
+        ("annotations", Value::Object(annotations)) => {
+            for (_, value) in annotations.iter_mut().filter(|(name, _)| name.starts_with("mqctl/")) {
+                keep_on_one_line("message", value);
+            }
+        }
+        _ => {}
+    }
+}
+
 fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(normalize);
+            for (key, field) in fields {
+                keep_on_one_line(key, field);
+                normalize(field);
+            }
         }
         Value::Array(items) => {
             items.retain(|item| !item.is_null());
