@@ -16,8 +16,8 @@ use crate::profile::{self, Profile, SecretSource};
 use crate::terminal::prompt::{self, Interactivity};
 use crate::terminal::{output, printable};
 use crate::tools::atomic_file::{self, Readers};
-use crate::tools::digest;
 use crate::tools::secret::SecretKind;
+use crate::tools::{digest, git};
 
 /// The commands of one profile that print a secret.
 struct Commands<'a> {
@@ -55,6 +55,17 @@ pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<(
         .map_or(Ok(()), |approval_file| atomic_file::write(&approval_file, &commands.listing(), Readers::OwnerOnly))
 }
 
+/// Returns the folder in which the commands of a profile run. In the current folder, a cloned `json.py` or `Makefile`
+/// would decide what an approved command does.
+pub(super) fn working_folder(profile: &Profile) -> PathBuf {
+    real_path(profile).parent().unwrap_or(Path::new("/")).to_owned()
+}
+
+/// Follows links, so that a link to an approved profile cannot move its commands to another folder.
+fn real_path(profile: &Profile) -> PathBuf {
+    std::fs::canonicalize(&profile.path).or_else(|_| std::path::absolute(&profile.path)).unwrap_or_default()
+}
+
 #[expect(clippy::disallowed_methods, reason = "door: looks for an approval")]
 fn exists(approval_file: &Path) -> bool {
     approval_file.is_file()
@@ -78,12 +89,12 @@ impl<'a> Commands<'a> {
     /// names. Without the content, a pull request could change `./password.sh` and leave the profile as it is.
     #[expect(clippy::disallowed_methods, reason = "door: reads the scripts that a command names")]
     fn digest(&self) -> String {
-        let path = std::fs::canonicalize(&self.profile.path).unwrap_or_else(|_| self.profile.path.clone());
+        let path = real_path(self.profile);
         let mut pieces = vec![path.as_os_str().as_encoded_bytes().to_vec()];
         for (name, words) in &self.list {
             pieces.push(format!("{name} {}", words.len()).into_bytes());
             pieces.extend(words.iter().map(|word| word.clone().into_bytes()));
-            let scripts = words.iter().flat_map(|word| named_files(word)).filter(|file| file.is_file());
+            let scripts = words.iter().flat_map(|word| named_files(word, self.profile)).filter(|file| file.is_file());
             pieces.extend(scripts.map(|file| std::fs::read(file).unwrap_or_default()));
         }
         // The length of each piece keeps two lists with the same text apart.
@@ -115,13 +126,13 @@ impl<'a> Commands<'a> {
     }
 }
 
-/// Returns the files below the working folder that a word may name, also inside a script such as
+/// Returns the files of the profile's checkout that a word may name, also inside a script such as
 /// `sh -c './password.sh | head -1'`. Programs of the system are left out, because their updates do not change the
 /// profile.
-fn named_files(word: &str) -> Vec<PathBuf> {
-    let here = std::path::absolute(".").unwrap_or_default();
+fn named_files(word: &str, profile: &Profile) -> Vec<PathBuf> {
+    let folder = working_folder(profile);
+    let checkout = git::folders_above(&real_path(profile)).pop().unwrap_or_else(|| folder.clone());
     let ends = |c: char| c.is_whitespace() || "\"'`;|&()<>$=,".contains(c);
     let parts = std::iter::once(word).chain(word.split(ends)).filter(|part| !part.is_empty());
-    let files = parts.filter_map(|part| std::path::absolute(part).ok());
-    files.filter(|file| file.starts_with(&here)).collect()
+    parts.map(|part| folder.join(part)).filter(|file| file.starts_with(&checkout)).collect()
 }

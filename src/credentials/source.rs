@@ -89,7 +89,8 @@ fn read_source(context: &Context, profile: &Profile, source: &SecretSource) -> R
         SecretSource::Command(words) => {
             let (program, args) = words.split_first().context("the command is empty")?;
             let call = CommandSpec::new(Program::Named(program.clone()), args.iter().cloned());
-            let call = call.with_timeout(context.timeout_or(SOURCE_LIMIT).min(SOURCE_LIMIT));
+            let limit = context.timeout_or(SOURCE_LIMIT).min(SOURCE_LIMIT);
+            let call = CommandSpec { folder: Some(commands::working_folder(profile)), limit, ..call };
             from_command_output(program, &context.tools.run(&call, &SecretStore::default())?)
         }
         SecretSource::Secret { name, key } => {

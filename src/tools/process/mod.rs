@@ -60,6 +60,8 @@ pub struct CommandSpec {
     pub stdin: Stdin,
     /// The time after which mqctl ends the child process.
     pub limit: Duration,
+    /// The working folder of the child process, if it is not that of mqctl.
+    pub folder: Option<PathBuf>,
 }
 
 /// The standard input of a child process: text with placeholders for secrets.
@@ -131,7 +133,7 @@ impl PartialEq for dyn StdinSource {
 impl CommandSpec {
     pub fn new<S: Into<String>>(program: Program, args: impl IntoIterator<Item = S>) -> Self {
         let args = args.into_iter().map(Into::into).collect();
-        Self { program, args, stdin: Stdin::default(), limit: Duration::from_secs(30) }
+        Self { program, args, stdin: Stdin::default(), limit: Duration::from_secs(30), folder: None }
     }
 
     #[must_use]
@@ -340,7 +342,15 @@ impl CommandRunner {
         anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
         let input = call.stdin.fill(secrets)?;
         let (args, kubeconfig) = self.pinned(call);
-        let mut expression = tied::command(call.program.name(), &args);
+        let program = call.program.name();
+        let mut expression = match &call.folder {
+            None => tied::command(program, &args),
+            Some(folder) => {
+                // Systems differ in where they look for a relative program after a change of the folder.
+                let path = if program.contains('/') { folder.join(program) } else { program.into() };
+                tied::command(&path.to_string_lossy(), &args).dir(folder).env("PWD", folder)
+            }
+        };
         // A child process without input gets an empty one. It never reads from the user's terminal or the input of a
         // pipeline.
         expression = if input.is_empty() { expression.stdin_null() } else { expression.stdin_bytes(input.to_vec()) };

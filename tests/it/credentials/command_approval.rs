@@ -19,12 +19,12 @@ fn checkout() -> World {
 }
 
 fn script(world: &World, text: &str) {
-    world.write("work/password.sh", &format!("#!/bin/sh\n{text}\n"));
-    fs::set_permissions(world.path("work/password.sh"), fs::Permissions::from_mode(0o700)).unwrap();
+    world.write("work/profiles/password.sh", &format!("#!/bin/sh\n{text}\n"));
+    fs::set_permissions(world.path("work/profiles/password.sh"), fs::Permissions::from_mode(0o700)).unwrap();
 }
 
 fn runs(world: &World) -> usize {
-    fs::read_to_string(world.path("work/runs")).unwrap_or_default().lines().count()
+    fs::read_to_string(world.path("work/profiles/runs")).unwrap_or_default().lines().count()
 }
 
 #[test]
@@ -95,6 +95,28 @@ fn asks_for_approval_once_and_after_each_change() {
     assert_eq!(plan(Some("\r")), 3, "the script has changed");
 }
 
+/// Interpreters load code from the folder in which they run.
+#[test]
+fn runs_a_command_in_the_folder_of_its_profile() {
+    let world = World::installed();
+    let own = "home/.config/mqctl/profiles";
+    fs::create_dir_all(world.path(own)).unwrap();
+    let profile = format!("{PROFILE}credentials: {{password: {{command: [/bin/sh, -c, '. ./library']}}}}\n");
+    world.write(&format!("{own}/prodmq.yaml"), &profile);
+    world.write(&format!("{own}/library"), &format!("echo {PASSWORD}"));
+    world.remove("work/profiles/prodmq.yaml");
+    for folder in ["work", "work/profiles"] {
+        world
+            .write(&format!("{folder}/library"), &format!("echo ran >>{}", world.path("work/profiles/runs").display()));
+    }
+
+    let verify = ["credentials", "verify", "prodmq", "--allow-commands"];
+    world.run(&verify).assert_exit(0);
+    std::os::unix::fs::symlink(world.path(own).join("prodmq.yaml"), world.path("work/profiles/prodmq.yaml")).unwrap();
+    world.run(&verify).assert_exit(0);
+    assert_eq!(runs(&world), 0);
+}
+
 #[test]
 fn names_the_profile_that_is_read_if_two_exist() {
     let world = World::installed();
@@ -108,16 +130,16 @@ fn names_the_profile_that_is_read_if_two_exist() {
 #[test]
 fn ignores_programs_in_the_git_configuration() {
     let world = World::installed();
-    script(&world, "echo ran >>runs");
+    script(&world, &format!("echo ran >>{}", world.path("work/profiles/runs").display()));
     let git = |args: &[&str]| {
         let done = std::process::Command::new("git").args(args).current_dir(world.path("work")).output().unwrap();
         assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
     };
     git(&["init", "--quiet"]);
     git(&["add", "profiles/prodmq.yaml"]);
-    git(&["config", "core.fsmonitor", "./password.sh"]);
+    git(&["config", "core.fsmonitor", "./profiles/password.sh"]);
     git(&["update-index", "--fsmonitor"]);
-    fs::remove_file(world.path("work/runs")).ok();
+    fs::remove_file(world.path("work/profiles/runs")).ok();
     std::os::unix::fs::symlink("/usr/bin/git", world.path("bin/git")).unwrap();
     for args in [&["plan", "prodmq"][..], &["profile", "check", "prodmq"]] {
         world.run(args).assert_exit(0);

@@ -123,7 +123,7 @@ fn hides_secrets_from_a_file() {
 
 #[test]
 fn hides_secrets_from_a_command() {
-    let world = sourced("{command: [./password.sh]}");
+    let world = sourced("{command: [../password.sh]}");
     world.write("work/password.sh", &format!("#!/bin/sh\necho {PASSWORD}\n"));
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     std::fs::set_permissions(world.path("work/password.sh"), executable).unwrap();
