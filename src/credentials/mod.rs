@@ -49,6 +49,8 @@ pub struct ResolvedCredentials {
     pub secrets: SecretStore,
     pub origins: Vec<(SecretKind, CredentialOrigin)>,
     pub file: PathBuf,
+    /// How plans and messages call the file.
+    file_title: String,
     /// Whether mqctl's Secret contains both secrets already, with the same values.
     pub in_cluster: bool,
 }
@@ -95,7 +97,7 @@ impl ResolvedCredentials {
     }
 
     pub fn file_name(&self) -> String {
-        self.file.file_name().unwrap_or_default().to_string_lossy().into_owned()
+        self.file_title.clone()
     }
 
     /// Returns where these secrets come from, as text for the plan.
@@ -121,9 +123,10 @@ impl ResolvedCredentials {
 /// # Errors
 /// A source that fails, a secrets file with mistakes, a command that the user did not approve.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let from_file = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let file = secrets_file::real_path(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let from_file = secrets_file::read_file(&file)?;
     commands::require_approval(context, profile)?;
-    resolve_all(context, profile, from_file, &SecretKind::BOTH)
+    resolve_all(context, profile, file, from_file, &SecretKind::BOTH)
 }
 
 /// Returns the secrets to compare with those of the brokers. If neither the profile nor the secrets file has the
@@ -146,7 +149,8 @@ pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<Resolve
 /// # Errors
 /// As `local`.
 pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let mut from_file = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
+    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let mut from_file = secrets_file::read_file(&file)?;
     let approved = commands::are_approved(context, profile);
     let mut wanted = Vec::new();
     for name in SecretKind::BOTH {
@@ -160,18 +164,24 @@ pub(crate) fn local_to_compare(context: &Context, profile: &Profile) -> Result<R
             _ => wanted.push(name),
         }
     }
-    resolve_all(context, profile, from_file, &wanted)
+    resolve_all(context, profile, file, from_file, &wanted)
 }
 
 fn resolve_all(
     context: &Context,
     profile: &Profile,
+    file: PathBuf,
     mut from_file: SecretStore,
     wanted: &[SecretKind],
 ) -> Result<ResolvedCredentials> {
-    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-    let mut found =
-        ResolvedCredentials { secrets: SecretStore::default(), origins: Vec::new(), file, in_cluster: false };
+    let file_title = secrets_file::title(&file, &profile.path);
+    let mut found = ResolvedCredentials {
+        secrets: SecretStore::default(),
+        origins: Vec::new(),
+        file,
+        file_title,
+        in_cluster: false,
+    };
     for &name in wanted {
         if let Some(source) = source_of(profile, name) {
             let secret = resolve(context, profile, name, source)?;

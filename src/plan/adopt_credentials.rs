@@ -12,8 +12,8 @@ use crate::credentials::broker_check::Holder;
 use crate::credentials::rotation::NewSecretSource;
 use crate::plan::credentials_secret::CredentialsSecret;
 use crate::profile::Release;
-use crate::tools::kubectl;
 use crate::tools::secret::SecretKind;
+use crate::tools::{kubectl, secrets_file};
 
 /// The input of the planner.
 pub struct AdoptionInput<'a> {
@@ -134,7 +134,7 @@ fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
     if let Some(copy) = input.backup.as_ref().and_then(|copy| copy.file_name()) {
         detail += &format!("; backup: {}", copy.to_string_lossy());
     }
-    let file = input.file.file_name().unwrap_or_default().to_string_lossy();
+    let file = secrets_file::title(input.file, &input.release.profile.path);
     let mut step = Step::changes(&*file, detail).done(format!("{file} written"));
     if input.adopted.cookie == ChosenSecret::New {
         step = step.action(Action::Generate(SecretKind::ErlangCookie));

@@ -9,6 +9,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow};
 
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
+use crate::terminal::printable::one_line;
+use crate::terminal::shell;
+
 /// Determines who can read a new file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readers {
@@ -28,7 +33,7 @@ pub(crate) fn write(path: &Path, text: &str, readers: Readers) -> Result<()> {
 pub(crate) fn write_bytes(path: &Path, bytes: &[u8], readers: Readers) -> Result<()> {
     let existing = || fs_err::metadata(path).map_or(0o666, |file| file.mode() & 0o777);
     let mode = if readers == Readers::OwnerOnly { 0o600 } else { existing() };
-    write_beside(&resolve_links(path), bytes, mode).with_context(|| format!("cannot write `{}`", path.display()))
+    write_beside(&follow_link(path)?, bytes, mode).with_context(|| format!("cannot write `{}`", path.display()))
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: writes profiles, secrets files and backups")]
@@ -48,21 +53,26 @@ fn write_beside(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
 /// Checks that the file can be written. Creates a file in the same folder, or in the closest parent folder that exists,
 /// and deletes it again.
 pub(crate) fn require_writable(path: &Path) -> Result<()> {
-    let real = std::path::absolute(resolve_links(path))?;
+    let real = std::path::absolute(follow_link(path)?)?;
     let folder = real.ancestors().skip(1).find(|folder| folder.is_dir()).unwrap_or(Path::new("/"));
     let tried = new_beside(&folder.join(real.file_name().unwrap_or_default()), 0o600);
     let (beside, _) = tried.with_context(|| format!("cannot write `{}`", path.display()))?;
     Ok(fs_err::remove_file(beside)?)
 }
 
-/// Returns the file that a symbolic link points to. Without this, the rename would replace the link and not the file.
-fn resolve_links(path: &Path) -> PathBuf {
-    const MOST: usize = 40;
-    let next = |path: &PathBuf| {
-        let target = fs_err::read_link(path).ok()?;
-        Some(path.parent().unwrap_or(Path::new("")).join(target))
-    };
-    std::iter::successors(Some(path.to_owned()), next).take(MOST).last().unwrap_or_default()
+/// Returns the file that a symbolic link points to, or else the path. Without this, the rename would replace the link
+/// and not the file.
+///
+/// # Errors
+/// The link leads to no file. It may have come with a checkout, and its author must not choose where mqctl creates one.
+pub(crate) fn follow_link(path: &Path) -> Result<PathBuf> {
+    let Ok(target) = std::fs::read_link(path) else { return Ok(path.to_owned()) };
+    std::fs::canonicalize(path).map_err(|_| {
+        let target = one_line(&target.to_string_lossy());
+        let text = format!("`{}` is a link to `{target}`, which does not exist", path.display());
+        let hint = format!("rm {}   # mqctl creates no file through a link", shell::path(path));
+        Failure::new(ExitCode::InvalidProfile, text).hint(hint).into()
+    })
 }
 
 /// Creates a new file with this mode in the folder of `path`. The file name is random, and an existing file or link is
@@ -143,6 +153,8 @@ mod tests {
             fs_err::create_dir(folder.path().join(name)).unwrap();
         }
         symlink("../vault/q.secrets.yaml", &link).unwrap();
+        assert!(write(&link, "first", Readers::OwnerOnly).is_err() && !target.exists());
+        fs_err::write(&target, "").unwrap();
         for text in ["first", "second"] {
             write(&link, text, Readers::OwnerOnly).unwrap();
             assert!(link.is_symlink());

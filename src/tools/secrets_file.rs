@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, ensure};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -17,11 +17,33 @@ use super::{digest, git, yaml};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::output;
+use crate::terminal::printable::one_line;
 use crate::terminal::shell;
 
 /// Returns the path of the secrets file: `NAME.secrets.yaml` in the folder of the profile.
 pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
     profile.with_file_name(format!("{name}.secrets.yaml"))
+}
+
+/// Returns the file that receives the secrets: this one, or the one behind a link.
+///
+/// # Errors
+/// A link leads to no file, or to a file in a Git repository that the rule for secrets files does not cover.
+pub(crate) fn real_path(path: &Path) -> Result<PathBuf> {
+    let real = atomic_file::follow_link(path)?;
+    if real.to_string_lossy().ends_with(".secrets.yaml") || git::folders_above(&real).is_empty() {
+        return Ok(real);
+    }
+    let target = one_line(&real.to_string_lossy());
+    let text = format!("`{}` is a link to `{target}`, so the secrets could be committed to Git", path.display());
+    let hint = format!("rm {}   # or link to a file whose name ends with .secrets.yaml", shell::path(path));
+    Err(Failure::new(ExitCode::InvalidProfile, text).hint(hint).into())
+}
+
+/// Returns how a plan calls the secrets file: by its name if it is beside the profile, and else by its whole path.
+pub(crate) fn title(file: &Path, profile: &Path) -> String {
+    let name = file.file_name().filter(|_| file.parent() == profile.parent());
+    name.unwrap_or(file.as_os_str()).to_string_lossy().into_owned()
 }
 
 /// Reads the secrets file. Returns an empty store if the file does not exist.
@@ -58,7 +80,7 @@ pub(crate) fn create_private(path: &Path, text: &str) -> Result<()> {
     if read_private(path)?.is_some() {
         return Ok(());
     }
-    ignore_in_git(path)?;
+    ignore_in_git(&real_path(path)?)?;
     atomic_file::write(path, text, Readers::OwnerOnly)
 }
 
@@ -140,7 +162,17 @@ fn ignore_in_git(path: &Path) -> Result<()> {
     let folders = git::folders_above(path);
     let mut new_text = None;
     for folder in folders.iter().rev() {
-        new_text = git::missing_gitignore_rule(&folder.join(".gitignore"))?;
+        let rules = folder.join(".gitignore");
+        // Git does not follow such a link, so its rules have no effect.
+        if rules.is_symlink() {
+            ensure!(
+                Some(folder) != folders.first(),
+                "`{}` is a link, so Git would not ignore the secrets",
+                rules.display()
+            );
+            continue;
+        }
+        new_text = git::missing_gitignore_rule(&rules)?;
         if new_text.is_none() {
             return Ok(());
         }
@@ -175,7 +207,7 @@ pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
 
 /// Writes these secrets to the file, and keeps all other lines.
 pub fn write_secrets(path: &Path, secrets: &SecretStore, names: &[SecretKind]) -> Result<()> {
-    ignore_in_git(path)?;
+    ignore_in_git(&real_path(path)?)?;
     // A file that exists must be readable: without its content, the other secret would be lost.
     let old = match input_file::read_text(path, Kind::Secrets) {
         Err(error) if error.kind() == ErrorKind::NotFound => Zeroizing::default(),

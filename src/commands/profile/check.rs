@@ -60,8 +60,11 @@ impl ProfileCheck {
             definitions = DefinitionsFile::from_profile(profile).map(|file| (file.file.clone(), file.examine(profile)));
         }
         let file = secrets_file::secrets_file_path(&path, &profile::name_of(&path));
+        let real = secrets_file::real_path(&file);
+        let file = real.as_ref().cloned().unwrap_or(file);
+        let secrets = real.and_then(|real| secrets_file::read_file(&real));
         let tracked = git::is_tracked(tools.run(&git::tracked(&file), &SecretStore::default()));
-        Self { profile, definitions, secrets: secrets_file::read_file(&file), sources, tracked, path, file }
+        Self { profile, definitions, secrets, sources, tracked, path, file }
     }
 
     /// Returns all mistakes in one error. The hints about secrets come first.

@@ -18,7 +18,7 @@ use crate::tools::process::CommandSpec;
 use crate::tools::secret::{Fingerprint, SecretKind};
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration};
-use crate::tools::{kubectl, rabbitmq};
+use crate::tools::{kubectl, rabbitmq, secrets_file};
 
 pub(crate) mod dependents;
 mod with_probe_login;
@@ -182,7 +182,7 @@ fn activate(input: &RotationInput<'_>) -> Step {
         let title = format!("the {what} of the profile");
         return Step::reads(title, "its source already has the new one").action(action);
     };
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let name = secrets_file::title(file, &input.release.profile.path);
     let mut step = Step::changes(&*name, format!("the new {what} replaces the old one"));
     if let Some(copy) = input.backup.clone() {
         step = step.action(Action::BackUpSecretsFile { file: file.clone(), copy });

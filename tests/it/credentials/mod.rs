@@ -7,6 +7,7 @@ pub mod certificate;
 mod command_approval;
 mod copies;
 pub mod leaks;
+mod linked_file;
 mod manual_password;
 mod retired;
 mod rotate;
