@@ -166,6 +166,8 @@ impl Redactor {
                 mask_unless_plain(&mut value);
             } else if key.ends_with("nnotations") {
                 mask_annotations(&mut value);
+            } else if key == "vhosts" {
+                value.as_array_mut().into_iter().flatten().for_each(mask_description);
             }
             fields.insert(self.text(&key), value);
         }
@@ -218,6 +220,15 @@ fn is_switch_or_reference(text: &str) -> bool {
 
 fn is_foreign_variable(name: &str) -> bool {
     !name.is_empty() && !KNOWN_VARIABLES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Masks the description of a virtual host. It is free text, in which no rule can recognize a secret.
+fn mask_description(vhost: &mut Value) {
+    for path in ["/description", "/metadata/description"] {
+        if let Some(description) = vhost.pointer_mut(path).filter(|description| **description != "") {
+            *description = MASK.into();
+        }
+    }
 }
 
 fn mask_annotations(annotations: &mut Value) {

@@ -212,11 +212,13 @@ fn has_secret_parameter(text: &str) -> bool {
 /// Returns whether a URL parameter is a secret although its name is too general to mean one elsewhere, such as the
 /// `code` of a webhook or the `key` of an API.
 fn is_credential(name: &str, value: &str) -> bool {
-    // Harmless parameters have the same names, such as the key of a page or the code of an error, so short values do
-    // not count.
-    let is_random = value.len() >= 16 && value.contains(|c: char| c.is_ascii_digit());
+    // Harmless parameters have the same names, such as the key of a page or the code of an error, so short values and
+    // tickets such as `RUNBOOK-7` do not count.
+    let is_ticket = value.split_once('-').is_some_and(|(project, number)| {
+        project.chars().all(|c| c.is_ascii_uppercase()) && number.len() <= 5 && number.parse::<u32>().is_ok()
+    });
     match &words(name).iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["auth" | "key"] => is_random,
+        ["auth" | "key"] => value.len() >= 8 && !is_ticket,
         ["code"] => value.len() >= 6,
         ["hmac" | "sas"] | [.., "signature"] => true,
         [.., prefix, "code"] => is_listed(KEYS, prefix),

@@ -103,6 +103,7 @@ fn finds_secrets_in_url_parameters() {
         "X-Amz-Date=20260101T000000Z&X-Amz-Signature=canary",
         "access_token=canary&ca=/certs/ca.pem",
         "key=canary-0123456789",
+        "key=CanaryKey",
         "subscription-key=canary",
         "auth_code=canary",
     ] {
