@@ -66,7 +66,8 @@ fn authority_manifest(run: &Execution<'_>, authority: &Authority, data: &Value) 
 
 pub(super) fn issue(run: &Execution<'_>, request: &CertificateRequest) -> Result<()> {
     let data = fetch_secret(run, &request.authority.secret)?.data;
-    if let Some(copy) = &request.authority.copy {
+    // The workspace of a job is no backup, and other jobs on the same runner may read it.
+    if let Some(copy) = request.authority.copy.as_ref().filter(|_| run.context.variable("CI").is_none()) {
         secrets_file::create_private(copy, &authority_manifest(run, &request.authority, &json!(data)))?;
     }
     let authority = json!({"certificate": data.get("tls.crt"), "key": data.get("tls.key")});

@@ -141,8 +141,13 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
             return Err(refusal(ErrorCode::Certificate, &text).hint(restore).hint(replace));
         }
         let note = format!("creates Secret {authority}: a certificate authority for 20 years, outside the release");
-        let copy = stored.copy.iter().map(|copy| format!("takes it from {}, or saves it there", copy.display()));
-        step = step.notes([note].into_iter().chain(copy).collect()).action(Action::CreateAuthority(stored.clone()));
+        let scope = "its key can sign for any host: trust ca.crt only in the clients of these brokers".to_owned();
+        let copy = stored
+            .copy
+            .iter()
+            .map(|copy| format!("takes it from {}, or saves it there unless CI is set", copy.display()));
+        step =
+            step.notes([note, scope].into_iter().chain(copy).collect()).action(Action::CreateAuthority(stored.clone()));
     }
     let request = CertificateRequest { secret, authority: stored, names: profile.generated_names() };
     Ok(step.action(Action::IssueCertificate(request)).done(format!("{title} written")))

@@ -149,10 +149,14 @@ fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
     Some(destroy(&release.target, &title, "the secrets file beside the profile is kept", &objects))
 }
 
-/// Keeps the certificate authority: clients trust it, and unlike the Erlang cookie it has no copy in the secrets file.
+/// Keeps the certificate authority: clients trust it, and would need a new one after the next installation.
 fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
     let name = &state.tls_secret(&tls::generated_secret(&release.target.release))?.name;
-    let detail = format!("the certificate authority in Secret {} is kept", release.profile.authority_secret());
+    let detail = format!(
+        "keeps the certificate authority and its key: Secret {}, and {}.ca.secrets.yaml if it exists",
+        release.profile.authority_secret(),
+        release.profile.name
+    );
     Some(destroy(&release.target, &format!("Secret {name}"), &detail, &[format!("secret/{name}")]))
 }
 
