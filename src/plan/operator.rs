@@ -7,9 +7,12 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
+
 use super::{Action, Condition, Plan, Step};
 use crate::cluster::ClusterState;
 use crate::profile::Release;
+use crate::tools::helm::manifest_diff::object_name;
 use crate::tools::kubectl::permissions::skip_target_flags;
 use crate::tools::kubectl::{self, operator};
 use crate::tools::process::Program;
@@ -20,11 +23,21 @@ const PAUSE: &str = "pause the operator";
 const RESUME: &str = "resume the operator";
 const PROTECT_VOLUMES: &str = "protect the volumes";
 
-/// Plans the installation of the operator from a manifest, which is a file or a URL.
-pub(crate) fn install(release: &Release, verb: &'static str, manifest: &str, timeout: Duration) -> Plan {
+/// Plans the installation of the operator from a manifest, which is a file or a URL. The plan lists and applies the
+/// `objects` that were read from it, so a later change of the manifest has no effect.
+pub(crate) fn install(
+    release: &Release,
+    verb: &'static str,
+    manifest: &str,
+    objects: &[Value],
+    timeout: Duration,
+) -> Plan {
     let target = &release.target;
     let steps = vec![
-        Step::changes("kubectl apply", manifest).run(operator::install(target, manifest)).done("operator installed"),
+        Step::changes("kubectl apply", manifest)
+            .notes(objects.iter().map(describe).collect())
+            .run(operator::install(target, objects))
+            .done("operator installed"),
         Step::reads("the operator starts", format!("up to {}", format_duration(timeout)))
             .run(operator::wait_until_available(target, timeout))
             .done("operator started"),
@@ -35,6 +48,20 @@ pub(crate) fn install(release: &Release, verb: &'static str, manifest: &str, tim
         lease: None,
         ..Plan::new(verb, release, &ClusterState::default(), steps)
     }
+}
+
+/// Returns the kind and the name of an object, with the images that it runs or the role that it grants.
+fn describe(object: &Value) -> String {
+    let mut text = format!("+ {}", object_name(object));
+    let pod = &object["spec"]["template"]["spec"];
+    let containers = ["initContainers", "containers"].into_iter().filter_map(|key| pod[key].as_array()).flatten();
+    for image in containers.filter_map(|container| container["image"].as_str()) {
+        text.push_str(&format!(", runs {image}"));
+    }
+    if let Some(role) = object["roleRef"]["name"].as_str() {
+        text.push_str(&format!(", grants {role}"));
+    }
+    text
 }
 
 /// What an action does that concerns the operator.

@@ -7,6 +7,8 @@ use serde_json::Value;
 use super::change_preview::{self, ChangePreview};
 use crate::cluster::{ClusterState, Existence, helm_records, ownership};
 use crate::context::Context;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
 use crate::plan::release_change::{OptIns, ReleaseChange};
 use crate::plan::{self, Plan, adopt_objects, repair_record};
 use crate::profile::Release;
@@ -35,7 +37,31 @@ pub(crate) fn operator(
     let is_missing = kubectl::operator::is_missing(&replies[0].stderr) || (lacks_deployment && manifest.is_some());
     let (manifest, timeout) =
         (manifest.unwrap_or(kubectl::operator::MANIFEST), context.timeout_or(release.profile.timeouts.install));
-    Ok(is_missing.then(|| plan::operator::install(release, verb, manifest, timeout)))
+    if !is_missing {
+        return Ok(None);
+    }
+    let objects = fetch_manifest(context, release, manifest)?;
+    Ok(Some(plan::operator::install(release, verb, manifest, &objects, timeout)))
+}
+
+/// Returns the objects in the operator's manifest, which is a file or a URL.
+fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Result<Vec<Value>> {
+    let hint = "download and check the manifest, then pass --install-operator=FILE";
+    // kubectl takes a list with commas.
+    if manifest.to_lowercase().contains("http://") {
+        let text = format!("`{manifest}` is not encrypted, so the network could change what mqctl installs");
+        return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
+    }
+
+    let read = kubectl::operator::read_manifest(&release.target, manifest);
+    let reply = context.tools.run(&read, &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    if !kubectl::is_whole_list(&reply) {
+        let text =
+            format!("cannot read the operator's manifest `{manifest}`: {}", kubectl::last_error_line(&reply.stderr));
+        return Err(Failure::before_changes(ExitCode::Unreachable, text).hint(hint).into());
+    }
+    Ok(kubectl::items(&reply))
 }
 
 /// Returns the plan to repair a release record that Helm cannot use. Refuses the change if the repair is not allowed.

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use super::objects::rabbitmq_cluster::PAUSE_LABEL;
 use super::{call, call_without_namespace};
-use crate::tools::process::CommandSpec;
+use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::target::Target;
 
 /// The resource, as kubectl takes it.
@@ -30,10 +32,19 @@ pub fn is_missing(stderr: &str) -> bool {
     stderr.contains("doesn't have a resource type \"rabbitmqclusters")
 }
 
-/// Creates the objects of a manifest from a file or a URL, each in its own namespace.
-pub fn install(target: &Target, manifest: &str) -> CommandSpec {
-    let args = ["apply", "--server-side", "--field-manager", "mqctl", "--filename", manifest, "--output", "name"];
+/// Prints the objects of a manifest from a file or a URL. It changes nothing.
+pub fn read_manifest(target: &Target, manifest: &str) -> CommandSpec {
+    let args = ["create", "--dry-run=client", "--validate=false", "--filename", manifest, "--output", "json"];
     call_without_namespace(target, &args).with_timeout(Duration::from_secs(120))
+}
+
+/// Creates these objects, each in its own namespace.
+pub fn install(target: &Target, objects: &[Value]) -> CommandSpec {
+    let args = ["apply", "--server-side", "--field-manager", "mqctl", "--filename", "-", "--output", "name"];
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    call_without_namespace(target, &args)
+        .with_stdin(vec![StdinPart::Text(list.to_string())])
+        .with_timeout(Duration::from_secs(120))
 }
 
 /// Waits until the operator runs.

@@ -106,10 +106,26 @@ fn installs_the_operator_only_with_its_own_flag() {
     test / rabbitmq / prodmq     install the RabbitMQ Cluster Operator
 
       1  changes   kubectl apply        https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
+                   + ClusterRoleBinding/operator, grants operator-role
+                   + Deployment/operator, runs operator:2
       2  reads     the operator starts  up to 10m
 
     warning: the operator works in all namespaces, may read their Secrets, and stays after `delete`
     ");
+}
+
+#[test]
+fn refuses_a_manifest_from_an_unencrypted_address() {
+    let run = without_operator().run(&["install", "prodmq", "--yes", "--install-operator=http://mirror/operator.yml"]);
+    run.assert_unchanged();
+    assert!(run.assert_exit(64).stderr.contains("is not encrypted"));
+}
+
+#[test]
+fn applies_the_objects_that_the_plan_has_listed() {
+    let run = without_operator().run(&["install", "prodmq", "--yes", "--install-operator=https://mirror/operator.yml"]);
+    let apply = run.calls.iter().find(|call| call.verb() == "apply").unwrap();
+    assert!(apply.stdin.contains("operator:2") && !apply.args.iter().any(|arg| arg.contains("mirror")), "{run}");
 }
 
 #[test]

@@ -153,6 +153,12 @@ create_one() {
 
 # Namespace, Lease and Secret, in this order; access reviews are answered, and kept nowhere.
 create() {
+    case $line in *' --dry-run=client '*)
+        # The manifest of the operator.
+        echo '{"kind":"ClusterRoleBinding","metadata":{"name":"operator"},"roleRef":{"name":"operator-role"}}'
+        echo '{"kind":"Deployment","metadata":{"name":"operator"},"spec":{"template":{"spec":{"containers":[{"image":"operator:2"}]}}}}'
+        return ;;
+    esac
     failed=0
     release_of
     case $stdin in
