@@ -184,7 +184,7 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
         );
     };
     let is_unknown = words.contains(&format!("repo {repository} not found"));
-    let (repository, name) = (shell::quote(repository), shell::quote(name));
+    let (repository, name) = (shell::quote(repository), shell::quote(&name));
     let hint = if is_unknown {
         format!("helm repo add {repository} URL   # the URL is in the chart's documentation")
     } else {

@@ -57,8 +57,7 @@ fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Resul
     let reply = context.tools.run(&read, &SecretStore::default())?;
     context.stop_if_interrupted()?;
     if !kubectl::is_whole_list(&reply) {
-        let text =
-            format!("cannot read the operator's manifest `{manifest}`: {}", kubectl::last_error_line(&reply.stderr));
+        let text = format!("cannot read the operator's manifest `{manifest}`: {}", kubectl::last_error_line(&reply));
         return Err(Failure::before_changes(ExitCode::Unreachable, text).hint(hint).into());
     }
     Ok(kubectl::items(&reply))

@@ -88,7 +88,7 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     if hanging.is_empty() {
         return None;
     }
-    let (pod, container, count) = (broker.name(), &snapshot.names.container, hanging.len());
+    let (pod, count) = (broker.name(), hanging.len());
     let what = plural(count, "command hangs", "commands hang");
     let ages: Vec<String> = hanging.iter().map(|vm| format_age(vm.age)).collect();
     let pids: Vec<String> = hanging.iter().map(|vm| vm.pid.to_string()).collect();

@@ -6,7 +6,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 
 use super::{one_line, pod_of, with_all_queues};
-use crate::terminal::printable::one_line;
+use crate::terminal::printable;
 use crate::tools::kubectl;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
@@ -80,8 +80,8 @@ impl QueueMembers {
 
 impl Display for QueueMembers {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let name = one_line(&self.name);
-        if self.vhost == "/" { f.write_str(&name) } else { write!(f, "{name} in {}", one_line(&self.vhost)) }
+        let name = printable::one_line(&self.name);
+        if self.vhost == "/" { f.write_str(&name) } else { write!(f, "{name} in {}", printable::one_line(&self.vhost)) }
     }
 }
 

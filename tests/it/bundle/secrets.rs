@@ -91,7 +91,7 @@ fn plant_in_objects(world: &World) {
     });
     world.object("secret.ldap", &json!({"kind": "Secret", "metadata": {"name": "ldap"}, "data": data}));
     let data = json!({
-        "rabbitmq.conf": "heartbeat = 60\ndefault_pass = CanaryConfigMap5\n", "notes": all_lines().join("\n"),
+        "rabbitmq.conf": "heartbeat = 60\ndefault_pass = CanaryConfigMap5\nauth_http.vhost_path = https://auth/v?key=CanaryKey\n", "notes": all_lines().join("\n"),
         "definitions.json": json!({"users": [{"password": "CanaryEmbeddedJson"}]}).to_string(),
     });
     world.object("configmap.prodmq", &json!({"kind": "ConfigMap", "metadata": {"name": "prodmq"}, "data": data}));
@@ -111,7 +111,9 @@ fn plant_in_brokers(world: &World) {
     world.respond("kubectl * exec --stdin prodmq-2 *", 1, "", &all_lines().join("\n"));
     let shovel = json!({"name": "move", "value": {"src-uri": ["amqp://app:CanaryShovel6@old"], "src-queue": "orders"}});
     let users = json!([{"name": "app", "password_hash": "CanaryHash7"}]);
-    world.object("definitions.json", &json!({"users": users, "parameters": [shovel]}));
+    let description = "ask ops, or take CanaryDescription";
+    let vhosts = json!([{"name": "shop", "description": description, "metadata": {"description": description}}]);
+    world.object("definitions.json", &json!({"users": users, "vhosts": vhosts, "parameters": [shovel]}));
 }
 
 #[test]

@@ -151,6 +151,15 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
 }
 
 #[test]
+fn leaves_no_copy_of_the_authority_in_the_workspace_of_a_pipeline() {
+    let world = with_tls(World::installed(), "generate: true");
+    store(&world, "prodmq-mqctl-ca", VALID);
+    world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
+    world.run_with(("CI", "true"), &RENEW).assert_exit(0);
+    assert!(!world.path("work/profiles/prodmq.ca.secrets.yaml").exists());
+}
+
+#[test]
 fn lost_authority_comes_back_from_its_copy() {
     let world = with_tls(World::installed(), "generate: true");
     store(&world, "prodmq-mqctl-ca", VALID);
