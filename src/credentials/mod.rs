@@ -50,7 +50,7 @@ pub struct ResolvedCredentials {
     pub origins: Vec<(SecretKind, CredentialOrigin)>,
     pub file: PathBuf,
     /// How plans and messages call the file.
-    file_title: String,
+    pub file_title: String,
     /// Whether mqctl's Secret contains both secrets already, with the same values.
     pub in_cluster: bool,
 }

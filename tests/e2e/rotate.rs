@@ -31,6 +31,7 @@ fn test(helm: Helm, tag: &'static str, replicas: u32) -> Test {
 fn rotated(world: &World) {
     let old = with_messages(world);
     let pods = world.namespace.pods();
+    let other_checkout = std::fs::read(world.secrets_file()).expect("the secrets file");
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
 
     world.mqctl(&PASSWORD).expect(0);
@@ -43,6 +44,13 @@ fn rotated(world: &World) {
     world.mqctl(&COOKIE).expect(0);
     let newest = world.credentials().agree();
     assert!(newest.password() == new.password() && newest != new);
+
+    std::fs::write(world.secrets_file(), other_checkout).expect("the secrets file");
+    for rotation in [&PASSWORD[..], &COOKIE] {
+        world.mqctl(rotation).expect(78).assert_stderr(&["is outdated", "mqctl credentials adopt mq"]);
+    }
+    world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
+    assert_eq!(accepted(world, &old), "false");
     assert_settled(world);
     assert_every_message_is_there(world, newest.password());
 }

@@ -11,8 +11,8 @@ use tar::{EntryType, Header};
 
 use super::{BUNDLE, diagnose, files};
 use crate::cli::foreign_text::assert_no_forged_line;
-use crate::harness::objects;
 use crate::doctor::{probed, without_image};
+use crate::harness::objects;
 use crate::harness::world::World;
 use crate::upgrade::helm_records::{BUDGET, packed, with_record};
 

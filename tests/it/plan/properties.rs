@@ -82,6 +82,7 @@ impl Made {
         };
         let origins = SecretKind::BOTH.into_iter().zip(self.origins.map(origin)).collect();
         ResolvedCredentials {
+            file_title: "q.secrets.yaml".to_owned(),
             secrets: secrets(),
             origins,
             file: PathBuf::from("profiles/prodmq.secrets.yaml"),
