@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::Warning;
+use crate::terminal::printable::one_line;
 use crate::tools::yaml::{self, Diagnostic, Document, dotted};
 
 /// The error for a profile that cannot be used. It contains all mistakes of the profile.
@@ -60,7 +61,7 @@ impl fmt::Display for InvalidProfile {
             if !path.is_empty() {
                 write!(f, "{:width$}   ", format!("`{path}`"))?;
             }
-            f.write_str(message)?;
+            f.write_str(&one_line(message))?;
         }
         if count > LISTED {
             write!(f, "\n  and {} more", count - LISTED)?;

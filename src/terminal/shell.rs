@@ -15,7 +15,8 @@ pub(crate) fn quote(word: &str) -> Cow<'_, str> {
         return Cow::Borrowed(word);
     }
     if word.chars().all(is_harmless) {
-        return Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")));
+        // `command_name::localize` adds flags after `mqctl `. Inside this word, their quotes would end its own.
+        return Cow::Owned(format!("'{}'", word.replace('\'', r"'\''").replace("mqctl ", "mqctl'' ")));
     }
 
     // Ordinary quotes would keep a line break. A quote is escaped by its code too: a shell without `$'…'` would take
@@ -23,7 +24,7 @@ pub(crate) fn quote(word: &str) -> Cow<'_, str> {
     let mut quoted = String::from("$'");
     for byte in word.bytes() {
         match char::from(byte) {
-            c if is_plain(c) || c == ' ' => quoted.push(c),
+            c if is_plain(c) => quoted.push(c),
             _ => quoted.push_str(&format!("\\{byte:03o}")),
         }
     }
@@ -49,6 +50,7 @@ mod tests {
     fn keeps_each_word_one_argument_on_one_line() {
         assert_eq!(join(["--for=delete", "pod/q-0", "", "a;b", "it's"]), r"--for=delete pod/q-0 '' 'a;b' 'it'\''s'");
         assert_eq!(quote("a\n'b"), r"$'a\012\047b'");
+        assert_eq!(quote("mqctl status"), "'mqctl'' status'");
         assert_eq!(path(Path::new("-rf")), "./-rf");
     }
 }

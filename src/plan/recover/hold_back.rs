@@ -11,6 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::{Impact, Step};
 use crate::profile::Release;
 use crate::recovery::strategy::{self, Strategy, StrategyDetails};
+use crate::terminal::shell;
 use crate::tools::kubectl::{self, recovery};
 use crate::tools::process::{CommandSpec, StdinPart};
 
@@ -24,7 +25,7 @@ pub(super) struct OrdinalRange {
 /// together. If this could lose data, the hints say how to hold the brokers back first.
 pub(super) fn missing_statefulset_error(input: &RecoveryInput<'_>) -> Failure {
     let Release { profile, target, names } = input.release;
-    let (set, name, pods) = (&names.stateful_set, &profile.name, names.pods.join(" "));
+    let (set, name, pods) = (&names.stateful_set, &profile.name, shell::join(&names.pods));
     let failure = |more: &str| {
         let text = format!("StatefulSet `{set}` does not exist, and mqctl has no saved copy{more}");
         Failure::before_changes(ExitCode::Mismatch, text)

@@ -10,6 +10,7 @@ use super::{
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{InvalidProfile, Profile};
+use crate::terminal::printable::one_line;
 use crate::tools::yaml::{self, Diagnostic};
 
 /// More warnings than this are counted, not listed.
@@ -100,7 +101,7 @@ impl CheckedDefinitions {
         let mut lines = Vec::new();
         for warning in self.warnings.iter().take(LISTED) {
             let line = warning.position.map_or_else(String::new, |(line, _)| format!(":{line}"));
-            lines.push(format!("`{file}{line}`: `{}`: {}", warning.path, warning.message));
+            lines.push(format!("`{file}{line}`: `{}`: {}", warning.path, one_line(&warning.message)));
         }
         if self.warnings.len() > LISTED {
             lines.push(format!("`{file}`: {} more warnings", self.warnings.len() - LISTED));

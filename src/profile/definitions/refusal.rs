@@ -8,6 +8,7 @@ use regex_lite::{Captures, Regex};
 use super::DefinitionsFile;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::terminal::printable::one_line;
 use crate::tools::kubectl;
 use crate::tools::pattern::pattern;
 use crate::tools::process::CommandOutput;
@@ -74,7 +75,7 @@ impl DefinitionsFile {
         let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
         let entry = definitions::refused_entry(reply).and_then(|(key, n)| self.read().ok()?.describe(&key, n));
         let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
-        Failure::new(ExitCode::Failed, format!("RabbitMQ refuses to import {entry}`{file}`: {why}"))
+        Failure::new(ExitCode::Failed, one_line(&format!("RabbitMQ refuses to import {entry}`{file}`: {why}")))
             .hint(format!("correct this {place}, then run the same command again"))
     }
 }

@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::faults::Fault;
+use crate::terminal::shell;
 use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
 
 /// Returns all faults of one user. No message contains a password or a hash.
@@ -45,7 +46,7 @@ fn login(user: &Value, version: Option<&str>, who: &str, name: &str) -> Option<F
         let text = format!("the password of {who} is a placeholder: mqctl does not replace it; {FIX}");
         return Some(Fault::error("password", text));
     }
-    let later = format!("after the import: rabbitmqctl change_password {name}");
+    let later = format!("after the import: rabbitmqctl change_password {}", shell::quote(name));
     let fault = well_known_passwords::fault(user, version)?;
     let cannot = |why: String| Fault::warning("password_hash", format!("{who} cannot log in: {why}; {later}"));
     Some(match fault {

@@ -174,3 +174,22 @@ fn keeps_each_text_on_its_line() {
 
     assert_no_forged_line(&diagnose(&pack(&replaced(&genuine(&world), "no-room", forged)), &[]));
 }
+
+/// mqctl adds the flags of the run to each of its own commands on a page.
+#[test]
+fn the_flags_of_a_bundle_stay_inside_their_quotes() {
+    let world = probed(World::installed());
+    let mut claim = objects::claim("data-prodmq-0");
+    claim["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+    world.object("persistentvolumeclaim.data-prodmq-0", &claim);
+    let files = with_index(&genuine(&world), |index| {
+        index["release"]["context"] = "a mqctl status".into();
+        index["release"]["contextFlag"] = ";touch PWN;".into();
+        for call in index["doctor"].as_array_mut().unwrap() {
+            call["command"] =
+                call["command"].as_str().unwrap().replace("context test", "context 'a mqctl status'").into();
+        }
+    });
+    let page = diagnose(&pack(&files), &[]).stdout;
+    assert!(page.contains("kubectl --context 'a mqctl'' status' "), "{page}");
+}
