@@ -59,12 +59,13 @@ pub(crate) struct Kind {
 
 impl Kind {
     /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``. Comparisons use this text as
-    /// a key, so names with spaces are quoted.
+    /// a key, so names with spaces are quoted. So are those with a line break, which would begin a line of a plan.
     pub(super) fn describe(&self, entry: &Value) -> String {
         let mut identity = Vec::new();
         for field in self.identity {
             let name = entry[*field].as_str().unwrap_or_default();
-            identity.push(if name.contains([' ', '"']) { entry[*field].to_string() } else { name.to_owned() });
+            let needs_quotes = name.contains(|c: char| c == ' ' || c == '"' || c.is_control());
+            identity.push(if needs_quotes { entry[*field].to_string() } else { name.to_owned() });
         }
         format!("{} `{}`", self.word, identity.join(" "))
     }

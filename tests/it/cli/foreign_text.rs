@@ -40,6 +40,17 @@ fn a_plan_keeps_the_name_of_a_queue_on_its_line() {
 }
 
 #[test]
+fn a_diff_keeps_a_name_without_spaces_on_its_line() {
+    let world = World::new();
+    let queue = json!({"vhost": "/", "name": "evil.invalid\n::error::FORGED", "durable": true});
+    world.write("work/old.json", &json!({"vhosts": [{"name": "/"}]}).to_string());
+    world.write("work/new.json", &json!({"vhosts": [{"name": "/"}], "queues": [queue]}).to_string());
+
+    let run = world.run(&["definitions", "diff", "old.json", "new.json"]);
+    assert!(run.stdout.contains(r"evil.invalid\n::error::FORGED"), "{run}");
+}
+
+#[test]
 fn errors_keep_the_text_of_an_object_on_its_line() {
     let world = World::installed();
     let mut lease = objects::foreign_lease(3600);
