@@ -127,6 +127,6 @@ pub(super) fn explain_failure(run: &Execution<'_>, step: &Step, action: &Action,
     let verdict = if last.is_some() { "did not complete" } else { "may not have completed" };
     failure.message = format!("a Helm hook {verdict}: {names}: {}", failure.message);
     failure.hints.truncate(1);
-    failure.hints.insert(0, target.kubectl(&format!("describe {}", shell_words::quote(&first.object.to_lowercase()))));
+    failure.hints.insert(0, target.kubectl(&["describe", &first.object.to_lowercase()]));
     error
 }

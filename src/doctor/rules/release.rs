@@ -136,7 +136,7 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
     let fix = if members.is_some_and(|members| members < desired) {
         format!("mqctl upgrade {}", snapshot.profile.name)
     } else {
-        snapshot.kubectl(&format!("scale statefulset {} --replicas {desired}", snapshot.names.stateful_set))
+        snapshot.kubectl(&["scale", "statefulset", &snapshot.names.stateful_set, "--replicas", &desired.to_string()])
     };
     Some(
         Finding::error(ErrorCode::FewerNodes, format!("the StatefulSet was scaled to {replicas} of {desired} brokers"))
