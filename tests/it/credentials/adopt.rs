@@ -168,7 +168,8 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     $ mqctl credentials adopt prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     store the credentials of the cluster in the secrets file and in the Secret
 
-      1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from the profile
+      1  changes   Secret prodmq-mqctl-retired      records the old Erlang cookie and password as retired
+      2  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password from the profile
 
     warning: replaces the Erlang cookie sha256:deb85f162a55 in the Secret
     warning: replaces the password sha256:5b6cb866b79c in the Secret

@@ -151,14 +151,15 @@ fn changes_the_password_everywhere_in_order() {
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password
 
-      1  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
-      2  changes   password of user                 changed through prodmq-0; open connections stay open
-      3  changes   prodmq.secrets.yaml              the new password replaces the old one
-      4  changes   Secret prodmq-mqctl-credentials  removes the old password
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; stored beside the old one until all brokers use it
+      3  changes   password of user                 changed through prodmq-0; open connections stay open
+      4  changes   prodmq.secrets.yaml              the new password replaces the old one
+      5  changes   Secret prodmq-mqctl-credentials  removes the old password
+      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let run = world.run(&ROTATE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["apply", "exec", "apply"], "{run}");
+    assert_eq!(run.changing_verbs(), ["apply", "apply", "exec", "apply"], "{run}");
     let now = assert_everywhere(&world, &run);
     assert!(now[0] == COOKIE && now[1] != PASSWORD && now[1].len() == 32);
 }
@@ -167,9 +168,14 @@ fn changes_the_password_everywhere_in_order() {
 fn stops_all_brokers_for_a_new_cookie() {
     let world = World::installed();
     let run = world.run(&ROTATE_COOKIE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["apply", "annotate", "scale", "scale", "scale", "apply", "scale"], "{run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["apply", "apply", "annotate", "scale", "scale", "scale", "apply", "scale"],
+        "{run}"
+    );
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: credentials rotate: 8 to change, 0 to destroy
+    test/rabbitmq/prodmq: credentials rotate: 9 to change, 0 to destroy
+       0.0s old Erlang cookie recorded as retired
        0.0s new Erlang cookie stored in the Secret
        0.0s shutdown announced
        0.0s prodmq-2 stopped
@@ -195,10 +201,16 @@ fn uses_the_new_secret_of_the_secrets_file() {
 #[test]
 fn resumes_with_the_same_secret_after_a_kill() {
     for (args, patterns) in [
-        (&ROTATE[..], &["kubectl * apply *", "kubectl * exec *"][..]),
+        (&ROTATE[..], &["kubectl * apply *", "kubectl * apply *next-*", "kubectl * exec *"][..]),
         (
             &ROTATE_COOKIE,
-            &["kubectl * apply *", "kubectl * --replicas 2", "kubectl * --replicas 0", "kubectl * --replicas 3"],
+            &[
+                "kubectl * apply *",
+                "kubectl * apply *next-*",
+                "kubectl * --replicas 2",
+                "kubectl * --replicas 0",
+                "kubectl * --replicas 3",
+            ],
         ),
     ] {
         for pattern in patterns {
