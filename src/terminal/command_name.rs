@@ -6,8 +6,8 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use serde_json::Value;
 use super::shell;
+use serde_json::Value;
 
 /// The executable that kubectl looks for on PATH to run `kubectl mq`. The names of the manual pages begin with it, too.
 pub(crate) const PLUGIN: &str = "kubectl-mq";

@@ -211,7 +211,7 @@ fn checks_the_actual_probes_of_the_statefulset() {
 #[test]
 fn resumes_after_a_kill_at_any_call() {
     let patterns = [
-        "kubectl * apply *",
+        "kubectl * apply *next-*",
         "kubectl * patch service *",
         "kubectl * delete *pod/prodmq-2",
         "kubectl * delete *pod/prodmq-1",
