@@ -123,8 +123,9 @@ impl ResolvedCredentials {
 /// # Errors
 /// A source that fails, a secrets file with mistakes, a command that the user did not approve.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
-    let file = secrets_file::real_path(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
-    let from_file = secrets_file::read_file(&file)?;
+    let beside_profile = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let file = secrets_file::real_path(&beside_profile)?;
+    let from_file = secrets_file::read_file(&beside_profile)?;
     commands::require_approval(context, profile)?;
     resolve_all(context, profile, file, from_file, &SecretKind::BOTH)
 }

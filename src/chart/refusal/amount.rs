@@ -10,8 +10,8 @@ use super::Wanted;
 use crate::chart::settings::{Place, Setting};
 use crate::tools::kubectl::objects::container::Resources;
 use crate::tools::pattern::pattern;
-use crate::tools::units::parse_thousandths;
 use crate::tools::target::Target;
+use crate::tools::units::parse_thousandths;
 
 /// The pods of the release, as a quota counts them.
 pub(crate) struct Pods<'a> {

@@ -53,7 +53,7 @@ pub(crate) fn missing_address(service: &Service, target: &Target) -> Option<Diff
         None => format!("Service {name} does not have the address {requested} yet"),
     };
     let remedy =
-        Remedy::Command(target.kubectl(&format!("describe service {name}   # shows the load balancer's events")));
+        Remedy::Command(target.kubectl(&["describe", "service", name]) + "   # shows the load balancer's events");
     let difference = Difference::new(DriftKind::Address, format!("Service/{name}"), message, remedy);
     Some(Difference { desired: Some(requested.to_owned()), found, ..difference })
 }

@@ -196,7 +196,7 @@ fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
         let command = if claim.awaits_file_system_resize() {
             format!("mqctl restart {}   # some file systems grow only when a pod starts", input.release.profile.name)
         } else {
-            input.release.target.kubectl(&format!("describe persistentvolumeclaim {name}   # shows why"))
+            input.release.target.kubectl(&["describe", "persistentvolumeclaim", name]) + "   # shows why"
         };
         let message = format!("volume {name} has not grown from {capacity} to {requested} yet");
         let subject = format!("PersistentVolumeClaim/{name}");

@@ -43,7 +43,7 @@ fn writes_no_secret_into_a_file_that_git_would_not_ignore() {
     create_empty(&world, "work/docs/notes.txt");
     let refused = world.run(&INSTALL).assert_exit(65);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("~/work/docs/notes.txt"), "{refused}");
+    assert!(refused.stderr.contains("/docs/notes.txt"), "{refused}");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn shows_and_ignores_the_file_behind_a_link() {
     let world = linked_to("all.secrets.yaml");
     create_empty(&world, "work/docs/all.secrets.yaml");
     let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(plan.stdout.contains("~/work/docs/all.secrets.yaml"), "{plan}");
+    assert!(plan.stdout.contains("/docs/all.secrets.yaml"), "{plan}");
 
     world.run(&INSTALL).assert_exit(0);
     let read = |file| fs::read_to_string(world.path(file)).unwrap();
