@@ -50,8 +50,8 @@ impl PasswordCopy {
     /// Returns a command that copies the present password to this key, without putting it into an argument list.
     pub(crate) fn update_command(&self, release: &Release) -> String {
         let template = format!(r#"go-template={{"data":{{"{}":"{{{{.data.password}}}}"}}}}"#, self.key);
-        let read = format!("get secret {} --output {}", release.names.secret, shell_words::quote(&template));
-        let write = format!("patch secret {} --type merge --patch-file /dev/stdin", shell_words::quote(&self.secret));
+        let read = ["get", "secret", &release.names.secret, "--output", &template];
+        let write = ["patch", "secret", &self.secret, "--type", "merge", "--patch-file", "/dev/stdin"];
         format!("{} | {}", release.target.kubectl(&read), release.target.kubectl(&write))
     }
 }

@@ -236,7 +236,7 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, names: &[SecretKind]) -
 
 /// Adds these secret values to the file, and keeps its other values and lines.
 pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
-    ignore_in_git(path)?;
+    ignore_in_git(&real_path(path)?)?;
     let old = read_private(path)?.unwrap_or_else(|| Zeroizing::new(HEAD.to_owned()));
     let unchangeable = |reason: String| anyhow!("cannot change `{}`: {reason}", path.display());
     let mut all = values.clone();

@@ -77,7 +77,8 @@ fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {
         }
     }
     if !outdated.is_empty() {
-        let forget = release.target.kubectl(&format!("annotate secret {} {COPIES_ANNOTATION}-", release.names.secret));
+        let forget =
+            release.target.kubectl(&["annotate", "secret", &release.names.secret, &format!("{COPIES_ANNOTATION}-")]);
         output::print_status(&format!("hint: {forget}   # if no application of this release reads them"));
     }
 }

@@ -50,8 +50,11 @@ impl Dependents {
         if !noted.is_empty() {
             let note =
                 kubectl::annotate_secret(&release.target, &release.names.secret, COPIES_ANNOTATION, &noted.join(","));
-            // The first step creates mqctl's Secret if it is missing.
-            plan.steps[0].actions.push(Action::Run(note));
+            // The first write creates mqctl's Secret if it is missing.
+            let title = format!("Secret {}", release.names.secret);
+            if let Some(write) = plan.steps.iter_mut().find(|step| step.title == title) {
+                write.actions.push(Action::Run(note));
+            }
         }
     }
 }
