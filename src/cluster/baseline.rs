@@ -15,6 +15,9 @@ use crate::tools::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 use crate::tools::secret::SecretStore;
 use crate::tools::{digest, helm, kubectl};
 
+/// The beginning of the name of the digest that tells whether a pod has started, also if it serves no clients.
+const START_OF: &str = "the start of ";
+
 /// The reads that a plan rests on, and a digest of each object that they found. The default rests on nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Baseline(Option<Reading>);
@@ -48,16 +51,20 @@ impl Baseline {
 
     /// Repeats the reads, and names the objects that were created, changed or deleted since.
     ///
+    /// A broker that has started but serves no clients counts only if `is_destructive`: it may have brought back the
+    /// data that the plan gives up. For other plans it would only make mqctl plan again all through a boot.
+    ///
     /// # Errors
     /// A read fails. An unknown state never counts as unchanged.
-    pub(crate) fn fetch_changes(&self, tools: &CommandRunner) -> Result<Vec<String>> {
+    pub(crate) fn fetch_changes(&self, tools: &CommandRunner, is_destructive: bool) -> Result<Vec<String>> {
         let Some(before) = &self.0 else { return Ok(Vec::new()) };
 
         let replies = tools.run_all(&before.calls, &SecretStore::default());
         let now = before.digests_of(&replies.into_iter().collect::<Result<Vec<_>>>()?)?;
 
         let all: BTreeSet<&String> = before.digests.keys().chain(now.keys()).collect();
-        Ok(all.into_iter().filter(|&name| before.digests.get(name) != now.get(name)).cloned().collect())
+        let relevant = all.into_iter().filter(|name| is_destructive || !name.starts_with(START_OF));
+        Ok(relevant.filter(|&name| before.digests.get(name) != now.get(name)).cloned().collect())
     }
 }
 
@@ -74,8 +81,18 @@ impl Reading {
 
             require_readable(reply)?;
             for object in kubectl::items(reply) {
-                if let Some(fact) = self.relevant_part(&object)? {
-                    facts.insert(format!("{} {}", objects::kind(&object), objects::name(&object)), fact);
+                let name = objects::name(&object);
+                if objects::kind(&object) == "Pod" && self.names.is_broker_pod(name) {
+                    // A pod that crashes or boots changes all the time, so only these two steps count.
+                    let pod = Pod::read(&object, &self.names.container)?;
+                    if pod.is_running() || pod.restarts > 0 {
+                        facts.insert(format!("{START_OF}{name}"), json!(pod.uid));
+                    }
+                    if pod.state == PodState::Ready {
+                        facts.insert(format!("Pod {name}"), json!(pod.uid));
+                    }
+                } else if let Some(fact) = self.relevant_part(&object)? {
+                    facts.insert(format!("{} {name}", objects::kind(&object)), fact);
                 }
             }
         }
@@ -97,13 +114,7 @@ impl Reading {
         }
 
         let content = match objects::kind(object) {
-            "Lease" | "Namespace" | "StorageClass" => return Ok(None),
-            // A pod that crashes or boots changes all the time. What counts is which brokers serve clients.
-            "Pod" => {
-                let is_serving = self.names.is_broker_pod(name)
-                    && Pod::read(object, &self.names.container)?.state == PodState::Ready;
-                return Ok(is_serving.then(|| metadata["uid"].clone()));
-            }
+            "Lease" | "Namespace" | "StorageClass" | "Pod" => return Ok(None),
             // `recover` saves its evidence in this ConfigMap before it shows its plan.
             "ConfigMap" if name == self.names.evidence => {
                 let note = RecoveryInProgress::read(&objects::read(object)?);

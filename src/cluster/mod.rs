@@ -9,7 +9,7 @@ use crate::error::Failure;
 use crate::profile::Profile;
 use crate::recovery::in_progress::RecoveryInProgress;
 use crate::tools::helm::{HelmRelease, record};
-use crate::tools::kubectl::annotations::{BOOTED_TAG, Migration, PROTECTED};
+use crate::tools::kubectl::annotations::{BOOTED_TAG, DELETED_BROKERS, Migration, PROTECTED};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::objects::stateful_set::StatefulSetSpec;
 use crate::tools::kubectl::objects::{self, ConfigMap, Event, Namespace, SecretObject, Service};
@@ -141,6 +141,8 @@ pub struct SecretAnnotations {
     pub rebuild: Option<String>,
     /// Whether a profile with `protected: true` has been applied.
     pub is_protected: bool,
+    /// The number of brokers that the release had when it was deleted.
+    pub deleted_brokers: Option<u32>,
 }
 
 impl SecretAnnotations {
@@ -165,6 +167,7 @@ impl SecretAnnotations {
             password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),
+            deleted_brokers: annotation(DELETED_BROKERS).and_then(|number| number.parse().ok()),
         }
     }
 }

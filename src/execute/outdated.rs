@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::{Action, Impact, Plan, Step};
+use crate::plan::{Action, Impact, Plan};
 use crate::terminal::output;
 use crate::tools::pattern::pattern;
 
@@ -40,7 +40,7 @@ pub(super) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
     let additional = request.additional.iter().map(|other| (&other.target, &other.claim));
 
     for (target, request) in std::iter::once((&plan.target, request)).chain(additional) {
-        let changes = request.baseline.fetch_changes(&context.tools)?;
+        let changes = request.baseline.fetch_changes(&context.tools, plan.impact() == Impact::Destructive)?;
         if !changes.is_empty() {
             return Err(OutdatedPlan { release: target.release.to_string(), changes }.into());
         }
@@ -60,39 +60,50 @@ pub(super) fn require_same_effects(
 ) -> Result<()> {
     // The objects give the better reason, and the planner may refuse the new state without saying that it is new.
     require_same_state(context, agreed)?;
-    let current = output::quietly(plan_again)?;
 
-    let before: BTreeSet<_> = agreed.steps.iter().map(effect).collect();
-    let now: BTreeSet<_> = current.steps.iter().map(effect).collect();
-    let titles: BTreeSet<&str> = before.symmetric_difference(&now).map(|effect| effect.title).collect();
-    if titles.is_empty() {
+    let before = effects(agreed);
+    let now = effects(&output::quietly(plan_again)?);
+    let mut changed: BTreeSet<&Effect> = now.difference(&before).collect();
+    if !changed.is_empty() {
+        // A chart may render a random value or the time. Such a line differs in every plan.
+        let again = effects(&output::quietly(plan_again)?);
+        changed.retain(|effect| again.contains(effect));
+    }
+    changed.extend(before.difference(&now).filter(|effect| effect.line.is_none()));
+    if changed.is_empty() {
         return Ok(());
     }
 
-    let changes = titles.into_iter().map(|title| format!("the step `{title}`")).collect();
-    Err(OutdatedPlan { release: agreed.target.release.to_string(), changes }.into())
+    let steps: BTreeSet<String> = changed.iter().map(|effect| format!("the step `{}`", effect.step)).collect();
+    Err(OutdatedPlan { release: agreed.target.release.to_string(), changes: steps.into_iter().collect() }.into())
 }
 
-/// What the user agrees to with a step.
+/// One thing that the user agrees to: a step, or a line that it prints or writes to a file.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Effect<'a> {
-    title: &'a str,
+struct Effect {
+    step: String,
     impact: Impact,
-    lines: Vec<String>,
-    /// The new text of each file that the step writes.
-    files: Vec<&'a str>,
+    line: Option<String>,
 }
 
-fn effect(step: &Step) -> Effect<'_> {
+fn effects(plan: &Plan) -> BTreeSet<Effect> {
     // The numbers of messages and clients change all the time. Which queues and users are affected must not.
     let counts = pattern(r"[0-9][0-9,]* (message|consumer|connection|client)s?");
-    let lines = step.notes.iter().chain(&step.diff).cloned().chain(step.consent_lines());
-    let lines = lines.map(|line| counts.replace_all(&line, "").into_owned());
-    let files = step.actions.iter().filter_map(|action| match action {
-        Action::WriteFile { text, .. } => Some(text.as_str()),
-        _ => None,
-    });
-    Effect { title: &step.title, impact: step.impact, lines: lines.collect(), files: files.collect() }
+
+    let mut effects = BTreeSet::new();
+    for step in &plan.steps {
+        let diff = step.diff.iter().flat_map(|diff| diff.lines()).map(str::to_owned);
+        let printed = step.notes.iter().cloned().chain(diff).chain(step.consent_lines());
+        let printed = printed.map(|line| counts.replace_all(&line, "").into_owned());
+        let written = step.actions.iter().filter_map(|action| match action {
+            Action::WriteFile { text, .. } => Some(text.clone()),
+            _ => None,
+        });
+
+        let lines = printed.chain(written).map(Some).chain([None]);
+        effects.extend(lines.map(|line| Effect { step: step.title.clone(), impact: step.impact, line }));
+    }
+    effects
 }
 
 /// Runs a command, and runs it again from the start if its plan was outdated. The new plan needs its own consent.

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use super::preconditions::refusal;
-use super::{Condition, Plan, Step, expose};
+use super::{Action, Condition, Plan, Step, expose};
 use crate::chart::profile_hint;
 use crate::cluster::{ClusterState, VolumeClaim};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::{Profile, Release, tls};
+use crate::tools::kubectl::annotations::DELETED_BROKERS;
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::target::Target;
@@ -46,6 +47,8 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
         steps.extend(delete_secret(release, state));
         steps.extend(delete_certificate(release, state));
         steps.extend(delete_record_copies(target, state));
+    } else if let (Some(first), Some(note)) = (steps.first_mut(), note_brokers(release, state)) {
+        first.actions.insert(0, note);
     }
     // A Service of another owner is not deleted.
     let service = match &state.external {
@@ -67,6 +70,21 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
         timeout,
         ..Plan::new("delete", release, state, steps)
     }
+}
+
+/// Records the number of brokers, so that the next installation cannot start only some of them. An interrupted deletion
+/// has recorded it already, and has stopped some brokers since.
+fn note_brokers(release: &Release, state: &ClusterState) -> Option<Action> {
+    let set = state.stateful_set.as_ref()?;
+    let brokers = set.stopped.as_ref().map_or(set.replicas, |stop| stop.replicas);
+    let notes = &state.secret_annotations;
+    if brokers < 2 || !notes.exists || notes.deleted_brokers.is_some() {
+        return None;
+    }
+
+    // The permission to delete a release need not include that to change its Secret.
+    let call = kubectl::annotate_secret(&release.target, &release.names.secret, DELETED_BROKERS, &brokers.to_string());
+    Some(Action::RunIgnoringErrors(call))
 }
 
 /// Returns the steps that stop the brokers, the highest ordinal first. Pod 0 stops last, so it has the newest metadata.

@@ -16,6 +16,7 @@ use crate::plan::release_change::ReleaseChange;
 use crate::profile::exposure::ExposedPort;
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release, listeners};
+use crate::tools::kubectl::annotations::DELETED_BROKERS;
 use crate::tools::target::Target;
 use crate::tools::units::format_brokers;
 use crate::tools::{helm, kubectl};
@@ -44,6 +45,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
         || !change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
         || !expected_health::is_proven(change)
         || !change.boot_is_noted()
+        || change.state.secret_annotations.deleted_brokers.is_some()
         || change.has_pending_password();
     steps.extend(protection::record(change.release, change.state));
     // The Service is created before the wait, so that the load balancer gets its address while the brokers boot.
@@ -293,9 +295,14 @@ fn replace_stuck(change: &ReleaseChange<'_>) -> Option<Step> {
 /// that version from now on.
 fn boot(change: &ReleaseChange<'_>) -> Step {
     let (title, detail) = rollout::describe(change);
-    let step = Step::reads(title, detail)
+    let mut step = Step::reads(title, detail)
         .wait(Condition::AllReady)
         .done(format!("{} ready", format_brokers(change.release.profile.replicas)));
+    if change.state.secret_annotations.deleted_brokers.is_some() {
+        let Release { target, names, .. } = change.release;
+        step = step.run(kubectl::remove_annotation(target, &names.secret, DELETED_BROKERS));
+    }
+
     if change.boot_is_noted() || change.import.is_some_and(|import| import.diff.is_none()) {
         step
     } else {

@@ -41,6 +41,7 @@ pub(crate) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         password(change),
         if change.verb == Operation::Install { version(change) } else { None },
         fewer_brokers_without_chart(change),
+        fewer_brokers_than_deleted(change),
     ])
 }
 
@@ -55,14 +56,24 @@ fn fewer_brokers_without_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses to start fewer brokers than the last revision had, if all are stopped. Only a running broker can hand over
 /// its queues and leave the cluster.
 fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let profile = &change.release.profile;
     change.state.stateful_set.as_ref().filter(|set| set.replicas == 0)?;
 
     let fields = change.preview()?.changes.objects.iter().flat_map(|object| &object.fields);
     let mut replicas = fields.filter(|field| field.path == "spec.replicas");
-    let before =
-        replicas.find_map(|field| field.from.as_ref()?.parse::<u32>().ok()).filter(|n| *n > profile.replicas)?;
+    fewer_brokers_than(replicas.find_map(|field| field.from.as_ref()?.parse().ok())?, &change.release.profile)
+}
 
+/// Refuses to start only some brokers of a deleted release on its volumes. They would wait for the others for ever.
+fn fewer_brokers_than_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let state = change.state;
+    let has_only_volumes = state.stateful_set.is_none() && !state.claims.is_empty();
+    fewer_brokers_than(state.secret_annotations.deleted_brokers.filter(|_| has_only_volumes)?, &change.release.profile)
+}
+
+fn fewer_brokers_than(before: u32, profile: &Profile) -> Option<Failure> {
+    if before <= profile.replicas {
+        return None;
+    }
     let text =
         format!("`{}` has {before} stopped brokers, and a broker must run to leave the cluster", profile.release);
     let hint = format!("replicas: {before}   # in the profile, to start them; lower the number afterwards");

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use super::dependents;
 use crate::chart::ChartRef;
 use crate::cli::credentials::Adopt;
 use crate::cluster::observe::{StateQuery, fetch_state, require_can_rotate, require_permissions_for};
@@ -9,7 +10,7 @@ use crate::cluster::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::cluster::{ClusterState, PodState};
 use crate::commands::init::release;
 use crate::context::Context;
-use crate::credentials::adoption::{self, decide};
+use crate::credentials::adoption::{self, ChosenSecret, decide};
 use crate::credentials::broker_check::{Candidate, Holder, check_candidates};
 use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::error::Failure;
@@ -87,12 +88,15 @@ impl AdoptionRequest<'_> {
             stopped_pod,
             written,
         };
-        let (adopted, secrets) = decide(&input, checked)?;
+        let (adopted, mut secrets) = decide(&input, checked)?;
         require_writable(&secrets, &found)?;
         let backup = if adopted.replaces { secrets_file::backup_path(&found.file) } else { None };
         let timeout = context.timeout_or(profile.timeouts.boot);
         let file = &found.file;
-        let plan = adopt(&AdoptionInput { release, state, adopted: &adopted, file, backup, timeout });
+        let mut plan = adopt(&AdoptionInput { release, state, adopted: &adopted, file, backup, timeout });
+        if adopted.password == ChosenSecret::New && adopted.booted {
+            dependents::add_for_lost_password(context, release, state, &mut plan, &mut secrets)?;
+        }
         Ok((plan, secrets))
     }
 

@@ -19,6 +19,7 @@ use crate::plan::rotate::dependents::Dependents;
 use crate::plan::rotate::{RotationInput, probe_login};
 use crate::profile::{Profile, Release};
 use crate::tools::helm;
+use crate::tools::helm::manifest_diff::{ChangeKind, FieldChange, ObjectChange};
 use crate::tools::process::CommandSpec;
 use crate::tools::secret::references::reference;
 use crate::tools::secret::{SecretKind, SecretStore};
@@ -46,7 +47,38 @@ pub(super) fn add(
     }
 
     let upgrade = is_in_values.then(|| upgrade_call(context, input, secrets)).transpose()?;
-    let copies = match copies::find(&context.tools, release, state, secrets.get(what)) {
+    add_copies(context, release, state, upgrade, plan, secrets)
+}
+
+/// Adds what depends on a password that is lost. mqctl cannot render the release as it is without that password, so it
+/// leaves the Helm upgrade to the user.
+pub(super) fn add_for_lost_password(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    plan: &mut Plan,
+    secrets: &mut SecretStore,
+) -> Result<()> {
+    secrets.values.add_missing(&state.secret_values);
+    if refers_to(&release.profile, secrets, SecretKind::Password) {
+        plan.warnings.push(format!(
+            "the chart's objects keep the old password, and a broker that starts may restore it; \
+             afterwards run: mqctl upgrade {}",
+            release.profile.name
+        ));
+    }
+    add_copies(context, release, state, None, plan, secrets)
+}
+
+fn add_copies(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    upgrade: Option<CommandSpec>,
+    plan: &mut Plan,
+    secrets: &mut SecretStore,
+) -> Result<()> {
+    let copies = match copies::find(&context.tools, release, state, secrets.get(SecretKind::Password)) {
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Rights) => {
             plan.warnings.push("you may not list Secrets, so other Secrets may keep the old password".to_owned());
             Vec::new()
@@ -78,8 +110,7 @@ fn require_no_early_restart(release: &Release, state: &ClusterState, what: Secre
     Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint))
 }
 
-/// Returns the Helm upgrade, after checking that it changes nothing but the password. After an interruption the
-/// release may have either password, and the first run has checked it.
+/// Returns the Helm upgrade, after checking that it changes nothing but the password.
 fn upgrade_call(context: &Context, input: &RotationInput<'_>, secrets: &SecretStore) -> Result<CommandSpec> {
     let Release { profile, target, .. } = input.release;
     let source = profile.chart_source(&context.cache()?);
@@ -88,15 +119,27 @@ fn upgrade_call(context: &Context, input: &RotationInput<'_>, secrets: &SecretSt
     }
     let values = profile.values_for_stdin(&chart_values(profile, input.state));
 
-    if input.next != NewSecretSource::Resumed {
-        let render = helm::dry_run(target, &source, values.clone());
-        let (changes, ..) = preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
-        if !changes.objects.is_empty() {
-            let text =
-                "the values of the profile contain the password, and the upgrade for it would apply other changes too";
-            let hint = format!("mqctl upgrade {}   # then run the same command again", profile.name);
-            return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
-        }
+    let render = helm::dry_run(target, &source, values.clone());
+    let (changes, ..) = preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
+
+    // After an interruption the release may have either password, so the places that can hold it may differ.
+    let is_resumed = input.next == NewSecretSource::Resumed;
+    if changes.objects.iter().any(|object| !is_resumed || !may_be_the_password(object)) {
+        let text =
+            "the values of the profile contain the password, and the upgrade for it would apply other changes too";
+        let hint = if is_resumed {
+            "undo the changes of the profile since the rotation began, then run the same command again".to_owned()
+        } else {
+            format!("mqctl upgrade {}   # then run the same command again", profile.name)
+        };
+        return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     }
     Ok(helm::upgrade_install(target, &source, values, profile.timeouts.install))
+}
+
+/// Returns whether only data, environment variables or the checksums of them differ.
+fn may_be_the_password(change: &ObjectChange) -> bool {
+    let holds_data = ["Secret/", "ConfigMap/"].iter().any(|kind| change.object.starts_with(kind));
+    let can_follow = |field: &FieldChange| field.path.contains("annotations") || field.path.contains(".env");
+    change.what == ChangeKind::Changed && (holds_data || change.fields.iter().all(can_follow))
 }

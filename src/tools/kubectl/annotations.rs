@@ -9,6 +9,10 @@ pub const BOOTED_TAG: &str = "mqctl/booted-tag";
 /// The annotation of mqctl's Secret that records `protected: true`.
 pub const PROTECTED: &str = "mqctl/protected";
 
+/// The annotation of mqctl's Secret with the number of brokers that `delete` has stopped. The volumes do not tell it:
+/// `scale` keeps those of the brokers that it removes. The next boot removes the annotation.
+pub const DELETED_BROKERS: &str = "mqctl/deleted-brokers";
+
 /// The annotation of the StatefulSet that names the strategy of the recovery in progress.
 pub const RECOVERY_ANNOTATION: &str = "mqctl/recovery";
 

@@ -247,6 +247,11 @@ impl SecretStore {
             for form in [value.trim(), &json[1..json.len() - 1]] {
                 text = text.replace(form, &references::reference(name));
             }
+            // Charts indent a value of several lines, and a difference shows single lines.
+            let lines = value.lines().flat_map(|line| references::REFERENCE.split(line)).map(str::trim);
+            for line in lines.filter(|line| line.len() >= MIN_SECRET_LENGTH) {
+                text = text.replace(line, &references::reference(name));
+            }
         }
         for (kind, secret) in known {
             let (base64, json) = (secret.to_base64(), secret.to_json());

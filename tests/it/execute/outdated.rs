@@ -9,6 +9,7 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::restart::with_queues;
 use crate::migrate::leaving;
+use crate::recover::prompts::one_volume_lost;
 use crate::recover::trap;
 
 const NAME_PROMPT: &str = "Type the name of the release to continue";
@@ -98,6 +99,14 @@ fn a_recovery_leaves_brokers_alone_that_have_started_meanwhile() {
     let start = || world.object("pod.prodmq-0", &objects::pod(PODS[0], &objects::running(true)));
     let args = ["recover", "prodmq", "--strategy", "auto"];
     assert_eq!(agree_too_late(&world, &args, start), "Pod prodmq-0");
+}
+
+#[test]
+fn a_recovery_gives_up_no_broker_that_has_started_meanwhile() {
+    let world = one_volume_lost();
+    let restart = || edit(&world, "pod.prodmq-1", |pod| pod["metadata"]["uid"] = json!("another"));
+    let changed = agree_too_late(&world, &["recover", "prodmq", "--strategy", "forget"], restart);
+    assert_eq!(changed, "the start of prodmq-1");
 }
 
 #[test]

@@ -136,7 +136,7 @@ apply_secret() {
     secret=${stdin##*'{"apiVersion":"v1","kind":"Secret"'}
     between "$secret" '"name":"' '"'
     # What another field manager noted stays.
-    noted=$(grep -soE '"mqctl/(booted-tag|protected|password-copies)":"[^"]*",' "$cluster/secret.$found" | tr -d '\n')
+    noted=$(grep -soE '"mqctl/(booted-tag|protected|deleted-brokers|password-copies)":"[^"]*",' "$cluster/secret.$found" | tr -d '\n')
     printf '%s' "{\"apiVersion\":\"v1\",\"kind\":\"Secret\"${secret%]*}" >"$cluster/secret.$found"
     if [ "$noted" ]; then sed -i "s|\"annotations\":{|&$noted|" "$cluster/secret.$found"; fi
 }

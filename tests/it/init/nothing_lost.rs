@@ -180,6 +180,20 @@ fn rotation_applies_no_other_change_of_the_profile() {
 }
 
 #[test]
+fn resumed_rotation_applies_no_other_change_either() {
+    let world = with_password_in_a_template();
+    world.run_killed("kill/after", "*change_password*", &ROTATE);
+
+    let extra = json!({"kind": "Service", "metadata": {"name": "added-meanwhile"}});
+    world.object("next", &json!({"manifest": format!("{}---\n{extra}\n", text(&world, "cluster/manifest"))}));
+    let refused = world.run(&ROTATE).assert_exit(78);
+    assert!(refused.plan_changes().is_empty() && refused.stderr.contains("would apply other changes"), "{refused}");
+
+    world.object("next", &json!({"manifest": text(&world, "cluster/manifest")}));
+    world.run(&ROTATE).assert_exit(0);
+}
+
+#[test]
 fn lists_each_deliberate_difference_under_its_reason() {
     let family = bitnami();
     let world = plain(&family);

@@ -202,3 +202,19 @@ fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
         assert_eq!(stops, ends, "{run}");
     }
 }
+
+#[test]
+fn the_next_installation_cannot_start_only_some_of_the_brokers() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+
+    world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nreplicas: 1\n");
+    let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+    refused.assert_unchanged();
+
+    let line = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
+    world.profile("prodmq", &format!("format: 1\nnamespace: rabbitmq\n{line}\n"));
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    assert!(!secret.contains("deleted-brokers"), "a later `scale` would make the number wrong");
+}
