@@ -82,7 +82,8 @@ fn more_than_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Opti
     // An interrupted shutdown leaves fewer replicas too. Its brokers are members already, and the change must go on.
     let has_fewer_members =
         input.queues.as_ref().is_ok_and(|cluster| cluster.brokers.len() < input.release.names.pods.len());
-    let adds_brokers = input.live < profile.replicas && has_fewer_members;
+    let adds_brokers =
+        input.live < profile.replicas && has_fewer_members && !distribution::tolerates_missing_brokers(change);
     let changes_all_brokers = change.state.is_other_series(&profile.image.tag) || distribution::needs_shutdown(change);
     if !changes_all_brokers || !(adds_brokers || input.removes_brokers()) {
         return None;

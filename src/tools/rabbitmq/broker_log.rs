@@ -20,45 +20,45 @@ pub(crate) const LOG_LINES: u32 = 400;
 /// The beginnings of the events that contain no text from a client. An event below the level `error` reaches no rule
 /// unless it is listed here.
 static OWN_EVENT: LazyLock<Regex> = LazyLock::new(|| {
-    beginning_with(&[
-        "Logging: configured log handlers are now ACTIVE",
-        "Starting RabbitMQ [0-9]",
-        "(ra: )?starting Ra system: ",
-        "RabbitMQ metadata store: (candidate -> leader|detected a new leader)",
-        "Peer discovery: ",
-        r"Node \S+ selected for auto-clustering",
-        "Could not auto-cluster with ",
-        "(Deprecated features|Feature flags): ",
-        "Waiting for Mnesia tables for [0-9]",
-        "Error while waiting for (Mnesia|Khepri) ",
-        "Khepri cluster could be in minority",
-        "(Mnesia: s|S)uccessfully synced tables from a peer",
-        "Recovering [0-9]+ queues of type ",
-        r#"Message store "\w+/\w+": rebuilding indices from scratch"#,
-        "Ready to start client connection listeners",
-        "Server startup complete",
-        r"rabbit on node '[\w@.-]+' (down|up)$",
-        r"\*\* Connection attempt from (disallowed )?node '?[\w@.-]+'? (rejected\. [\w ]+\. )?\*\*",
-        "SIGTERM received - shutting down",
-        "Successfully stopped RabbitMQ",
-        "BOOT FAILED",
-        r"Application rabbit\w* exited with reason",
-    ])
+    pattern(
+        "^(Logging: configured log handlers are now ACTIVE|\
+        Starting RabbitMQ [0-9]|\
+        (ra: )?starting Ra system: |\
+        RabbitMQ metadata store: (candidate -> leader|detected a new leader)|\
+        Peer discovery: |\
+        Node \\S+ selected for auto-clustering|\
+        Could not auto-cluster with |\
+        (Deprecated features|Feature flags): |\
+        Waiting for Mnesia tables for [0-9]|\
+        Error while waiting for (Mnesia|Khepri) |\
+        Khepri cluster could be in minority|\
+        (Mnesia: s|S)uccessfully synced tables from a peer|\
+        Recovering [0-9]+ queues of type |\
+        Message store \"\\w+/\\w+\": rebuilding indices from scratch|\
+        Ready to start client connection listeners|\
+        Server startup complete|\
+        rabbit on node '[\\w@.-]+' (down|up)$|\
+        \\*\\* Connection attempt from (disallowed )?node '?[\\w@.-]+'? (rejected\\. [\\w ]+\\. )?\\*\\*|\
+        SIGTERM received - shutting down|\
+        Successfully stopped RabbitMQ|\
+        BOOT FAILED|\
+        Application rabbit\\w* exited with reason)",
+    )
 });
 
 /// After these events no client is connected.
 static NO_CLIENTS: LazyLock<Regex> = LazyLock::new(|| {
-    beginning_with(&[
-        "Logging: configured log handlers are now ACTIVE",
-        "Starting RabbitMQ [0-9]",
-        "Successfully stopped RabbitMQ",
-        "BOOT FAILED",
-    ])
+    pattern(
+        "^(Logging: configured log handlers are now ACTIVE|\
+        Starting RabbitMQ [0-9]|\
+        Successfully stopped RabbitMQ|\
+        BOOT FAILED)",
+    )
 });
 
 /// After these events clients can connect.
 static LISTENING: LazyLock<Regex> =
-    LazyLock::new(|| beginning_with(&["Ready to start client connection listeners", "Server startup complete"]));
+    LazyLock::new(|| pattern("^(Ready to start client connection listeners|Server startup complete)"));
 
 /// Words of events about a client. The management plugin answers clients before the boot has ended.
 static CLIENT: LazyLock<Regex> = LazyLock::new(|| {
@@ -70,12 +70,13 @@ static NAMED_OBJECT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)\b(queue|e
 
 /// What the Erlang VM prints without a stamp when it ends.
 static END_OF_VM: LazyLock<Regex> = LazyLock::new(|| {
-    beginning_with(&[r"\w+_alloc: Cannot ", "Crash dump is being written", "Kernel pid terminated", "Killed$"])
+    pattern(
+        "^(\\w+_alloc: Cannot |\
+        Crash dump is being written|\
+        Kernel pid terminated|\
+        Killed$)",
+    )
 });
-
-fn beginning_with(alternatives: &[&str]) -> Regex {
-    pattern(&format!("^({})", alternatives.join("|")))
-}
 
 /// A line of a log.
 struct Line<'a> {
