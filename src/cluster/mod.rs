@@ -178,6 +178,7 @@ const OPENSHIFT_ANNOTATIONS: [&str; 2] = ["openshift.io/sa.scc.uid-range", "open
 
 /// Everything that `observe` fetched about one release.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct ClusterState {
     pub release: Option<HelmRelease>,
     pub stateful_set: Option<StatefulSet>,

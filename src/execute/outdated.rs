@@ -42,7 +42,7 @@ pub(super) fn require_same_state(context: &Context, plan: &Plan) -> Result<()> {
     for (target, request) in std::iter::once((&plan.target, request)).chain(additional) {
         let changes = request.baseline.fetch_changes(&context.tools, plan.impact() == Impact::Destructive)?;
         if !changes.is_empty() {
-            return Err(OutdatedPlan { release: target.release.to_string(), changes }.into());
+            return Err(OutdatedPlan { release: target.release.clone(), changes }.into());
         }
     }
     Ok(())
@@ -75,7 +75,7 @@ pub(super) fn require_same_effects(
     }
 
     let steps: BTreeSet<String> = changed.iter().map(|effect| format!("the step `{}`", effect.step)).collect();
-    Err(OutdatedPlan { release: agreed.target.release.to_string(), changes: steps.into_iter().collect() }.into())
+    Err(OutdatedPlan { release: agreed.target.release.clone(), changes: steps.into_iter().collect() }.into())
 }
 
 /// One thing that the user agrees to: a step, or a line that it prints or writes to a file.

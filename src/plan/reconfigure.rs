@@ -8,6 +8,7 @@ use super::{Action, Condition, Impact, Step, distribution, drift, rollout};
 use crate::chart::ChartRef;
 use crate::cluster::{OUTDATED_PODS_ANNOTATION, Pod, PodState};
 use crate::error::code::ErrorCode;
+use crate::tools::helm::HelmRelease;
 use crate::tools::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::{self, restart};
@@ -77,7 +78,7 @@ fn lacks_settings(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
 /// revision. If it lacks a setting, every upgrade would restart it in vain.
 fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
     let started = pod.started.as_ref().and_then(|time| time.parse::<jiff::Timestamp>().ok());
-    let deployed = change.state.release.as_ref().and_then(|release| release.started_at());
+    let deployed = change.state.release.as_ref().and_then(HelmRelease::started_at);
     started.zip(deployed).is_some_and(|(started, deployed)| started < deployed)
 }
 

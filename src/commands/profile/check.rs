@@ -64,7 +64,7 @@ impl ProfileCheck {
         let file = real.as_ref().cloned().unwrap_or(file);
         let secrets = real.and_then(|real| secrets_file::read_file(&real));
         let tracked = git::is_tracked(tools.run(&git::tracked(&file), &SecretStore::default()));
-        Self { profile, definitions, secrets, sources, tracked, path, file }
+        Self { path, profile, file, secrets, sources, definitions, tracked }
     }
 
     /// Returns all mistakes in one error. The hints about secrets come first.

@@ -30,7 +30,7 @@ const SCOPE: [&str; 3] = ["pattern", "apply-to", "priority"];
 /// A policy or an operator policy.
 struct Policy {
     description: String,
-    is_operator_policy: bool,
+    is_from_operator: bool,
     vhost: Value,
     /// Contains `pattern`, `apply-to`, `priority` and `definition`.
     fields: Value,
@@ -48,7 +48,7 @@ impl Policy {
         let fields: Value = pairs(fields)?.into_iter().map(|(key, value)| (key, value.clone())).collect();
         Some(Self {
             description: kind.describe(entry),
-            is_operator_policy: kind.key == "parameters",
+            is_from_operator: kind.key == "parameters",
             vhost: entry["vhost"].clone(),
             matches: Box::new(may_match(fields["pattern"].as_str()?)),
             fields,
@@ -173,9 +173,9 @@ fn displaced(before: &[Policy], after: &[Policy], exported: &Document, deleted: 
     let mut affected: BTreeMap<(&str, String), Vec<String>> = BTreeMap::new();
     for kind in KINDS.iter().filter(|kind| matches!(kind.key, "queues" | "exchanges")) {
         for entry in exported.entries(kind.key) {
-            for is_operator_policy in [false, true] {
-                let Some(old) = effective(before, is_operator_policy, kind, &entry) else { continue };
-                let new = effective(after, is_operator_policy, kind, &entry);
+            for is_from_operator in [false, true] {
+                let Some(old) = effective(before, is_from_operator, kind, &entry) else { continue };
+                let new = effective(after, is_from_operator, kind, &entry);
 
                 let kept = new.map_or_else(Vec::new, Policy::safeguards);
                 let lost = old.safeguards().into_iter().filter(|key| !kept.contains(key));
@@ -198,8 +198,8 @@ fn displaced(before: &[Policy], after: &[Policy], exported: &Document, deleted: 
     affected.into_iter().map(describe).collect()
 }
 
-fn effective<'a>(policies: &'a [Policy], is_operator_policy: bool, kind: &Kind, entry: &Value) -> Option<&'a Policy> {
-    let candidates = policies.iter().filter(|policy| policy.is_operator_policy == is_operator_policy);
+fn effective<'a>(policies: &'a [Policy], is_from_operator: bool, kind: &Kind, entry: &Value) -> Option<&'a Policy> {
+    let candidates = policies.iter().filter(|policy| policy.is_from_operator == is_from_operator);
     let matching = candidates.filter(|policy| policy.applies_to(kind.key, entry));
     matching.max_by_key(|policy| (policy.fields["priority"].as_i64().unwrap_or(0), &policy.description))
 }

@@ -77,11 +77,8 @@ impl Search<'_> {
         match value {
             Value::Object(map) => self.map(map, secret),
             Value::Array(list) => self.list(list, secret),
-            Value::String(text) if secret && !is_json_template(text) => {
-                if !is_blank_or_harmless(text) {
-                    self.record(None);
-                }
-            }
+            Value::String(text) if secret && is_blank_or_harmless(text) && !is_json_template(text) => {}
+            Value::String(text) if secret && !is_json_template(text) => self.record(None),
             Value::String(text) if self.has_separable_lines(text) => self.lines(text),
             Value::String(text) if self.is_secret(text) => self.record(None),
             Value::Number(number) if self.is_secret(&number.to_string()) => self.record(None),

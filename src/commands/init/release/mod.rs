@@ -113,13 +113,11 @@ impl ReleaseSnapshot {
     /// Returns the command that downloads the chart of the release, or the flag for a chart inside mqctl.
     pub(crate) fn chart_pull_command(&self) -> String {
         let (name, version) = chart::split_title(&self.revision.chart).unwrap_or((&self.revision.chart, "VERSION"));
-        match chart::EmbeddedChart::from_name(name) {
-            Some(own) => format!("add --chart {}", own.reference()),
-            None => {
-                let (name, version) = (shell::quote(name), shell::quote(version));
-                format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}")
-            }
+        if let Some(own) = chart::EmbeddedChart::from_name(name) {
+            return format!("add --chart {}", own.reference());
         }
+        let (name, version) = (shell::quote(name), shell::quote(version));
+        format!("helm pull REPOSITORY/{name} --version {version} --untar   # then --chart ./{name}")
     }
 }
 
