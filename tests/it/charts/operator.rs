@@ -143,7 +143,7 @@ fn keeps_the_operator_paused_while_brokers_are_stopped() {
 
 #[test]
 fn resumes_the_operator_after_a_full_shutdown() {
-    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Secret prodmq-mqctl-credentials; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0; prodmq.secrets.yaml; Secret prodmq-mqctl-credentials; start all brokers; login as user; resume the operator");
+    assert_snapshot!(steps(&running(), &["credentials", "rotate", "--cookie"]), @"Secret prodmq-mqctl-retired; Secret prodmq-mqctl-credentials; announce the shutdown; pause the operator; stop prodmq-server-2; stop prodmq-server-1; stop prodmq-server-0; prodmq.secrets.yaml; Secret prodmq-mqctl-credentials; start all brokers; login as user; resume the operator");
 }
 
 #[test]

@@ -132,6 +132,8 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
       3  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      6  changes   add queue members                to quorum queues and streams that have too few
+      7  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate"], "{run}");

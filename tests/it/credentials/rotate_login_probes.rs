@@ -101,21 +101,23 @@ fn restarts_pods_with_a_password_variable_one_by_one() {
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
-      1  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
-      2  changes   Service prodmq-headless          publishes pods that are not ready, so that waiting brokers find each other
-      3  changes   restart prodmq-2                 its probes still use the old password
-      4  changes   restart prodmq-1                 its probes still use the old password
-      5  changes   password of user                 changed through prodmq-0; open connections stay open
-      6  changes   restart prodmq-0                 its probes still use the old password
-      7  changes   prodmq.secrets.yaml              the new password replaces the old one
-      8  changes   Secret prodmq-mqctl-credentials  removes the old password
-      9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
+      3  changes   Service prodmq-headless          publishes pods that are not ready, so that waiting brokers find each other
+      4  changes   restart prodmq-2                 its probes still use the old password
+      5  changes   restart prodmq-1                 its probes still use the old password
+      6  changes   password of user                 changed through prodmq-0; open connections stay open
+      7  changes   restart prodmq-0                 its probes still use the old password
+      8  changes   prodmq.secrets.yaml              the new password replaces the old one
+      9  changes   Secret prodmq-mqctl-credentials  removes the old password
+     10  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);
     assert_all_anew(&world);
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: credentials rotate: 8 to change, 0 to destroy
+    test/rabbitmq/prodmq: credentials rotate: 9 to change, 0 to destroy
+       0.0s old password recorded as retired
        0.0s new password stored in the Secret
        0.0s Service prodmq-headless publishes pods that are not ready
        0.0s prodmq-2 ready
@@ -151,12 +153,13 @@ fn restarts_a_single_broker_after_changing_its_password() {
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
-      1  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
-      2  changes   password of user                 changed through prodmq-0; open connections stay open
-      3  changes   restart prodmq-0                 its probes still use the old password
-      4  changes   prodmq.secrets.yaml              the new password replaces the old one
-      5  changes   Secret prodmq-mqctl-credentials  removes the old password
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
+      3  changes   password of user                 changed through prodmq-0; open connections stay open
+      4  changes   restart prodmq-0                 its probes still use the old password
+      5  changes   prodmq.secrets.yaml              the new password replaces the old one
+      6  changes   Secret prodmq-mqctl-credentials  removes the old password
+      7  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
 }
 
@@ -168,12 +171,13 @@ fn keeps_pods_with_a_mounted_password_file() {
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods keep running, and their probes read it from a file
 
-      1  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
-      2  changes   password of user                 changed through prodmq-0; open connections stay open
-      3  changes   update the password files        in all pods, without a restart
-      4  changes   prodmq.secrets.yaml              the new password replaces the old one
-      5  changes   Secret prodmq-mqctl-credentials  removes the old password
-      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
+      3  changes   password of user                 changed through prodmq-0; open connections stay open
+      4  changes   update the password files        in all pods, without a restart
+      5  changes   prodmq.secrets.yaml              the new password replaces the old one
+      6  changes   Secret prodmq-mqctl-credentials  removes the old password
+      7  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);
@@ -258,15 +262,16 @@ fn changes_the_broker_first_if_no_pod_is_ready() {
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
-      1  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
-      2  changes   Service prodmq-headless          publishes pods that are not ready, so that waiting brokers find each other
-      3  changes   password of user                 changed through prodmq-0; open connections stay open
-      4  changes   restart prodmq-0                 its probes still use the old password
-      5  changes   restart prodmq-1                 its probes still use the old password
-      6  changes   restart prodmq-2                 its probes still use the old password
-      7  changes   prodmq.secrets.yaml              the new password replaces the old one
-      8  changes   Secret prodmq-mqctl-credentials  removes the old password
-      9  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      1  changes   Secret prodmq-mqctl-retired      records the old password as retired
+      2  changes   Secret prodmq-mqctl-credentials  new password: generated, 32 characters; pods that start from now on use it
+      3  changes   Service prodmq-headless          publishes pods that are not ready, so that waiting brokers find each other
+      4  changes   password of user                 changed through prodmq-0; open connections stay open
+      5  changes   restart prodmq-0                 its probes still use the old password
+      6  changes   restart prodmq-1                 its probes still use the old password
+      7  changes   restart prodmq-2                 its probes still use the old password
+      8  changes   prodmq.secrets.yaml              the new password replaces the old one
+      9  changes   Secret prodmq-mqctl-credentials  removes the old password
+     10  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
     ");
     let run = world.run(&ROTATE).assert_exit(0);
     assert_rotated(&world, &run);

@@ -74,6 +74,7 @@ fn imports_definitions_on_the_first_install_only() {
        0.0s (3 brokers become ready)
        0.0s definitions imported and verified: 1 virtual host, 1 user, 1 queue
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
     let imported = imported(&run);
     assert_eq!(imported.len(), 1, "{run}");
@@ -143,7 +144,7 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     assert_snapshot!(error.join("\n"), @"
     error: install: import definitions: RabbitMQ refuses to import `profiles/prodmq.definitions.json`: no such exchange: `shop`
     hint: correct this in the file, then run the same command again
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     ");
     assert_eq!(imported(&world.run(&INSTALL).assert_exit(0)).len(), 1, "the boot was not noted yet");
 }

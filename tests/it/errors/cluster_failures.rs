@@ -61,7 +61,7 @@ fn reports_a_namespace_deleted_during_the_install() {
     error: install: Secret prodmq-mqctl-credentials: `kubectl create`: secrets "prodmq-mqctl-credentials" is forbidden: unable to create new content in namespace rabbitmq because it is being terminated
     hint: run the same command again when the namespace is gone
     see: mqctl explain NAMESPACE
-    steps not run: helm install, 3 brokers booted, login as user
+    steps not run: helm install, 3 brokers booted, login as user, compare with profile
     "#);
 }
 
@@ -85,7 +85,7 @@ fn reports_a_quota_that_rejects_chart_objects() {
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
     hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"services":"3"}}}'   # then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 brokers booted, login as user
+    steps not run: 3 brokers booted, login as user, compare with profile
     "#);
 }
 
@@ -105,7 +105,7 @@ fn reports_all_violations_of_a_policy() {
         check: 'validation error: a label `team` is wanted'
     hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: 3 brokers booted, login as user
+    steps not run: 3 brokers booted, login as user, compare with profile
     "#);
 }
 
@@ -153,7 +153,7 @@ fn reports_a_quota_that_rejects_pods() {
       prodmq-2   not created yet
     hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"pods":"3"}}}'   # then run the same command again
     see: mqctl explain ADMISSION
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     "#);
 }
 
@@ -182,6 +182,7 @@ fn keeps_waiting_during_an_api_server_outage() {
        0.0s the API server answers again
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
 }
 
@@ -197,7 +198,7 @@ fn stops_at_the_timeout_if_the_api_server_stays_down() {
     error: install: 3 brokers booted: the API server did not answer at the end of the wait (2s)
     hint: run the same command again to continue
     see: mqctl explain UNREACHABLE
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     ");
 }
 

@@ -245,10 +245,12 @@ fn plan_mentions_reused_volumes() {
     $ mqctl plan prodmq   [exit 0]
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8192Mi standard
 
-      1  changes   helm install      1 StatefulSet, 2 Services, 4 other objects
+      1  changes   helm install          1 StatefulSet, 2 Services, 4 other objects
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      2  waits     3 brokers booted  up to 10m
-      3  reads     login as user     also checks members, alarms and Erlang cookie of each broker
+      2  waits     3 brokers booted      up to 10m
+      3  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+      4  changes   add queue members     to quorum queues and streams that have too few
+      5  reads     compare with profile  version, settings, plugins, volume size and address
     ");
     world.run(&INSTALL).assert_exit(0);
 }

@@ -133,6 +133,7 @@ fn replaces_an_expired_lease() {
        0.0s helm release installed
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s the release matches the profile
     ");
     is_given_back(&world);
 }
@@ -173,7 +174,7 @@ fn second_install_names_the_first_and_keeps_nothing() {
     hint: run the same command again when it has ended
     hint: mqctl unlock prodmq   # if that process has died or must be stopped
     see: mqctl explain LOCKED
-    steps not run: prodmq.secrets.yaml, helm install, 3 brokers booted, login as user
+    steps not run: prodmq.secrets.yaml, helm install, 3 brokers booted, login as user, compare with profile
     ");
     assert_eq!(run.changing_verbs(), ["create"], "{run}");
     assert!(!world.path(SECRETS_FILE).exists(), "what it generated is nobody's");
@@ -264,7 +265,7 @@ fn stops_after_losing_the_lease() {
     hint: mqctl status prodmq
     hint: run the same command again to continue
     see: mqctl explain LOCKED
-    steps not run: login as user
+    steps not run: login as user, compare with profile
     ");
 }
 

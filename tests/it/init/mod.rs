@@ -85,9 +85,9 @@ fn creates_a_profile_from_flags() {
     # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
     # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
     defaultQueueType: classic            # for durable queues that clients declare without a type
-                                         # classic: stored on one broker, and unavailable while that broker is down
-                                         # quorum: replicated, but drops a message after 20 redeliveries, and refuses
-                                         # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
+    #                                    # classic: stored on one broker, and unavailable while that broker is down
+    #                                    # quorum: replicated, but drops a message after 20 redeliveries, and refuses
+    #                                    # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
     # tls:                               # TLS listeners beside the plain ones; default: none
     #   secret: rabbitmq-tls             # Secret of type kubernetes.io/tls; or instead generate: true
     storage:                             # volume of each broker

@@ -246,9 +246,6 @@ fn new_profile_keeps_the_settings_of_the_old_one() {
       tag: 4.3.6-management              # RabbitMQ 3.10 to 4.3; takes the place of `version`
     replicas: 3                          # number of brokers, 1 to 9; use an odd number
     defaultQueueType: classic            # for durable queues that clients declare without a type
-                                         # classic: stored on one broker, and unavailable while that broker is down
-                                         # quorum: replicated, but drops a message after 20 redeliveries, and refuses
-                                         # x-max-priority, a global prefetch, and MQTT QoS 1 with a clean session
     storage:                             # volume of each broker
       size: 8Gi                          # at least 64Mi
     credentials:                         # sources of the secrets, never the secrets themselves

@@ -64,7 +64,7 @@ fn plan_explains_the_change_of_the_secret() {
       GRACE      a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed
                  fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more
       PDB-DRAIN  no PodDisruptionBudget: draining nodes may stop all brokers at once
-                 fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector  --max-unavailable 1
+                 fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector '' --max-unavailable 1
     ");
     let run = taken_over(&bitnami()).run(&["plan", "prodmq", "--detailed-exitcode", "-vv"]).assert_exit(2);
     assert!(run.stdout.contains("delete Secret prodmq"), "{run}");
@@ -100,7 +100,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
     forecast: EPHEMERAL: /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts; fix: values: {persistence: {enabled: true}}
     forecast: GRACE: a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed; fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more
-    forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl TARGET create poddisruptionbudget prodmq --selector  --max-unavailable 1
+    forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl TARGET create poddisruptionbudget prodmq --selector '' --max-unavailable 1
        0.0s Secret prodmq kept
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
