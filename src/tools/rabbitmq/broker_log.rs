@@ -42,6 +42,7 @@ static OWN_EVENT: LazyLock<Regex> = LazyLock::new(|| {
         SIGTERM received - shutting down|\
         Successfully stopped RabbitMQ|\
         BOOT FAILED|\
+        operation basic.consume caused a connection exception not_implemented: a queue does not support global qos$|\
         Application rabbit\\w* exited with reason)",
     )
 });
@@ -77,6 +78,13 @@ static END_OF_VM: LazyLock<Regex> = LazyLock::new(|| {
         Killed$)",
     )
 });
+
+/// The first line of an error of a client that has logged in.
+static ERROR_ON_CHANNEL: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"^Error on AMQP connection <.*, state: running\), channel [0-9]+:$"));
+
+const CONSUMER_REFUSED: &str = "operation basic.consume caused a connection exception not_implemented:";
+const NO_GLOBAL_PREFETCH: &str = "does not support global qos";
 
 /// A line of a log.
 struct Line<'a> {
@@ -146,6 +154,15 @@ impl<'a> Event<'a> {
         !self.first().stamp.is_empty() && !OWN_EVENT.is_match(self.heading()) && CLIENT.is_match(self.heading())
     }
 
+    /// Returns the message without the name of its queue, for the one error of a client that `doctor` reports.
+    fn without_names(&self) -> Option<String> {
+        let [_, reason, ..] = self.lines else { return None };
+        let is_refused = ERROR_ON_CHANNEL.is_match(self.heading())
+            && reason.message.starts_with(CONSUMER_REFUSED)
+            && reason.message.trim_end_matches('"').ends_with(NO_GLOBAL_PREFETCH);
+        is_refused.then(|| format!("{} {CONSUMER_REFUSED} a queue {NO_GLOBAL_PREFETCH}", self.first().stamp))
+    }
+
     /// An error that mqctl does not know may be the only reason for a failed start. It counts if it names nothing that
     /// a client has chosen, and no client could connect at that time.
     fn is_trusted(&self, has_clients: bool, follows_a_client: bool) -> bool {
@@ -172,12 +189,12 @@ pub fn trusted(log: &str) -> String {
     for event in &events {
         let is_stamped = !event.first().stamp.is_empty();
         if event.is_trusted(has_clients, follows_a_client) {
-            kept.extend(event.lines.iter().map(|line| line.whole));
+            kept.extend(event.lines.iter().map(|line| Cow::Borrowed(line.whole)));
             let heading = event.heading();
             has_clients = LISTENING.is_match(heading) || (has_clients && !NO_CLIENTS.is_match(heading));
             follows_a_client = false;
         } else if is_stamped {
-            kept.push(event.first().stamp);
+            kept.push(event.without_names().map_or(Cow::Borrowed(event.first().stamp), Cow::Owned));
             follows_a_client = has_clients && event.is_about_a_client();
         }
     }

@@ -136,7 +136,7 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
       7  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     let run = world.run(&INSTALL).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate"], "{run}");
+    assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate", "exec"], "{run}");
     assert_ne!(assert_done(&world, &run)[0], COOKIE);
 }
 

@@ -30,7 +30,11 @@ fn refused_login(time: &str, user: &str) -> String {
         "Error on AMQP connection <0.9753.0> (10.0.0.9:40000 -> 10.0.0.1:5672, state: starting):\n\
          PLAIN login refused: user '{user}' - invalid credentials"
     );
-    event.lines().map(|line| format!("2026-11-22 {time}+00:00 [error] <0.9753.0> {line}\n")).collect()
+    event
+        .lines()
+        .map(|line| format!("2026-11-22 {time}+00:00 [error] <0.9753.0> {line}\n"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 /// Returns logs of a refused login that contain the message: within a line, on lines of its own, at the beginning of
@@ -46,7 +50,8 @@ fn forgeries(time: &str, message: &str) -> [String; 4] {
             .lines()
             .skip(2)
             .map(|line| format!("{line}\n"))
-            .collect(),
+            .collect::<Vec<_>>()
+            .concat(),
         format!("{object}\n"),
     ]
 }

@@ -91,6 +91,8 @@ fn world(family: &Family) -> World {
     });
     world.write("cluster/manifest", &by_hand());
     world.object("next", &json!({"manifest": rendered(2)}));
+    // `init` first renders the release with its own values.
+    world.respond("helm upgrade * --dry-run=server*", 0, &json!({"manifest": by_hand()}).to_string(), "");
     world.write("balancer", BALANCER);
     world
 }

@@ -131,15 +131,24 @@ fn removes_leftovers_of_a_killed_chart_export() {
     assert!(!world.path("work/.mq.mqctl-new-4194305").exists() && world.path("work/mq/Chart.yaml").exists(), "{run}");
 }
 
+fn run_in_read_only_checkout(world: &World, args: &[&str]) -> Transcript {
+    // Root may write anywhere, unless it gives up this capability.
+    let script = r#"/bin/chmod a-w profiles
+        if [ -w profiles ]; then /usr/bin/setpriv --bounding-set -dac_override "$0" "$@"; else "$0" "$@"; fi
+        code=$?
+        /bin/chmod u+w profiles
+        exit $code"#;
+    world.transcribe(args, &mut world.shell(script, args))
+}
+
 /// As in a read-only checkout of a pipeline.
 #[test]
 fn installs_without_a_writable_secrets_file() {
     let world = World::new();
-    std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
-    let run = world.run(&INSTALL).assert_exit(0);
+    let run = run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
     assert!(run.stderr.contains("; the credentials are only in the Secret in the cluster"), "{run}");
-    assert_eq!(run.stderr.matches("cannot write `profiles/prodmq.secrets.yaml`").count(), 1, "{run}");
-    world.run(&INSTALL).assert_exit(0);
+    assert_eq!(run.stderr.matches("cannot write `profiles/").count(), 1, "{run}");
+    run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
 }
 
 /// A new cookie stops all brokers before it is written. If that failed, they would stay down.
@@ -147,9 +156,9 @@ fn installs_without_a_writable_secrets_file() {
 fn refuses_a_rotation_without_a_writable_secrets_file() {
     let world = World::installed();
     world.remove(crate::harness::world::SECRETS_FILE);
-    std::os::unix::fs::symlink("/proc/none/secrets.yaml", world.path(crate::harness::world::SECRETS_FILE)).unwrap();
     for what in [&["--cookie"][..], &[]] {
-        let run = world.run(&[&["credentials", "rotate", "prodmq", "--yes"], what].concat()).assert_exit(1);
+        let run = run_in_read_only_checkout(&world, &[&["credentials", "rotate", "prodmq", "--yes"], what].concat())
+            .assert_exit(1);
         run.assert_unchanged();
         assert_eq!(run.stderr.matches("cannot write").count(), 1, "{run}");
         assert!(run.stderr.contains("nothing was changed"), "{run}");

@@ -147,7 +147,7 @@ fn reports_secrets_without_read_permission() {
 fn installs_without_permission_to_read_the_namespace() {
     let world = World::with_secrets();
     let words = "Error from server (Forbidden): namespaces \"rabbitmq\" is forbidden: User \"ci\" cannot get resource";
-    world.respond("kubectl * get --ignore-not-found * statefulset/*", 1, "", words);
+    world.respond("kubectl * get --ignore-not-found * namespace/rabbitmq *", 1, "", words);
     let run = world.run(&INSTALL).assert_exit(0);
     assert!(!run.plan_changes()[0].stdin.contains("Namespace"), "{run}");
 }

@@ -158,7 +158,7 @@ fn read_only_commands_do_not_wait_for_the_lease() {
 
 /// mqctl reads an empty cluster and then tries to create objects that exist by now.
 fn nothing_is_seen(world: &World) {
-    world.respond("kubectl * get --ignore-not-found * statefulset/prodmq *", 0, r#"{"items":[]}"#, "");
+    world.respond("kubectl * get --ignore-not-found * statefulset/prodmq * lease/*", 0, r#"{"items":[]}"#, "");
 }
 
 #[test]

@@ -213,16 +213,29 @@ apply() {
             ;;
         *'"mqctl/reader"'*) make_readers ;;
         *'-hold"'*) apply_hold ;;
-        *'"evidence.json"'*)
-            between "$stdin" '"name":"' '"'
-            printf '%s' "$stdin" >"$cluster/configmap.$found"
-            ;;
+        *'"evidence.json"'*) apply_evidence ;;
         *'"name":"prodmq-mqctl-values"'*) printf '%s' "$stdin" >"$cluster/secret.prodmq-mqctl-values" ;;
         *'"kind":"Secret"'*) apply_secret ;;
     esac
     case $stdin in
         *'"kind":"Namespace"'*) echo '{"kind":"Namespace","metadata":{"name":"rabbitmq"}}' >"$cluster/namespace.rabbitmq" ;;
     esac
+}
+
+# The note of a recovery has another field manager, so it stays.
+apply_evidence() {
+    between "$stdin" '"name":"' '"'
+    file=$cluster/configmap.$found
+    text=
+    if [ -f "$file" ]; then text_of "$file"; fi
+    case $text in
+        *'"recovery.json":'*)
+            between "$text" '"recovery.json":' '},"kind":"ConfigMap"'
+            replace "$stdin" '},"kind":"ConfigMap"' ",\"recovery.json\":$found},\"kind\":\"ConfigMap\""
+            ;;
+        *) text=$stdin ;;
+    esac
+    printf '%s' "$text" >"$file"
 }
 
 # Pods that read or write a volume and have ended by the next look.

@@ -192,6 +192,7 @@ fn installed(profile: &Profile) -> ClusterState {
     state.secret_annotations.tag = Some(profile.image.tag.clone());
     state.secret_annotations.booted = Some(profile.image.tag.clone());
     state.secret_annotations.username = Some(profile.credentials.username.clone());
+    state.secret_annotations.is_protected = profile.protected;
     state
 }
 

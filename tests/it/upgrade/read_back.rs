@@ -148,9 +148,9 @@ fn enlarges_claims_that_are_older_than_their_template() {
 #[test]
 fn asks_only_for_settings_that_mqctl_can_resolve() {
     let world = World::installed();
-    let values = r##", rabbitmq: {
+    let values = r#", rabbitmq: {
         configuration: "heartbeat = 1\nchannel_max = 2\n# log.console = true\nlog.file = x",
-        extraConfiguration: "channel_max = 777\nlog.file = $(FILE)\ncluster_name = {{ .Release.Name }}"}"##;
+        extraConfiguration: "channel_max = 777\nlog.file = $(FILE)\ncluster_name = {{ .Release.Name }}"}"#;
     speak(&world, "stable", &values.replace("\n  ", "  "));
 
     let run = world.run(&["status", "prodmq"]);

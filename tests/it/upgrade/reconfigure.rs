@@ -35,8 +35,8 @@ fn manifest() -> String {
     objects.map(|object| format!("---\n{object}\n")).concat()
 }
 
-/// An installed release of such a chart. The next revision changes the value that begins with this word.
-fn changing(word: &str) -> World {
+/// An installed release of such a chart. The next revision changes the value that begins with this prefix.
+fn changing(prefix: &str) -> World {
     let world = World::installed();
     speak(&world, "stable", "");
     world.object("release", &release("6.18.2"));
@@ -50,7 +50,7 @@ fn changing(word: &str) -> World {
     world.object("secret.prodmq-mqctl-credentials", &secret);
 
     world.write("cluster/manifest", &manifest());
-    world.object("next", &json!({"manifest": manifest().replace(&format!("{word}-1"), &format!("{word}-2"))}));
+    world.object("next", &json!({"manifest": manifest().replace(&format!("{prefix}-1"), &format!("{prefix}-2"))}));
     keep_pods(&world, &PODS);
     world
 }
