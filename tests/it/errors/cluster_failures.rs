@@ -233,7 +233,7 @@ fn ignores_differences_between_clocks() {
         assert_eq!(right.to_string(), wrong.to_string());
     }
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}storage: {{size: 1Gi}}\n"));
+    world.profile("prodmq", &format!("{PROFILE}credentials: {{username: other}}\n"));
     in_the_future(&world);
     refused(&world.run(&INSTALL), 78);
 }

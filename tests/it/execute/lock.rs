@@ -205,7 +205,7 @@ fn uses_a_secret_that_another_install_created() {
     error: install: Secret prodmq-mqctl-credentials: another mqctl process has just created the Secret `prodmq-mqctl-credentials` with another password
     hint: run the same command again to compare them
     see: mqctl explain CRED-MISMATCH
-    steps not run: helm install, 3 brokers booted, login as user
+    steps not run: helm install, 3 brokers booted, login as user, compare with profile
     ");
     assert_eq!(fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(), secret);
     is_given_back(&world);

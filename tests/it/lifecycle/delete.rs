@@ -27,16 +27,17 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     4. reads kubectl TARGET get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
     5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    6. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    7. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    8. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
-    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    10. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
-    11. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    12. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
-    13. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    14. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    15. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    6. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/deleted-brokers=3'
+    7. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    9. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
+    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    11. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
+    12. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    13. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
+    14. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    15. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    16. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");
@@ -116,7 +117,7 @@ fn install_restores_a_deleted_release_without_the_secrets_file() {
     let secret = world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials");
     world.remove(SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "exec"]);
+    assert_eq!(run.changing_verbs(), ["upgrade", "annotate", "exec"]);
     assert_eq!(world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"), secret);
 }
 
@@ -125,7 +126,7 @@ fn a_failed_step_stops_the_delete() {
     let world = World::installed();
     world.respond("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
     let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).assert_exit(75);
-    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale"]);
+    assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale"]);
     let mut report = run.json();
     report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
