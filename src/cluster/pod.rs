@@ -235,12 +235,11 @@ impl ContainerStatus {
     }
 }
 
-/// Returns the reason and the first line of the message if a container waits for an image that cannot be pulled.
+/// Returns the reason and the message if a container waits for an image that cannot be pulled.
 fn image_error(waiting: &StateDetails) -> Option<String> {
     let reasons = ["ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError"];
     let reason = reasons.into_iter().find(|reason| waiting.reason == *reason)?;
-    let message = waiting.message.lines().next().filter(|line| !line.is_empty());
-    Some(message.map_or_else(|| reason.to_owned(), |message| format!("{reason}: {message}")))
+    Some(if waiting.message.is_empty() { reason.to_owned() } else { format!("{reason}: {}", waiting.message) })
 }
 
 #[cfg(test)]
@@ -262,7 +261,7 @@ mod tests {
             ),
             (
                 json!({"containerStatuses": [waits("ErrImagePull", "not found\nmore")]}),
-                "image: ErrImagePull: not found",
+                "image: ErrImagePull: not found more",
             ),
             (
                 json!({"initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}], "containerStatuses": [waits("PodInitializing", "")]}),

@@ -88,7 +88,7 @@ pub(crate) struct KnownFailure {
 
 /// Returns the known failures in the text, the most likely cause first.
 pub(crate) fn find(text: &str) -> Vec<KnownFailure> {
-    // A refused login says nothing but that, whatever the name of its user contains.
+    // A refused login proves only the refusal, because the client chooses the name of its user.
     let other_events = broker_log::without_refused_logins(text);
     let found = SIGNS.iter().filter_map(|(code, signs)| {
         let text = if *code == ErrorCode::CredPvc { text } else { &other_events };

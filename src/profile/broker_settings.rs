@@ -1,4 +1,4 @@
-//! Finds the settings and plugins of the brokers in the values of a profile, whatever the chart calls them. Pure.
+//! Finds the settings and plugins of the brokers in the values of a profile, for each chart family. Pure.
 
 use std::sync::LazyLock;
 

@@ -29,7 +29,7 @@ pub(crate) fn one_line(text: &str) -> String {
     printable(text).replace('\n', "\\n")
 }
 
-/// Joins the lines of a page. Only these line breaks remain, whatever the lines contain.
+/// Joins the lines of a page. Escapes each line break within a line.
 pub(crate) fn page<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> String {
     lines.into_iter().map(|line| one_line(line.as_ref())).collect::<Vec<_>>().join("\n")
 }

@@ -127,8 +127,8 @@ fn namespace_must_be_a_dns_label() {
 
 #[test]
 fn derives_the_release_name_from_the_file_if_valid() {
-    let error = read(GOOD, Path::new("profiles/Prod MQ.yaml")).unwrap_err();
-    let text = "1:1 release: missing, and the file name `Prod MQ` is no valid release name";
+    let error = read(GOOD, Path::new("profiles/Prod_MQ.yaml")).unwrap_err();
+    let text = "1:1 release: missing, and the file name `Prod_MQ` is no valid release name";
     assert_eq!(error.mistakes.iter().map(line).collect::<Vec<_>>(), [text]);
 }
 

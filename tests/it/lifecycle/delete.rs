@@ -113,8 +113,8 @@ fn reports_that_there_is_nothing_to_delete() {
 #[test]
 fn install_restores_a_deleted_release_without_the_secrets_file() {
     let world = World::installed();
-    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let secret = world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials");
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.remove(SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "annotate", "exec"]);

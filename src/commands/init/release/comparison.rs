@@ -32,7 +32,7 @@ pub(crate) struct ComparisonInput<'a> {
     pub(crate) secrets: &'a SecretStore,
 }
 
-/// A rendering of the chart, or Helm's reason why there is none.
+/// A rendering of the chart, or the error of Helm.
 type Manifest = Result<String, String>;
 
 impl ComparisonInput<'_> {
