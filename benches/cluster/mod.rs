@@ -1,0 +1,19 @@
+//! Figures that need outages or large imports. They use the harness of the end-to-end suite, and are part of its program.
+//! `benches/run --all` starts them, and copies each line that begins with `figure` to its table.
+
+mod large_import;
+mod recovery_time;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    if std::env::var_os("MQCTL_BENCH_CLUSTER").is_none() {
+        return Vec::new();
+    }
+    [recovery_time::tests(), large_import::tests()].into_iter().flatten().map(Test::alone).collect()
+}
+
+/// Prints how many times as long as its reference mqctl has taken.
+fn figure(what: &str, goal: f64, seconds: f64, reference: f64) {
+    println!("\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, by hand {reference:.1} s", seconds / reference);
+}

@@ -1,0 +1,17 @@
+//! The built-in chart.
+
+pub(crate) mod features;
+mod ip_families;
+mod promises;
+mod strict;
+mod strict_rules;
+mod tls;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [tls::tests(), promises::tests(), features::tests(), strict::tests(), ip_families::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
+}

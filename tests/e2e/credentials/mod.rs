@@ -1,0 +1,12 @@
+//! The Erlang cookie, the password, and the users of applications.
+
+mod adopt;
+mod canary;
+mod rotate;
+mod users;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [users::tests(), adopt::tests(), rotate::tests(), canary::tests()].into_iter().flatten().collect()
+}

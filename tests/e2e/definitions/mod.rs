@@ -1,0 +1,10 @@
+//! Users, queues and policies from a file.
+
+mod consent;
+pub(crate) mod import_export;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [import_export::tests(), consent::tests()].into_iter().flatten().collect()
+}

@@ -1,0 +1,26 @@
+//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. The drill has the faults that have a way out.
+
+pub(crate) mod bundle;
+mod deprecated;
+mod evidence;
+mod full_volume;
+mod healthy;
+mod logs;
+pub(crate) mod status;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [
+        healthy::tests(),
+        evidence::tests(),
+        full_volume::tests(),
+        deprecated::tests(),
+        logs::tests(),
+        bundle::tests(),
+        status::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}

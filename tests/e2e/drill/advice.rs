@@ -1,0 +1,108 @@
+//! A person who does exactly what mqctl prints, and agrees to every plan.
+
+use serde_json::{Map, Value};
+
+use super::ledger::Loss;
+use crate::harness::running::RunResult;
+use crate::harness::world::{NAME, World};
+
+/// A command that still fails after this many hints is given up.
+const MOST_HINTS: usize = 3;
+
+/// What the person has typed and read.
+#[derive(Default)]
+pub(super) struct Advised {
+    transcript: String,
+    fixes: usize,
+}
+
+/// A part of a fix or a hint.
+enum Step<'a> {
+    Command(&'a str),
+    /// Lines for the profile, such as `values: {podManagementPolicy: Parallel}`.
+    Setting(Map<String, Value>),
+    /// Work outside mqctl, such as "let consumers drain queues". The row of the fault does it.
+    Manual,
+}
+
+impl<'a> Step<'a> {
+    fn parse(text: &'a str) -> Self {
+        // A remark follows after five spaces.
+        let text = text.split_once("     ").map_or(text, |(step, _remark)| step);
+        if ["mqctl ", "kubectl ", "helm ", "printf "].iter().any(|program| text.starts_with(program)) {
+            return Self::Command(text);
+        }
+
+        let is_field = text.split_once(": ").is_some_and(|(field, _)| !field.contains(' '));
+        serde_yaml::from_str(text).ok().filter(|_| is_field).map_or(Self::Manual, Self::Setting)
+    }
+}
+
+impl Advised {
+    pub(super) fn transcript(&self) -> &str {
+        &self.transcript
+    }
+
+    /// Returns the number of fixes that were followed.
+    pub(super) fn fixes(&self) -> usize {
+        self.fixes
+    }
+
+    /// Takes the steps of a fix of `doctor` in their order.
+    pub(super) fn follow(&mut self, world: &mut World, fix: &str) {
+        self.fixes += 1;
+        self.transcript += &format!("fix: {fix}\n");
+
+        for step in fix.split(", then: ").flat_map(|part| part.split("; then ")) {
+            match Step::parse(step) {
+                Step::Command(command) => drop(self.execute(world, command)),
+                Step::Setting(fields) => world.add_fields(fields),
+                Step::Manual => {}
+            }
+        }
+    }
+
+    /// Runs a command in a shell, and follows its first hint while it fails. Returns whether the last command succeeded.
+    pub(super) fn execute(&mut self, world: &mut World, command: &str) -> bool {
+        let mut command = command.to_owned();
+        for _ in 0..=MOST_HINTS {
+            let ran = World::run(&mut shell(world, &command));
+            self.record(&command, &ran);
+            if ran.code == Some(0) {
+                return true;
+            }
+
+            match ran.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).map(Step::parse) {
+                Some(Step::Command(next)) => next.clone_into(&mut command),
+                Some(Step::Setting(fields)) => world.add_fields(fields),
+                Some(Step::Manual) | None => break,
+            }
+        }
+        false
+    }
+
+    pub(super) fn record(&mut self, command: &str, ran: &RunResult) {
+        self.transcript += &format!("$ {command}\n{}{}[{}]\n", ran.stderr, ran.stdout, ran.ending());
+    }
+
+    /// Reads the loss from the recommended strategies, such as
+    /// `1  start mq-0, forget mq-2, then let it rejoin  classic queues of mq-2 with their messages  recommended`.
+    pub(super) fn announced_loss(&self) -> Loss {
+        let mut loss = Loss::default();
+        for strategy in self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended")) {
+            let (_, lost) = strategy.split_once("classic queues of ").unwrap_or_default();
+            let pods =
+                lost.split([' ', ',']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with("mq-"));
+            loss.classic_queues_of.extend(pods.map(str::to_owned));
+            loss.newest |= strategy.contains("what only they knew");
+        }
+        loss
+    }
+}
+
+/// Prepares a command line. The consent is in the environment, so that the line stays as it was printed.
+pub(super) fn shell(world: &World, command: &str) -> std::process::Command {
+    let mut shell = world.command("sh");
+    shell.args(["-c", command]).env("MQCTL_YES", "true").env("MQCTL_CONFIRM", NAME);
+    shell
+}

@@ -1,0 +1,71 @@
+//! Kubernetes or Helm keeps a sound broker from running.
+
+use serde_json::{Value, json};
+
+use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
+use crate::drill::release::Release;
+use crate::harness::world::{NAME, World};
+
+pub(super) fn rows() -> Vec<Fault> {
+    vec![
+        Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING"),
+        Fault {
+            repair: Some(|release| change_pod(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}))),
+            evidence: &["mq-2 finds no address for mq-"],
+            ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
+        },
+        Fault {
+            repair: Some(|release| set_liveness_probe(release, &Value::Null)),
+            ..Fault::new("a probe kills the starting broker", ONE_BROKER, impatient_probe, "PROBE-KILL")
+        },
+        Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
+        Fault {
+            repair: Some(|release| change_pod(release, &json!({"nodeSelector": null}))),
+            ..Fault::new("no node takes the pod", ONE_BROKER, no_node, "UNSCHEDULABLE")
+        },
+    ]
+}
+
+/// Changes the template of the pods, and replaces the last one. A StatefulSet never replaces a pod that is not ready.
+fn change_pod(release: &mut Release, spec: &Value) {
+    let world = &release.world;
+    let patch = json!({"spec": {"template": {"spec": spec}}}).to_string();
+    world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
+    world.namespace.kubectl(&["delete", "pod", world.brokers().last().expect("a broker"), "--ignore-not-found"]);
+}
+
+fn no_name_server(release: &mut Release) {
+    change_pod(release, &json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}));
+}
+
+fn no_node(release: &mut Release) {
+    change_pod(release, &json!({"nodeSelector": {"disk": "none"}}));
+}
+
+fn set_liveness_probe(release: &mut Release, probe: &Value) {
+    change_pod(release, &json!({"containers": [{"name": "rabbitmq", "livenessProbe": probe}]}));
+}
+
+fn impatient_probe(release: &mut Release) {
+    let probe =
+        json!({"exec": {"command": ["false"]}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
+    set_liveness_probe(release, &probe);
+}
+
+fn no_headless_service(release: &mut Release) {
+    release.world.namespace.kubectl(&["delete", "service", "mq-headless"]);
+    release.world.namespace.kubectl(&["delete", "pod", "mq-2"]);
+}
+
+/// Rewrites the last record of Helm, so that it tells of an upgrade that began years ago.
+fn pending_release(release: &mut Release) {
+    let world = &release.world;
+    let secret = format!("secret/sh.helm.release.v1.mq.v{}", world.releases()[0].1);
+    let rewrite = r#"kubectl --namespace "$0" get "$1" --output 'jsonpath={.data.release}' | base64 -d | base64 -d | gunzip |
+        sed -e 's/"status":"deployed"/"status":"pending-upgrade"/' -e 's/"last_deployed":"20../"last_deployed":"2020/' |
+        gzip | base64 -w0"#;
+    let record = World::run(world.command("sh").args(["-c", rewrite, &world.namespace.0, &secret])).expect(0).stdout;
+
+    let patch = json!({"stringData": {"release": record}, "metadata": {"labels": {"status": "pending-upgrade"}}});
+    world.namespace.patch(&secret, &patch);
+}

@@ -1,0 +1,86 @@
+//! The table of faults. Each file has the rows of one kind, and the functions that cause them.
+
+mod brokers;
+mod kubernetes;
+mod queues;
+mod shutdowns;
+mod volumes;
+
+use super::ledger::Loss;
+use super::release::Release;
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
+use crate::harness::family::Family;
+use crate::harness::setup::Setup;
+use crate::harness::world::World;
+
+// Rows with the same setup share a release.
+const ON_3_10: Setup = Setup::builtin(Helm::Three, OLD, 3);
+const ON_MNESIA: Setup = Setup::builtin(Helm::Four, MNESIA, 3);
+const ON_KHEPRI: Setup = Setup::builtin(Helm::Four, KHEPRI, 3);
+const ONE_BROKER: Setup = Setup::builtin(Helm::Three, KHEPRI, 1);
+const OPERATOR: Setup = Setup::operator(Helm::Four, MNESIA, 3);
+const STABLE: Setup = Setup::family(Family::Stable, Helm::Three, 3);
+const BITNAMI: Setup = Setup::family(Family::Bitnami, Helm::Four, 3);
+const CLOUDPIRATES: Setup = Setup::family(Family::CloudPirates, Helm::Four, 3);
+const GROUNDHOG2K: Setup = Setup::family(Family::Groundhog2k, Helm::Three, 3);
+
+/// The setups that the soak runs side by side.
+pub(super) const SOAKED: [(&str, Setup); 3] = [("3.10", ON_3_10), ("4.0", ON_MNESIA), ("4.3", ON_KHEPRI)];
+
+/// One row of the drill.
+#[derive(Clone, Copy)]
+pub(super) struct Fault {
+    pub(super) name: &'static str,
+    pub(super) setup: Setup,
+    pub(super) cause: fn(&mut Release),
+    /// The code of the first finding of `doctor`.
+    pub(super) finding: &'static str,
+    /// Texts that the findings must contain.
+    pub(super) evidence: &'static [&'static str],
+    /// The part of the fix that lies outside mqctl, such as repairing the network. It comes before the printed commands.
+    pub(super) repair: Option<fn(&mut Release)>,
+    /// Another way out than the printed fix.
+    pub(super) remedy: Option<fn(&mut Release)>,
+    /// Texts that the commands of the way out must print.
+    pub(super) says: &'static [&'static str],
+    /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their classic queues.
+    pub(super) lost_volumes: &'static [u32],
+    /// Promises that mqctl is known to break here, as parts of the drill's complaints. The drill only prints these.
+    pub(super) known_gaps: &'static [&'static str],
+    /// Whether the next row can use the release.
+    pub(super) leaves_whole: bool,
+    /// Whether `tests/run` runs the row without `--all`.
+    pub(super) is_core: bool,
+}
+
+impl Fault {
+    fn new(name: &'static str, setup: Setup, cause: fn(&mut Release), finding: &'static str) -> Self {
+        Self {
+            name,
+            setup,
+            cause,
+            finding,
+            evidence: &[],
+            repair: None,
+            remedy: None,
+            says: &[],
+            lost_volumes: &[],
+            known_gaps: &[],
+            leaves_whole: true,
+            is_core: false,
+        }
+    }
+
+    /// Replicated queues keep every confirmed message while a majority of the volumes exists.
+    pub(super) fn may_lose(&self, world: &World) -> Loss {
+        let classic_queues_of = self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
+        Loss { classic_queues_of, newest: 2 * self.lost_volumes.len() > world.brokers().len() }
+    }
+}
+
+/// Returns all rows. Neighbours are of different kinds, so that they rarely need the same release.
+pub(super) fn all() -> Vec<Fault> {
+    let kinds = [shutdowns::rows(), volumes::rows(), brokers::rows(), queues::rows(), kubernetes::rows()];
+    let longest = kinds.iter().map(Vec::len).max().unwrap_or_default();
+    (0..longest).flat_map(|index| kinds.iter().filter_map(move |rows| rows.get(index).copied())).collect()
+}

@@ -1,0 +1,78 @@
+//! Queues do not run, although all pods are ready.
+
+use serde_json::json;
+
+use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA};
+use crate::drill::release::Release;
+use crate::harness::outage::{BOOT, eval};
+use crate::harness::world::NAME;
+
+pub(super) fn rows() -> Vec<Fault> {
+    vec![
+        Fault {
+            evidence: &[
+                "`stream`: 0 of 3 members online; crashed or failed to recover on mq-0, mq-1, mq-2",
+                "`quorum`: 1 of 3 members online; crashed or failed to recover on mq-1, mq-2",
+                "`classic.mq-0`: crashed or failed to recover on mq-0",
+            ],
+            says: &["start queues on mq-0", "start queues on mq-1"],
+            ..Fault::new("queues of each type crash, 3.10", ON_3_10, crashed_processes, "QQ-LEADERLESS")
+        },
+        Fault {
+            evidence: &["`quorum`: 2 of 3 members online; crashed or failed to recover on mq-1"],
+            says: &["replace dead members on mq-1"],
+            is_core: true,
+            ..Fault::new("a member loses its data, Khepri", ON_KHEPRI, member_without_data, "QQ-MEMBERS")
+        },
+        Fault {
+            evidence: &["virtual host `/` is stopped on mq-0", "the Raft system has stopped on mq-1"],
+            says: &["start virtual hosts on mq-0", "restart the broker in mq-1"],
+            ..Fault::new("a virtual host and a Raft system stop", ON_MNESIA, stopped_virtual_host, "STOPPED-Q")
+        },
+        Fault {
+            evidence: &["`quorum`, `stream`: 2 of 3 members online; broker lost: mq-2"],
+            remedy: Some(remove_and_add_members),
+            ..Fault::new(
+                "a broker is scaled away by hand, Khepri",
+                ON_KHEPRI,
+                |release| scale(release, 2),
+                "QQ-MEMBERS",
+            )
+        },
+    ]
+}
+
+/// Calls a function of `queues.erl`.
+fn damage(release: &Release, pod: &str, call: &str) {
+    eval(&release.world, pod, &format!("{}{call}, ok.", include_str!("queues.erl")));
+}
+
+fn crashed_processes(release: &mut Release) {
+    damage(release, "mq-0", "StopProcesses()");
+}
+
+fn member_without_data(release: &mut Release) {
+    damage(release, "mq-0", "DeleteMember(1)");
+}
+
+fn stopped_virtual_host(release: &mut Release) {
+    damage(release, "mq-0", "StopVirtualHost()");
+    damage(release, "mq-1", "StopRaft()");
+}
+
+fn scale(release: &mut Release, replicas: u32) {
+    let world = &mut release.world;
+    world.set_field("/replicas", json!(replicas));
+    world.namespace.kubectl(&["scale", "statefulset", NAME, &format!("--replicas={replicas}")]);
+
+    world.namespace.until("the pods are ready", BOOT, |namespace| {
+        let status = &namespace.object("statefulset", NAME)["status"];
+        status["replicas"] == replicas && status["readyReplicas"] == replicas
+    });
+}
+
+/// Lets `recover` remove the members of the missing broker, and brings it back. The advice then adds them again.
+fn remove_and_add_members(release: &mut Release) {
+    release.world.mqctl(&["recover", NAME, "--yes"]).expect(0).assert_stderr(&["delete members on mq-2"]);
+    scale(release, 3);
+}

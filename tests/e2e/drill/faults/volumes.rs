@@ -1,0 +1,125 @@
+//! Volumes are lost, or an upgrade removes the metadata on them.
+
+use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR, STABLE};
+use crate::drill::release::Release;
+use crate::drill::remedies;
+use crate::harness::environment::{KHEPRI, image};
+use crate::harness::outage::{BOOT, PODS, Removed, cut, halt, hold, is_held};
+use crate::harness::world::{NAME, World};
+
+pub(super) fn rows() -> Vec<Fault> {
+    vec![
+        Fault {
+            says: &["recover (forget)"],
+            lost_volumes: &[1, 2],
+            ..Fault::new("two volumes are lost", ON_MNESIA, two_are_lost, "BOOT-MNESIA")
+        },
+        Fault {
+            says: &["recover (forget)"],
+            lost_volumes: &[2],
+            ..Fault::new("one volume is lost, stable", STABLE, one_is_lost, "BOOT-MNESIA")
+        },
+        Fault {
+            says: &["recover (forget)"],
+            lost_volumes: &[2],
+            is_core: true,
+            ..Fault::new("a volume is lost while the others run", ON_MNESIA, lost_beside_running, "EMPTY-BROKER")
+        },
+        Fault {
+            says: &["recover (khepri-standalone)", "streams shrunk"],
+            lost_volumes: &[1, 2],
+            ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
+        },
+        Fault {
+            says: &["recover (forget)"],
+            lost_volumes: &[0],
+            ..Fault::new("the newest volume is lost, operator", OPERATOR, newest_is_lost, "NOT-READY")
+        },
+        Fault {
+            remedy: Some(remedies::killed_after_each_step),
+            says: &["recover (forget)"],
+            lost_volumes: &[2],
+            ..Fault::new("forget is killed after each step, 3.10", ON_3_10, one_is_lost, "BOOT-MNESIA")
+        },
+        Fault {
+            says: &["recover (together)"],
+            lost_volumes: &[2],
+            ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
+        },
+        Fault {
+            says: &["recover (repair)"],
+            leaves_whole: false, // the repair moves the metadata to Khepri
+            ..Fault::new("4.3 starts on the volumes of Mnesia", ON_MNESIA, unsupported_upgrade, "METADATA-LOST")
+        },
+        Fault {
+            evidence: &["brokers that started as an empty cluster"],
+            lost_volumes: &[1, 2],
+            ..Fault::new("two empty brokers serve clients, Khepri", ON_KHEPRI, two_start_empty, "EMPTY-BROKER")
+        },
+    ]
+}
+
+fn delete_claims(world: &World, ordinals: &[u32]) {
+    for ordinal in ordinals {
+        world.namespace.kubectl(&["delete", "persistentvolumeclaim", &world.claim(*ordinal), "--wait=false"]);
+    }
+}
+
+fn one_is_lost(release: &mut Release) {
+    let world = &release.world;
+    let set = Removed::new(world, NAME);
+    halt(world, &PODS);
+
+    delete_claims(world, &[2]);
+    set.deadlock(world);
+}
+
+/// The one remaining volume lacks what clients wrote last.
+fn two_are_lost(release: &mut Release) {
+    let world = &release.world;
+    let set = Removed::new(world, NAME);
+    halt(world, &["mq-0"]);
+    release.ledger.write_through("mq-2");
+    halt(world, &["mq-1", "mq-2"]);
+
+    delete_claims(world, &[1, 2]);
+    set.deadlock(world);
+}
+
+fn newest_is_lost(release: &mut Release) {
+    let world = &release.world;
+    hold(world);
+    cut(world, &[2]);
+    release.ledger.write_through(world.pod(1));
+    cut(world, &[1]);
+    cut(world, &[0]);
+
+    delete_claims(world, &[0]);
+    world.namespace.kubectl(&["delete", "pod", world.pod(0), "--force", "--grace-period", "0"]);
+    world.namespace.until("the pod is held with a new volume", BOOT, |namespace| {
+        let claim = namespace.object("persistentvolumeclaim", &world.claim(0));
+        is_held(&namespace.object("pod", world.pod(0))) && claim.pointer("/metadata/deletionTimestamp").is_none()
+    });
+}
+
+/// The others do not let the blank broker join, so it starts as a cluster of its own behind the same Service.
+fn lost_beside_running(release: &mut Release) {
+    delete_claims(&release.world, &[2]);
+    halt(&release.world, &["mq-2"]);
+}
+
+fn two_start_empty(release: &mut Release) {
+    let world = &release.world;
+    delete_claims(world, &[1, 2]);
+    halt(world, &PODS);
+
+    world.namespace.until("the empty brokers are ready", 2 * BOOT, |namespace| {
+        namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 2
+    });
+}
+
+/// Two brokers then run without users and queues, and the third one restarts repeatedly.
+fn unsupported_upgrade(release: &mut Release) {
+    let container = format!("rabbitmq={}:{KHEPRI}", image());
+    release.world.namespace.kubectl(&["set", "image", "statefulset/mq", &container]);
+}

@@ -1,0 +1,298 @@
+//! An application that publishes numbered messages, and remembers each one that a broker has confirmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use futures_lite::StreamExt as _;
+use lapin::options::{
+    BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
+    ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
+};
+use lapin::types::{AMQPValue, FieldTable};
+use lapin::{BasicProperties, Channel, Confirmation, ExchangeKind};
+use tokio::time::{sleep, timeout};
+
+use crate::harness::amqp::Broker;
+use crate::harness::environment::OLD;
+use crate::harness::world::World;
+
+/// The application has a user of its own, so that it outlives a rotation, and shows that users survive a fault.
+const USER: &str = "clerk";
+const PASSWORD: &str = "clerk-password";
+/// Messages reach their queues through this exchange, which shows that bindings survive too.
+const EXCHANGE: &str = "ledger";
+const QUORUM: &str = "quorum";
+const STREAM: &str = "stream";
+
+/// During a fault, a publisher gives up a confirm after this time, and goes on with the next queue.
+const HASTE: Duration = Duration::from_secs(3);
+/// A healthy broker answers within this time, even on a busy machine.
+const PATIENCE: Duration = Duration::from_secs(40);
+/// The traffic moves on to the next broker after this time.
+const VISIT: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// What a recovery loses.
+#[derive(Debug, Default)]
+pub(super) struct Loss {
+    /// The pods whose classic queues lose all their messages.
+    pub(super) classic_queues_of: BTreeSet<String>,
+    /// Whether anything that was confirmed after the fault began may be lost, too.
+    pub(super) newest: bool,
+}
+
+/// What the brokers have confirmed. Messages and declarations are numbered in one sequence.
+#[derive(Default)]
+struct Book {
+    last_number: u64,
+    last_before_fault: u64,
+    /// The messages that each queue must have.
+    messages: BTreeMap<String, BTreeSet<u64>>,
+    /// The exchanges that must exist.
+    exchanges: BTreeSet<u64>,
+}
+
+#[derive(Clone)]
+pub(super) struct Ledger {
+    namespace: String,
+    pods: Vec<&'static str>,
+    /// RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument that asks for that.
+    has_locator: bool,
+    book: Arc<Mutex<Book>>,
+}
+
+/// Publishes in the background until it is dropped.
+pub(super) struct Traffic {
+    is_over: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for Traffic {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::SeqCst);
+        let ended = self.thread.take().map(JoinHandle::join);
+        assert!(std::thread::panicking() || matches!(ended, Some(Ok(()))), "the publisher has crashed");
+    }
+}
+
+impl Ledger {
+    /// Creates the user, a quorum queue, a stream, and a classic queue on each broker.
+    pub(super) fn open(world: &World) -> Self {
+        let create_user =
+            format!("rabbitmqctl add_user {USER} {PASSWORD} && rabbitmqctl set_permissions {USER} '.*' '.*' '.*'");
+        world.namespace.shell(world.pod(0), &create_user);
+
+        let (namespace, pods) = (world.namespace.0.clone(), world.brokers());
+        let ledger = Self { namespace, pods, has_locator: !world.has_version(OLD), book: Arc::default() };
+        let declared = ledger.through(world.pod(0), async |channel| {
+            declare_exchange(channel, EXCHANGE, false).await?;
+            ledger.declare_queue(channel, QUORUM, "quorum").await?;
+            ledger.declare_queue(channel, STREAM, "stream").await
+        });
+        declared.expect("a new release declares queues");
+
+        assert_eq!(ledger.declare_classic_queues(), [""; 0]);
+        ledger
+    }
+
+    /// Gives each queue a message from before the fault, and then publishes through one broker after the other.
+    pub(super) fn start_traffic(&self) -> Traffic {
+        let confirmed = self.through(self.pods[0], async |channel| self.publish_round(channel, PATIENCE).await);
+        assert_eq!(confirmed.expect("the release is whole").len(), self.queues().len(), "the release is whole");
+        let last_number = self.book().last_number;
+        self.book().last_before_fault = last_number;
+
+        let is_over = Arc::new(AtomicBool::new(false));
+        let (ledger, ends) = (self.clone(), Arc::clone(&is_over));
+        let thread = std::thread::spawn(move || {
+            for pod in ledger.pods.iter().cycle().take_while(|_| !ends.load(Ordering::SeqCst)) {
+                if ledger.through(pod, async |channel| ledger.visit(channel, &ends).await).is_err() {
+                    std::thread::sleep(HASTE);
+                }
+            }
+        });
+        Traffic { is_over, thread: Some(thread) }
+    }
+
+    /// Declares an exchange and publishes messages through this broker. Brokers that are down know nothing of them.
+    pub(super) fn write_through(&self, pod: &str) {
+        let number = self.next_number();
+        let written = self.through(pod, async |channel| {
+            declare_exchange(channel, &exchange(number), false).await?;
+            self.publish_round(channel, HASTE).await
+        });
+
+        written.expect("the remaining brokers serve clients");
+        self.book().exchanges.insert(number);
+    }
+
+    /// Publishes and consumes through every broker. Returns who was not served, and what is lost beyond this loss.
+    pub(super) fn audit(&self, loss: &Loss) -> Vec<String> {
+        let mut broken = self.declare_classic_queues();
+
+        let mut last = BTreeMap::new();
+        for pod in &self.pods {
+            match self.through(pod, async |channel| self.publish_round(channel, PATIENCE).await) {
+                Ok(confirmed) => {
+                    let silent = self.queues().into_iter().filter(|queue| !confirmed.contains_key(queue));
+                    broken.extend(silent.map(|queue| format!("{pod} confirms no message to `{queue}`")));
+                    last.extend(confirmed);
+                }
+                Err(error) => broken.push(format!("{pod} serves no publisher: {error}")),
+            }
+        }
+
+        for ((queue, last), pod) in last.iter().zip(self.pods.iter().cycle()) {
+            // Each broker serves a stream from its own copy.
+            let readers = if queue == STREAM { &self.pods[..] } else { std::slice::from_ref(pod) };
+            broken.extend(readers.iter().filter_map(|pod| self.audit_queue(pod, queue, *last, loss).err()));
+        }
+
+        broken.extend(self.audit_exchanges(loss));
+        broken
+    }
+
+    /// Consumes a queue up to its last message, and compares that with the book.
+    fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
+        let consumed = self.through(pod, async |channel| consume(channel, queue, last).await);
+        let consumed = consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
+
+        let mut book = self.book();
+        let confirmed = book.messages.remove(queue).unwrap_or_default();
+        if queue == STREAM {
+            book.messages.insert(queue.to_owned(), &confirmed & &consumed);
+        }
+
+        let is_announced = |number: u64| {
+            loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
+                || (loss.newest && number > book.last_before_fault)
+        };
+        let lost: Vec<&u64> = confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
+        if lost.is_empty() { Ok(()) } else { Err(format!("`{queue}` has lost confirmed messages on {pod}: {lost:?}")) }
+    }
+
+    fn audit_exchanges(&self, loss: &Loss) -> Vec<String> {
+        let declared = std::mem::take(&mut self.book().exchanges);
+        let required = declared.into_iter().filter(|_| !loss.newest).map(exchange);
+
+        let find = |name: String| {
+            let found = self.through(self.pods[0], async |channel| declare_exchange(channel, &name, true).await);
+            found.err().map(|error| format!("the exchange `{name}` is lost: {error}"))
+        };
+        required.filter_map(find).collect()
+    }
+
+    /// Declares them again at each audit, because Mnesia deletes the queues of a forgotten broker. Returns the errors.
+    fn declare_classic_queues(&self) -> Vec<String> {
+        let declare = |pod: &&str| {
+            let queue = classic_queue(pod);
+            let declared = self.through(pod, async |channel| self.declare_queue(channel, &queue, "classic").await);
+            declared.err().map(|error| format!("{pod} declares no queue: {error}"))
+        };
+        self.pods.iter().filter_map(declare).collect()
+    }
+
+    async fn declare_queue(&self, channel: &Channel, queue: &str, kind: &str) -> lapin::Result<()> {
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
+        if self.has_locator {
+            arguments.insert("x-queue-leader-locator".into(), AMQPValue::LongString("client-local".into()));
+        }
+        channel.queue_declare(queue.into(), QueueDeclareOptions::durable(), arguments).await?;
+
+        let options = QueueBindOptions::default();
+        channel.queue_bind(queue.into(), EXCHANGE.into(), queue.into(), options, FieldTable::default()).await
+    }
+
+    async fn visit(&self, channel: &Channel, is_over: &AtomicBool) -> lapin::Result<()> {
+        let begun = Instant::now();
+        while begun.elapsed() < VISIT && !is_over.load(Ordering::SeqCst) {
+            self.publish_round(channel, HASTE).await?;
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Publishes one message to each queue. Returns the number of those that were confirmed within the limit.
+    async fn publish_round(&self, channel: &Channel, limit: Duration) -> lapin::Result<BTreeMap<String, u64>> {
+        // A broker also confirms a message that reaches no queue. With this flag it returns the message first.
+        let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
+        let persistent = BasicProperties::default().with_delivery_mode(2);
+
+        let mut confirmed = BTreeMap::new();
+        for queue in self.queues() {
+            let number = self.next_number();
+            let (key, body) = (queue.as_str().into(), number.to_string());
+            let confirm =
+                channel.basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone()).await?;
+
+            if let Ok(answer) = timeout(limit, confirm).await
+                && matches!(answer?, Confirmation::Ack(None))
+            {
+                self.book().messages.entry(queue.clone()).or_default().insert(number);
+                confirmed.insert(queue, number);
+            }
+        }
+        Ok(confirmed)
+    }
+
+    /// Connects to the broker in this pod, and works on a channel with confirms.
+    fn through<T>(&self, pod: &str, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> Result<T, String> {
+        Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER).try_session(async |channel| {
+            channel.confirm_select(ConfirmSelectOptions::default()).await?;
+            work(channel).await
+        })
+    }
+
+    fn queues(&self) -> Vec<String> {
+        self.pods.iter().map(|pod| classic_queue(pod)).chain([QUORUM, STREAM].map(str::to_owned)).collect()
+    }
+
+    fn next_number(&self) -> u64 {
+        let mut book = self.book();
+        book.last_number += 1;
+        book.last_number
+    }
+
+    fn book(&self) -> MutexGuard<'_, Book> {
+        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn classic_queue(home: &str) -> String {
+    format!("classic.{home}")
+}
+
+fn exchange(number: u64) -> String {
+    format!("{EXCHANGE}.{number}")
+}
+
+/// Declares a durable exchange. A passive declaration fails if the exchange does not exist.
+async fn declare_exchange(channel: &Channel, name: &str, passive: bool) -> lapin::Result<()> {
+    let options = ExchangeDeclareOptions { durable: true, passive, ..ExchangeDeclareOptions::default() };
+    channel.exchange_declare(name.into(), ExchangeKind::Direct, options, FieldTable::default()).await
+}
+
+/// Returns the numbers of all messages up to the last one, or up to a silence.
+async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<BTreeSet<u64>> {
+    let mut arguments = FieldTable::default();
+    if queue == STREAM {
+        arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
+    }
+    channel.basic_qos(1000, BasicQosOptions::default()).await?;
+    let mut consumer =
+        channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments).await?;
+
+    let mut consumed = BTreeSet::new();
+    while !consumed.contains(&last)
+        && let Ok(Some(delivery)) = timeout(PATIENCE, consumer.next()).await
+    {
+        let delivery = delivery?;
+        consumed.insert(String::from_utf8_lossy(&delivery.data).parse().expect("only the ledger publishes here"));
+        channel.basic_ack(delivery.delivery_tag, BasicAckOptions::default()).await?;
+    }
+    Ok(consumed)
+}

@@ -1,0 +1,53 @@
+//! The drill: one piece of code that runs every row of a table of faults.
+//!
+//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue and a stream, and keep a ledger.
+//! 2. The row causes its fault.
+//! 3. `doctor` names the cause first, and `status` and `recover` give the same verdict.
+//! 4. The fix that `doctor` prints is executed as printed, at most three times.
+//! 5. Now that mqctl says healthy, a client publishes and consumes through every broker. The ledger must match, except
+//!    for the loss that mqctl has announced.
+//!
+//! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows.
+
+mod advice;
+mod faults;
+mod ledger;
+mod release;
+mod remedies;
+pub(crate) mod soak;
+
+use std::sync::{Arc, Mutex};
+
+use self::faults::Fault;
+use self::release::Release;
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+
+/// The releases of one setup that rows have left whole. They are deleted when the last row of that setup has ended.
+type Idle = Arc<Mutex<Vec<Release>>>;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let mut pools: Vec<(Setup, Idle)> = Vec::new();
+    let mut tests = Vec::new();
+    for fault in faults::all() {
+        let known = pools.iter().find(|(setup, _)| *setup == fault.setup);
+        let idle = known.map(|(_, idle)| Arc::clone(idle)).unwrap_or_default();
+        pools.push((fault.setup, Arc::clone(&idle)));
+
+        let test = fault.setup.if_possible(Test::new(fault.name, move || run(&fault, &idle)));
+        tests.push(if fault.is_core { test } else { test.long() });
+    }
+    tests
+}
+
+fn run(fault: &Fault, idle: &Idle) {
+    let reused = idle.lock().expect("no row fails with the lock").pop();
+    let mut release = reused.unwrap_or_else(|| Release::install(fault.setup, "drill"));
+
+    let broken_promises = release.drill(fault);
+    assert!(broken_promises.is_empty(), "{}\n{}", broken_promises.join("\n"), release.transcript());
+
+    if fault.leaves_whole {
+        idle.lock().expect("no row fails with the lock").push(release);
+    }
+}

@@ -1,0 +1,167 @@
+//! A release with clients, and the steps of the drill.
+
+use serde_json::Value;
+
+use super::advice::Advised;
+use super::faults::Fault;
+use super::ledger::{Ledger, Loss};
+use crate::harness::amqp::Broker;
+use crate::harness::findings::{DOCTOR, problems, until_first};
+use crate::harness::outage::assert_no_trace;
+use crate::harness::setup::Setup;
+use crate::harness::world::{Credentials, NAME, World};
+
+/// Advice that has not helped after this many fixes leads in a circle.
+const MOST_FIXES: usize = 3;
+
+pub(super) struct Release {
+    pub(super) world: World,
+    pub(super) ledger: Ledger,
+    /// What the person at the keyboard has done in this round.
+    pub(super) advised: Advised,
+    credentials: Credentials,
+}
+
+impl Release {
+    pub(super) fn install(setup: Setup, name: &str) -> Self {
+        let world = setup.world(name);
+        world.link_mqctl();
+        world.install();
+
+        let (ledger, credentials) = (Ledger::open(&world), world.credentials().agree());
+        Self { world, ledger, advised: Advised::default(), credentials }
+    }
+
+    pub(super) fn transcript(&self) -> &str {
+        self.advised.transcript()
+    }
+
+    /// Runs one row. Returns the promises that mqctl has broken, without the known gaps of that row.
+    pub(super) fn drill(&mut self, fault: &Fault) -> Vec<String> {
+        let mut broken = self.under_traffic(&fault.may_lose(&self.world), |release| {
+            (fault.cause)(release);
+
+            let report = until_first(&release.world, fault.finding);
+            let mut broken = release.compare_verdicts(&report);
+            broken.extend(missing(&report["findings"].to_string(), fault.evidence, "`doctor`"));
+
+            if let Some(repair) = fault.repair {
+                repair(release);
+            }
+            match fault.remedy {
+                Some(remedy) => remedy(release),
+                None => release.follow_fix(&report["findings"][0]),
+            }
+            broken.extend(missing(release.transcript(), fault.says, "the way out"));
+            broken
+        });
+
+        let is_known = |promise: &mut String| fault.known_gaps.iter().any(|gap| promise.contains(gap));
+        for gap in broken.extract_if(.., is_known) {
+            println!("       known gap of `{}`: {gap}", fault.name);
+        }
+        broken
+    }
+
+    /// Disturbs the release while clients publish, follows the advice back to health, and asks the clients.
+    /// Returns the broken promises, with those that `disturb` has found.
+    pub(super) fn under_traffic(
+        &mut self,
+        may_lose: &Loss,
+        disturb: impl FnOnce(&mut Self) -> Vec<String>,
+    ) -> Vec<String> {
+        self.advised = Advised::default();
+        let traffic = self.ledger.start_traffic();
+        let mut broken = disturb(self);
+
+        if let Err(report) = self.follow_advice() {
+            broken.push(format!("the advice does not lead back to health: {report:#}"));
+            return broken;
+        }
+        drop(traffic);
+
+        let announced = self.advised.announced_loss();
+        if announced.classic_queues_of != may_lose.classic_queues_of {
+            broken.push(format!("mqctl has announced {announced:?}, but the fault costs {may_lose:?}"));
+        }
+        broken.extend(self.ledger.audit(&Loss { newest: announced.newest && may_lose.newest, ..announced }));
+        broken.extend(self.audit_credentials());
+
+        // Helm meets no field of another manager, and the profile still describes the release.
+        assert_no_trace(&self.world);
+        if !self.advised.execute(&mut self.world, &format!("mqctl upgrade {NAME}")) {
+            broken.push("the next upgrade fails".to_owned());
+        }
+        broken
+    }
+
+    fn compare_verdicts(&self, report: &Value) -> Vec<String> {
+        let word = |is_healthy| if is_healthy { "healthy" } else { "unhealthy" };
+        let of_doctor = report["healthy"] == true;
+        let of_status = self.world.mqctl(&["status", NAME, "-o", "json"]).json()["verdict"] == "healthy";
+        // Without consent, `recover` succeeds only if it sees nothing to do.
+        let of_recover = self.world.mqctl(&["recover", NAME]).code == Some(0);
+
+        [("status", of_status), ("recover", of_recover)]
+            .into_iter()
+            .filter(|(_, verdict)| *verdict != of_doctor)
+            .map(|(command, verdict)| format!("`{command}` says {}, `doctor` says {}", word(verdict), word(of_doctor)))
+            .collect()
+    }
+
+    fn follow_fix(&mut self, finding: &Value) {
+        self.advised.follow(&mut self.world, finding["fix"].as_str().expect("a fix"));
+    }
+
+    /// Follows the fixes of `doctor` until it finds no problem. Returns its last report if they do not get there.
+    fn follow_advice(&mut self) -> Result<(), Value> {
+        loop {
+            let report = self.settled_report();
+            let problem = problems(&report).first().copied();
+            if problem.is_none() && report["healthy"] == true {
+                return Ok(());
+            }
+
+            // A release that was stopped on purpose is no problem, but has a fix.
+            let finding = problem.unwrap_or(&report["findings"][0]);
+            if finding.is_null() || self.advised.fixes() == MOST_FIXES {
+                return Err(report);
+            }
+            self.follow_fix(finding);
+        }
+    }
+
+    /// Gives the last fix time to work, and brokers time to start.
+    fn settled_report(&self) -> Value {
+        let report = self.world.mqctl(&DOCTOR).json();
+        let needs_a_first_fix = self.advised.fixes() == 0 && report["findings"][0]["severity"] == "error";
+        if report["healthy"] == true || needs_a_first_fix {
+            return report;
+        }
+        self.world.mqctl(&[&DOCTOR[..], &["--wait", "--timeout", "3m"]].concat()).json()
+    }
+
+    /// The secrets file and the cluster have the same credentials, which only a rotation changes, and a client logs in.
+    fn audit_credentials(&mut self) -> Vec<String> {
+        let now = self.world.credentials();
+        let mut broken = Vec::new();
+        if now.profile != now.cluster {
+            broken.push("the secrets file and the cluster have different credentials".to_owned());
+        }
+        if now != self.credentials && !self.transcript().contains("$ mqctl credentials rotate") {
+            broken.push("the credentials have changed without a rotation".to_owned());
+        }
+
+        let administrator = Broker::of(&self.world.namespace, self.world.pod(0), now.password());
+        if let Err(error) = administrator.try_session(async |_| Ok(())) {
+            broken.push(format!("the user of the profile cannot log in: {error}"));
+        }
+        self.credentials = now;
+        broken
+    }
+}
+
+fn missing(text: &str, expected: &[&str], speaker: &str) -> Vec<String> {
+    let absent = expected.iter().filter(|words| !text.contains(**words));
+    absent.map(|words| format!("{speaker} does not say `{words}`:\n{text}")).collect()
+}

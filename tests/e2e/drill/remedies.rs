@@ -1,0 +1,125 @@
+//! Ways out that `doctor` does not print, but that people choose.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::advice::shell;
+use super::release::Release;
+use crate::harness::endpoints::Served;
+use crate::harness::kills::STEP;
+use crate::harness::namespace::Namespace;
+use crate::harness::outage::BOOT;
+use crate::harness::running::{Running, polled};
+use crate::harness::terminal::at_terminal;
+use crate::harness::world::{NAME, World};
+
+const RECOVER: &str = "mqctl recover mq --strategy auto";
+
+/// Runs a command that must succeed at the first attempt.
+fn run(release: &mut Release, command: &str) {
+    let ran = World::run(&mut shell(&release.world, command));
+    release.advised.record(command, &ran);
+    ran.expect(0);
+}
+
+/// Takes the first choice of the wizard, which is the recommended one.
+pub(super) fn wizard(release: &mut Release) {
+    let answers = [("Choose a recovery", ""), ("quit", "\r"), ("recover (newest-first)", ""), ("Continue?", "y\r")];
+    let shown = at_terminal(&release.world, &["recover", NAME], &answers);
+    assert!(shown.contains("mq is back"), "{shown}");
+}
+
+/// Runs only the generated commands, like a person who may not run mqctl against the cluster.
+pub(super) fn script(release: &mut Release) {
+    run(release, &format!("{RECOVER} --as-script >recover.sh && sh recover.sh"));
+}
+
+/// Boots `mq-2` with its own data. mqctl cannot choose between it and `mq-1`, so it keeps a copy of each folder.
+pub(super) fn force_boot(release: &mut Release, via: &str) {
+    let node = release.world.pod(2);
+    release.world.mqctl(&["force-boot", NAME, "--yes"]).expect(78).assert_stderr(&[&format!("and {node} tie")]);
+    run(release, &format!("mqctl force-boot mq --node {node} --via {via}"));
+
+    for pod in release.world.brokers() {
+        let find = "find /var/lib/rabbitmq /opt/bitnami /data -path '*/mqctl-copy-of-*/schema.DAT' 2>/dev/null; true";
+        assert!(release.world.namespace.shell(pod, find).contains(pod), "{pod} has no copy of its folder");
+    }
+}
+
+/// Pauses mqctl when it sees `mq-2` wait, until two containers have ended and Kubernetes delays the next one.
+pub(super) fn force_boot_during_restarts(release: &mut Release) {
+    let (command, namespace) = ("mqctl force-boot mq --node mq-2 --via file", &release.world.namespace);
+    let container =
+        |namespace: &Namespace| -> Value { namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].take() };
+
+    let mut run = Running::start(&mut shell(&release.world, command));
+    run.wait_for_stderr("mq-2 waiting for tables", BOOT);
+    run.signal("STOP");
+    for restarts in 0..2 {
+        namespace.until("the container waits, and is ended", BOOT, |namespace| {
+            let mut end = namespace.command(&["exec", "mq-2", "--", "sh", "-c", "kill -TERM 1"]);
+            container(namespace)["restartCount"].as_u64() >= Some(restarts)
+                && namespace.log("mq-2").contains("Waiting for Mnesia tables")
+                && end.output().expect("kubectl starts").status.success()
+        });
+    }
+    namespace.until("no container runs", BOOT, |namespace| container(namespace)["state"]["running"].is_null());
+    run.signal("CONT");
+
+    release.advised.record(command, &run.wait(STEP).expect(0));
+}
+
+/// Recovers from the loss of the volume of `mq-2`. Each run is killed after the first step that no earlier run has
+/// completed. Clients must never meet the blank broker before the others.
+pub(super) fn killed_after_each_step(release: &mut Release) {
+    /// More than any strategy has steps.
+    const MOST_RUNS: usize = 30;
+    let served = Served::watch(&release.world);
+
+    let mut killed_after: Vec<String> = Vec::new();
+    loop {
+        let mut run = Running::start(&mut shell(&release.world, RECOVER));
+        let mut new_step = None;
+        polled(STEP, Duration::from_millis(20), &mut || {
+            new_step = ended_steps(&run.stderr()).find(|step| !killed_after.contains(step));
+            new_step.is_some() || run.status().is_some()
+        });
+        run.signal("KILL");
+
+        let ran = run.wait(STEP);
+        release.advised.record(RECOVER, &ran);
+        if ran.signal.is_none() {
+            ran.expect(0);
+            break;
+        }
+
+        killed_after.extend(new_step);
+        assert!(killed_after.len() < MOST_RUNS, "no end: {killed_after:#?}");
+        if killed_after.last().is_some_and(|step| step.contains("progress saved")) {
+            let status = release.world.mqctl(&["status", NAME]);
+            assert!(status.stdout.contains("mqctl recover"), "{}", status.summary());
+        }
+    }
+
+    assert!(killed_after.iter().any(|step| step == "mq-2 forgotten"), "{killed_after:#?}");
+    served.until_all(&release.world.pods());
+    served.assert_others_first(&["mq-2".to_owned()]);
+}
+
+/// Returns the text at the end of each step, from lines such as ` 12.3s mq-2 released`. Other lines of that form show the
+/// state of a pod, or a detail within a step.
+fn ended_steps(stderr: &str) -> impl Iterator<Item = String> {
+    const STEPS_OF_PODS: [&str; 6] = ["released", "held back", "started", "recreated", "starts with", "forgotten"];
+    const DETAILS: [&str; 4] = ["succeeded after", "the API server", " queue, ", " queues, "];
+
+    stderr.lines().filter_map(|line| {
+        let (time, text) = line.trim_start().split_once(' ')?;
+        time.strip_suffix('s')?.parse::<f64>().ok()?;
+
+        let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
+        let is_step = if text.starts_with("mq-") { has(&STEPS_OF_PODS) } else { !has(&DETAILS) };
+        // Each run saves the definitions to a file with a new name.
+        is_step.then(|| text.split_once(" to /").map_or(text, |(step, _)| step).to_owned())
+    })
+}

@@ -1,0 +1,70 @@
+//! All brokers are down while the release is not yet, or not any more, as the profile describes it.
+
+use serde_json::json;
+
+use super::plain_helm::{self, PASSWORD, assert_hidden};
+use crate::harness::environment::Helm;
+use crate::harness::family::Family;
+use crate::harness::kills::kill_after;
+use crate::harness::messages::{drain, with_messages};
+use crate::harness::outage::{AUTO, deadlock};
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+pub(super) fn tests() -> Vec<Test> {
+    vec![
+        Setup::family(Family::Stable, Helm::Four, 2).test("down before the take-over: stable", down).long(),
+        Setup::family(Family::Stable, Helm::Three, 2)
+            .test("down during a rotation: stable", |world| down_during_rotation(world))
+            .long(),
+    ]
+}
+
+fn down(world: &mut World) {
+    plain_helm::install(world, Family::Stable, &plain_helm::values(world, Family::Stable));
+    deadlock(world, &[&["mq-0"], &["mq-1"]]);
+    plain_helm::take_over(world);
+
+    let commands: [&[&str]; 7] = [
+        &["status", NAME],
+        &["plan", NAME],
+        &["doctor", NAME],
+        &["credentials", "verify", NAME],
+        &["install", NAME, "--yes", "--timeout", "20s"],
+        &["upgrade", NAME, "--yes", "--timeout", "20s"],
+        &["credentials", "rotate", NAME, "--yes", "--timeout", "20s"],
+    ];
+    for args in commands {
+        let ran = world.mqctl(args);
+        assert_hidden(&ran.everything());
+        assert!(
+            ran.code == Some(0) || ran.everything().contains("mqctl "),
+            "{args:?} names no way out: {}",
+            ran.summary()
+        );
+    }
+
+    // The chart gets the values of the release, and not yet those of the profile.
+    world.mqctl(&["force-boot", NAME, "--node", "mq-1", "--via", "chart", "--confirm", NAME]).expect(0);
+    drain(world, PASSWORD);
+
+    // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock` has applied.
+    world.mqctl(&["plan", NAME]).assert_stderr(&["hint: values: {podManagementPolicy: Parallel}"]);
+    world.read_profile();
+    world.set_field("/values/podManagementPolicy", json!("Parallel"));
+    world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
+    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+}
+
+/// The pods come back with the new password, which their probes use, while the volumes have the old one.
+fn down_during_rotation(world: &World) {
+    let rotate = ["credentials", "rotate", NAME, "--yes"];
+    with_messages(world);
+    kill_after(world, &rotate, "stored in the Secret");
+    deadlock(world, &[&["mq-0"], &["mq-1"]]);
+
+    world.mqctl(&AUTO).expect(0).assert_stderr(&["a rotation of the password is unfinished"]);
+    world.mqctl(&rotate).expect(0);
+    drain(world, world.credentials().agree().password());
+}

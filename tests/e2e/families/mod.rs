@@ -1,0 +1,12 @@
+//! The charts of others. With `MQCTL_E2E_CHARTS`, each test that has a family in its name runs the public chart.
+
+mod down;
+mod journey;
+pub(crate) mod plain_helm;
+mod secret_values;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [journey::tests(), down::tests(), secret_values::tests()].into_iter().flatten().collect()
+}

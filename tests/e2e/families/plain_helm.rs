@@ -1,0 +1,108 @@
+//! Releases that somebody has installed with plain Helm, with password and cookie in `--set`.
+
+use serde_json::{Value, json};
+
+use crate::harness::amqp::{Broker, Kind};
+use crate::harness::family::Family;
+use crate::harness::messages::MESSAGES;
+use crate::harness::outage::BOOT;
+use crate::harness::running::RunResult;
+use crate::harness::world::{NAME, World, merge};
+
+pub(super) const PASSWORD: &str = "e2e0PlainHelmPassword0of32Letter";
+pub(super) const COOKIE: &str = "E2E0PLAIN0HELM0COOKIE0OF32LETTER";
+
+/// Returns the value `image` of the public charts, which have the registry apart.
+pub(crate) fn image_values(repository: &str, tag: &str) -> Value {
+    let (registry, repository) = match repository.split_once('/') {
+        Some((host, rest)) if host.contains(['.', ':']) => (host, rest.to_owned()),
+        Some(_) => ("docker.io", repository.to_owned()),
+        None => ("docker.io", format!("library/{repository}")),
+    };
+    json!({"registry": registry, "repository": repository, "tag": tag})
+}
+
+/// Returns the values of a person who knows the cluster settings of the chart, for the image and size in the profile.
+pub(super) fn values(world: &World, family: Family) -> Value {
+    let (repository, tag) = family.image(family.tag());
+    let (size, brokers) = ("1Gi", &world.profile["replicas"]);
+    let image = image_values(&repository, &tag);
+
+    let mut values = family.values();
+    let more = match family {
+        Family::Stable => json!({"image": image, "replicas": brokers, "persistence": {"size": size}}),
+        Family::Bitnami | Family::Bitnami8 => json!({
+            "image": image, "replicaCount": brokers, "persistence": {"size": size},
+            "global": {"security": {"allowInsecureImages": true}},
+        }),
+        Family::CloudPirates => json!({
+            "image": image, "replicaCount": brokers, "persistence": {"size": size},
+            "peerDiscoveryK8sPlugin": {"enabled": true}, "serviceAccount": {"automountServiceAccountToken": true},
+        }),
+        Family::Groundhog2k => json!({
+            "image": image, "replicaCount": brokers, "storage": {"requestedSize": size},
+            "k8sPeerDiscoveryPlugin": {"enabled": true},
+        }),
+        Family::Custom => json!({"image": format!("{repository}:{tag}"), "nodes": brokers, "disk": {"size": size}}),
+    };
+    merge(&mut values, more);
+    values
+}
+
+/// Returns the argument of `helm --set`.
+fn secrets(family: Family) -> String {
+    match family {
+        Family::Stable => format!("rabbitmq.password={PASSWORD},rabbitmq.erlangCookie={COOKIE}"),
+        Family::Bitnami | Family::Bitnami8 | Family::CloudPirates => {
+            format!("auth.username=user,auth.password={PASSWORD},auth.erlangCookie={COOKIE}")
+        }
+        Family::Groundhog2k => {
+            ["user.value=user", &format!("password.value={PASSWORD}"), &format!("erlangCookie.value={COOKIE}")]
+                .map(|set| format!("authentication.{set}"))
+                .join(",")
+        }
+        Family::Custom => format!("login.name=user,login.password={PASSWORD},login.cookie={COOKIE}"),
+    }
+}
+
+/// Installs the brokers, and publishes messages to both kinds of queues.
+pub(super) fn install(world: &World, family: Family, values: &Value) {
+    let (chart, secrets) = (world.profile["chart"]["ref"].as_str().expect("a chart"), secrets(family));
+    std::fs::write(world.work().join("values.json"), values.to_string()).expect("the values");
+    world.helm(&["install", NAME, chart, "--create-namespace", "--values", "values.json", "--set", &secrets]).expect(0);
+
+    world.namespace.until("the brokers are ready", 2 * BOOT, |namespace| {
+        namespace.object("statefulset", NAME)["status"]["readyReplicas"] == world.profile["replicas"]
+    });
+    let broker = Broker::of(&world.namespace, "mq-0", PASSWORD);
+    for kind in Kind::BOTH {
+        broker.publish(kind, MESSAGES);
+    }
+}
+
+/// Runs `init --from-release` for a profile of this name.
+pub(super) fn init(world: &World, profile: &str) -> RunResult {
+    let (chart, namespace) = (world.profile["chart"]["ref"].as_str().expect("a chart"), &world.namespace.0);
+    let ran =
+        world.mqctl(&["init", profile, "--from-release", NAME, "-n", namespace, "--chart", chart, "--yes", "-vv"]);
+    assert_hidden(&ran.everything());
+    ran
+}
+
+/// Replaces the profile of the suite by the one that `init` writes, and returns its text.
+pub(super) fn take_over(world: &World) -> String {
+    let profile = world.work().join("profiles/mq.yaml");
+    std::fs::remove_file(&profile).expect("the profile of the suite");
+    init(world, NAME).expect(0);
+
+    let text = std::fs::read_to_string(profile).expect("the profile");
+    assert_hidden(&text);
+    text
+}
+
+#[track_caller]
+pub(super) fn assert_hidden(text: &str) {
+    for secret in [PASSWORD, COOKIE] {
+        assert!(!text.contains(secret), "a secret was shown: {text}");
+    }
+}

@@ -1,0 +1,80 @@
+//! A release of plain Helm has its users in its values, and the broker imports them at each boot. They can log in after
+//! the take-over, a rotation and a new installation.
+
+use serde_json::{Value, json};
+
+use super::plain_helm::{self, PASSWORD};
+use crate::harness::environment::Helm;
+use crate::harness::family::Family;
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+const BILLING_PASSWORD: &str = "e2e0BillingPassword";
+
+pub(super) fn tests() -> Vec<Test> {
+    [Family::Bitnami, Family::CloudPirates].into_iter().map(test).collect()
+}
+
+fn test(family: Family) -> Test {
+    let test = Setup::family(family, Helm::Four, 1).test(&format!("secret values: {}", family.word()), move |world| {
+        plain_helm::install(world, family, &with_users(world, family));
+        world.namespace.apply(&[
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "apps"}, "stringData": {"login": PASSWORD}}),
+        ]);
+
+        let mut shown = plain_helm::take_over(world);
+        shown += &world.mqctl(&["upgrade", NAME, "--yes", "-vv"]).expect(0).everything();
+        assert!(!shown.contains(PASSWORD) && !shown.contains(BILLING_PASSWORD), "{shown}");
+        assert!(can_log_in(world, "user", PASSWORD) && can_log_in(world, "billing", BILLING_PASSWORD));
+
+        rotate_and_update_the_copy(world);
+
+        world.delete();
+        std::fs::remove_file(world.secrets_file()).expect("the secrets file");
+        world.mqctl(&["install", NAME, "--yes"]).expect(0);
+        assert!(can_log_in(world, "billing", BILLING_PASSWORD));
+        assert!(!can_log_in(world, "user", PASSWORD), "the definitions have restored the old password");
+    });
+    test.long()
+}
+
+fn with_users(world: &World, family: Family) -> Value {
+    let definitions = |password: &str| {
+        let all = |user: &str| json!({"user": user, "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"});
+        json!({
+            "vhosts": [{"name": "/"}],
+            "users": [
+                {"name": "user", "password": password, "tags": "administrator"},
+                {"name": "billing", "password": BILLING_PASSWORD, "tags": ""},
+            ],
+            "permissions": [all("user"), all("billing")],
+        })
+    };
+
+    let mut values = plain_helm::values(world, family);
+    if family == Family::Bitnami {
+        let file = definitions("{{ .Values.auth.password }}").to_string();
+        values["extraSecrets"] = json!({"load-definition": {"load_definition.json": file}});
+        values["loadDefinition"] = json!({"enabled": true, "existingSecret": "load-definition"});
+    } else {
+        values["definitions"] = definitions(PASSWORD);
+        values["definitions"]["enabled"] = true.into();
+    }
+    values
+}
+
+fn rotate_and_update_the_copy(world: &World) {
+    world.mqctl(&["credentials", "rotate", NAME, "--yes"]).expect(0).assert_stderr(&["Secret `apps`"]);
+
+    let verified = world.mqctl(&["credentials", "verify", NAME]).expect(78);
+    let hint = verified.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    world.link_mqctl();
+    World::run(world.command("sh").args(["-c", hint])).expect(0);
+    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+}
+
+fn can_log_in(world: &World, user: &str, password: &str) -> bool {
+    let check = ["exec", "mq-0", "--container", "rabbitmq", "--", "rabbitmqctl", "authenticate_user", user, password];
+    world.namespace.command(&check).output().expect("kubectl starts").status.success()
+}

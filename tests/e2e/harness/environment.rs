@@ -1,0 +1,122 @@
+//! The environment of the suite. `tests/cluster/env` prints all that is needed.
+//!
+//! - `KUBECONFIG`, and `kubectl` on `PATH`: the cluster.
+//! - `MQCTL_E2E_HELM3`, `MQCTL_E2E_HELM4`: the two programs.
+//! - `MQCTL_E2E_IMAGE`: the repository of the images, by default `rabbitmq`.
+//! - `MQCTL_E2E_CHARTS`: a folder with the public charts, which then replace their look-alikes.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// The Helm version of a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Helm {
+    Three,
+    Four,
+}
+
+impl Helm {
+    fn variable(self) -> &'static str {
+        match self {
+            Self::Three => "MQCTL_E2E_HELM3",
+            Self::Four => "MQCTL_E2E_HELM4",
+        }
+    }
+
+    fn major(self) -> &'static str {
+        match self {
+            Self::Three => "v3.",
+            Self::Four => "v4.",
+        }
+    }
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Three => "helm3",
+            Self::Four => "helm4",
+        }
+    }
+
+    pub(crate) fn program(self) -> PathBuf {
+        let name = self.variable();
+        let path = std::env::var_os(name)
+            .unwrap_or_else(|| panic!("{name} is not set: it is the path of a helm {}x", self.major()));
+        std::fs::canonicalize(&path).unwrap_or_else(|e| panic!("{name}={}: {e}", Path::new(&path).display()))
+    }
+}
+
+/// The images of the suite. The tags are the same as in the official repository.
+pub(crate) const OLD: &str = "3.10.8-management";
+pub(crate) const MNESIA: &str = "4.0.5-management";
+pub(crate) const KHEPRI: &str = "4.3.6-management";
+
+/// Returns the version of RabbitMQ in a tag.
+pub(crate) fn version(tag: &str) -> &str {
+    tag.trim_end_matches("-management")
+}
+
+pub(crate) fn image() -> String {
+    std::env::var("MQCTL_E2E_IMAGE").unwrap_or_else(|_| "rabbitmq".to_owned())
+}
+
+/// Returns whether the cluster has an image of this version of RabbitMQ. Other clusters than the suite's can pull it.
+pub(crate) fn has_version(version: &str) -> bool {
+    std::env::var("MQCTL_E2E_RABBITMQ").ok().is_none_or(|all| all.split(' ').any(|one| one == version))
+}
+
+/// Returns the folder that has the public charts as `stable`, `bitnami`, `cloudpirates` and `groundhog2k`.
+pub(crate) fn public_charts() -> Option<String> {
+    let folder = std::env::var("MQCTL_E2E_CHARTS").ok().filter(|folder| !folder.is_empty())?;
+    assert!(folder.starts_with('/'), "MQCTL_E2E_CHARTS={folder} is no absolute path");
+    Some(folder)
+}
+
+/// Imports these versions of RabbitMQ, or the part `chart-images`, into the nodes of the suite's cluster. Other clusters can pull them.
+pub(crate) fn add_images(versions: &[&str]) {
+    if let (Some(_), Ok(name)) = (ip_family(), std::env::var("MQCTL_E2E_NAME")) {
+        output(cluster_script("add-images").arg(name).args(versions));
+    }
+}
+
+/// Installs act, actionlint and gitlab-ci-local in their folder on `PATH`, unless they are there.
+pub(crate) fn install_runners() {
+    output(cluster_script("prepare").arg("runners"));
+}
+
+fn cluster_script(name: &str) -> Command {
+    Command::new(Path::new(crate::program::REPOSITORY).join("tests/cluster").join(name))
+}
+
+/// Returns whether Helmfile is installed.
+pub(crate) fn has_helmfile() -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join("helmfile").is_file())
+}
+
+/// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other clusters.
+pub(crate) fn ip_family() -> Option<String> {
+    std::env::var("MQCTL_E2E_IP_FAMILY").ok()
+}
+
+/// Checks everything that the suite needs before the first test.
+pub(crate) fn check() {
+    let kubeconfig = std::env::var("KUBECONFIG").unwrap_or_default();
+    assert!(!kubeconfig.is_empty(), "KUBECONFIG is not set: the end-to-end suite needs a cluster (tests/cluster/up)");
+    for helm in [Helm::Three, Helm::Four] {
+        let said = output(Command::new(helm.program()).args(["version", "--short"]));
+        assert!(said.starts_with(helm.major()), "{} is no helm {}x: it says {said}", helm.variable(), helm.major());
+    }
+    let nodes = output(Command::new("kubectl").args(["get", "nodes", "--output", "name", "--request-timeout", "10s"]));
+    assert!(!nodes.trim().is_empty(), "the cluster of KUBECONFIG={kubeconfig} has no node");
+
+    if public_charts().is_some() {
+        add_images(&["chart-images"]);
+    }
+}
+
+fn output(command: &mut Command) -> String {
+    let output = command.stdin(Stdio::null()).output().unwrap_or_else(|e| panic!("cannot start {command:?}: {e}"));
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{command:?} failed: {stderr}");
+    stdout.into_owned()
+}

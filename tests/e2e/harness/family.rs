@@ -1,0 +1,174 @@
+//! The charts of the families: small look-alikes, or the public charts themselves if `MQCTL_E2E_CHARTS` has them.
+
+use serde_json::{Value, json};
+
+use crate::harness::environment::{MNESIA, OLD, image, public_charts, version};
+use crate::harness::world::{NAME, World};
+
+/// Settings for a small Erlang VM.
+const SMALL: [(&str, &str); 2] = [
+    ("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"),
+    ("RABBITMQ_CTL_ERL_ARGS", "+S 1:1 +sbwt none"),
+];
+const LOOK_ALIKES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
+
+/// The family of a chart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    Stable,
+    Bitnami,
+    /// With the keys and paths of versions before 9.0.0.
+    Bitnami8,
+    CloudPirates,
+    Groundhog2k,
+    /// A chart of no known family. The profile describes it, and its probes log in.
+    Custom,
+}
+
+impl Family {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Stable => "stable",
+            Self::Bitnami | Self::Bitnami8 => "bitnami",
+            Self::CloudPirates => "cloudpirates",
+            Self::Groundhog2k => "groundhog2k",
+            Self::Custom => "custom",
+        }
+    }
+
+    /// Returns the tag that the tests of this family run. The probes of the stable chart work only with RabbitMQ 3.
+    pub(crate) const fn tag(self) -> &'static str {
+        if matches!(self, Self::Stable) { OLD } else { MNESIA }
+    }
+
+    pub(crate) fn look_alike(self) -> String {
+        format!("{LOOK_ALIKES}/{}-like", self.word())
+    }
+
+    /// Returns the folder of the public chart, if the suite runs that.
+    fn public_chart(self) -> Option<String> {
+        let has_one = !matches!(self, Self::Bitnami8 | Self::Custom);
+        public_charts().filter(|_| has_one).map(|folder| format!("{folder}/{}", self.word()))
+    }
+
+    /// Returns repository and tag of an image that the chart can run. Two of the public charts need Bitnami's layout.
+    pub(crate) fn image(self, tag: &str) -> (String, String) {
+        if matches!(self, Self::Stable | Self::Bitnami) && self.public_chart().is_some() {
+            ("bitnamilegacy/rabbitmq".to_owned(), version(tag).to_owned())
+        } else {
+            (image(), tag.to_owned())
+        }
+    }
+
+    /// Sets chart, image and values in the profile.
+    pub(crate) fn set_chart(self, world: &mut World) {
+        let chart = match self {
+            Self::Custom => custom_chart(&BY_SECRET),
+            known => json!({"ref": known.chart(world)}),
+        };
+        let (repository, tag) = self.image(world.profile["image"]["tag"].as_str().expect("a tag"));
+
+        world.set_field("/chart", chart);
+        world.set_field("/image", json!({"repository": repository, "tag": tag}));
+        world.set_field("/values", self.values());
+    }
+
+    /// Returns the folder of the chart. For an older version, only the version number differs.
+    pub(crate) fn chart(self, world: &World) -> String {
+        let newest = self.public_chart().unwrap_or_else(|| self.look_alike());
+        if !matches!(self, Self::Bitnami8) {
+            return newest;
+        }
+
+        let older = world.root().join("bitnami-8").display().to_string();
+        let copied = std::process::Command::new("cp").args(["-r", &newest, &older]).status().expect("cp starts");
+        assert!(copied.success(), "{newest} is copied");
+        let about = format!("{older}/Chart.yaml");
+        let text = std::fs::read_to_string(&about).expect("its Chart.yaml").replace("16.0.16", "8.32.2");
+        std::fs::write(about, text).expect("another version");
+        older
+    }
+
+    /// Returns whether the probes read the password from an environment variable.
+    pub(crate) fn restarts_for_a_password(self) -> bool {
+        matches!(self, Self::Stable | Self::Custom)
+    }
+
+    /// Returns values for small Erlang VMs and fast probes, with the object names of the suite.
+    pub(crate) fn values(self) -> Value {
+        let env = SMALL;
+        let mut values = json!({
+            "fullnameOverride": NAME, "readinessProbe": {"initialDelaySeconds": 15, "periodSeconds": 15},
+            "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "512Mi"}},
+        });
+        let limit = "total_memory_available_override_value = 512MiB";
+        match self {
+            Self::Stable => {
+                let env: std::collections::BTreeMap<_, _> = env.into_iter().collect();
+                values["rabbitmq"] = json!({"env": env, "extraConfiguration": limit});
+            }
+            Self::Bitnami | Self::Bitnami8 | Self::CloudPirates => {
+                values["extraEnvVars"] = listed(env);
+                if self != Self::CloudPirates {
+                    values["extraConfiguration"] = json!(limit);
+                }
+            }
+            Self::Groundhog2k => {
+                values["env"] = listed(env);
+                values["startupProbe"] = json!({"initialDelaySeconds": 15, "periodSeconds": 10, "timeoutSeconds": 20});
+                values["terminationGracePeriodSeconds"] = json!(40);
+            }
+            Self::Custom => return custom_values(),
+        }
+
+        if self.public_chart().is_some() {
+            self.fit_test_cluster(&mut values);
+        }
+        values
+    }
+
+    /// Makes a public chart use the images that the nodes have, and gives its probes time on a busy machine.
+    fn fit_test_cluster(self, values: &mut Value) {
+        values["readinessProbe"]["timeoutSeconds"] = json!(30);
+        values["livenessProbe"] = json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
+
+        match self {
+            // The start command fails above the hard limit of the node.
+            Self::Stable => values["rabbitmq"]["ulimitNofiles"] = json!("20000"),
+            Self::CloudPirates => {
+                values["image"] = json!({"imagePullPolicy": "IfNotPresent"});
+                values["initContainer"] = json!({"image": {"tag": "1.37.0"}});
+            }
+            Self::Groundhog2k => values["initImage"] = json!({"tag": "stable"}),
+            Self::Bitnami | Self::Bitnami8 | Self::Custom => {}
+        }
+    }
+}
+
+fn listed<const N: usize>(variables: [(&str, &str); N]) -> Value {
+    variables.map(|(name, value)| json!({"name": name, "value": value})).into_iter().collect()
+}
+
+/// The values that pass the secrets to the chart of no known family.
+pub(crate) const BY_SECRET: [(&str, &str); 2] = [("passwordSecret", "login.secret"), ("cookieSecret", "login.secret")];
+pub(crate) const BY_VALUE: [(&str, &str); 2] = [("password", "login.password"), ("erlangCookie", "login.cookie")];
+
+/// The chart of no family, with the values that the profile names.
+pub(crate) fn custom_chart(secrets: &[(&str, &str)]) -> Value {
+    let mut keys = json!({
+        "replicas": "nodes", "image": "image", "storageClass": "disk.class", "storageSize": "disk.size",
+        "username": "login.name", "forceBoot": "recovery.force", "podManagementPolicy": "pods.policy",
+    });
+    for (key, value) in secrets {
+        keys[key] = json!(value);
+    }
+    json!({"ref": format!("{LOOK_ALIKES}/custom-like"), "version": "1.2.0", "dialect": "custom", "custom": {"keys": keys}})
+}
+
+pub(crate) fn custom_values() -> Value {
+    json!({
+        "name": NAME, "asks": "login", "env": SMALL.into_iter().collect::<std::collections::BTreeMap<_, _>>(),
+        "readinessProbe": {"initialDelaySeconds": 15, "periodSeconds": 15},
+        "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "512Mi"}},
+    })
+}

@@ -1,0 +1,20 @@
+//! What the tests of all subjects use: the cluster, the programs, the clients, and the ways to stop brokers.
+
+pub(crate) mod amqp;
+pub(crate) mod api_proxy;
+pub(crate) mod endpoints;
+pub(crate) mod environment;
+pub(crate) mod family;
+pub(crate) mod findings;
+pub(crate) mod kills;
+pub(crate) mod messages;
+pub(crate) mod namespace;
+pub(crate) mod operator;
+pub(crate) mod outage;
+pub(crate) mod processes;
+pub(crate) mod runner;
+pub(crate) mod running;
+pub(crate) mod setup;
+pub(crate) mod terminal;
+pub(crate) mod watch;
+pub(crate) mod world;

@@ -1,0 +1,147 @@
+//! One namespace of the cluster, read with kubectl. Tests compare the output of mqctl with it.
+
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::harness::running::polled;
+
+/// The pause between two checks. Each kubectl process uses a tenth of a second of CPU time.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Gives each test its own namespace, even if two have the same name.
+static COUNT: AtomicUsize = AtomicUsize::new(0);
+
+/// The namespace of one test. It is deleted at the end, even if the test fails.
+pub(crate) struct Namespace(pub(crate) String);
+
+impl Namespace {
+    /// Chooses the name of the namespace; mqctl creates it.
+    pub(crate) fn new(test: &str) -> Self {
+        let fits = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+        let test: String = test.chars().map(fits).take(40).collect();
+        let words: Vec<&str> = test.split('-').filter(|word| !word.is_empty()).collect();
+        let number = COUNT.fetch_add(1, Ordering::SeqCst);
+        Self(format!("e2e-{}-{}-{number}", words.join("-"), std::process::id()))
+    }
+
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
+        let mut command = Command::new("kubectl");
+        command.args(["--namespace", &self.0]).args(args).stdin(Stdio::null());
+        command
+    }
+
+    /// Returns the output of kubectl, or fails the test.
+    #[track_caller]
+    pub(crate) fn kubectl(&self, args: &[&str]) -> String {
+        let output = self.command(args).output().expect("kubectl starts");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "kubectl {args:?} failed: {stderr}");
+        String::from_utf8(output.stdout).expect("kubectl prints UTF-8")
+    }
+
+    /// Creates or changes objects.
+    pub(crate) fn apply(&self, objects: &[Value]) {
+        let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("objects.json");
+        std::fs::write(&file, list.to_string()).expect("a file in it");
+        self.kubectl(&["apply", "--filename", &file.display().to_string()]);
+    }
+
+    /// Returns the object, or null.
+    pub(crate) fn object(&self, kind: &str, name: &str) -> Value {
+        let text = self.kubectl(&["get", kind, name, "--ignore-not-found", "--output", "json"]);
+        if text.trim().is_empty() { Value::Null } else { serde_json::from_str(&text).expect("kubectl prints JSON") }
+    }
+
+    /// Returns all objects of these kinds.
+    #[track_caller]
+    pub(crate) fn list(&self, kinds: &str) -> Vec<Value> {
+        let text = self.kubectl(&["get", kinds, "--output", "json"]);
+        let list: Value = serde_json::from_str(&text).expect("kubectl prints JSON");
+        list["items"].as_array().cloned().expect("kubectl prints a list")
+    }
+
+    pub(crate) fn names(&self, kinds: &str) -> Vec<String> {
+        let text = self.kubectl(&["get", kinds, "--output", "name"]);
+        let mut names: Vec<String> = text.lines().map(str::to_owned).collect();
+        names.sort();
+        names
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        !self.kubectl(&["get", "namespace", &self.0, "--ignore-not-found", "--output", "name"]).trim().is_empty()
+    }
+
+    /// Returns name, UID and restarts of each pod. If they are unchanged, no pod was touched.
+    pub(crate) fn pods(&self) -> Vec<(String, String, u64)> {
+        let text = |pod: &Value, path: &str| pod.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let restarts = |pod: &Value| pod.pointer("/status/containerStatuses/0/restartCount").and_then(Value::as_u64);
+        let one = |p: &Value| (text(p, "/metadata/name"), text(p, "/metadata/uid"), restarts(p).unwrap_or(0));
+        let mut pods: Vec<_> = self.list("pods").iter().map(one).collect();
+        pods.sort();
+        pods
+    }
+
+    /// Returns the log of a broker, which is empty before its container has started.
+    pub(crate) fn log(&self, pod: &str) -> String {
+        let output = self.command(&["logs", pod]).output().expect("kubectl starts");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Changes an object with a JSON merge patch.
+    #[track_caller]
+    pub(crate) fn patch(&self, object: &str, patch: &Value) {
+        self.kubectl(&["patch", object, "--type", "merge", "--patch", &patch.to_string()]);
+    }
+
+    /// Runs a shell script in a broker's container.
+    #[track_caller]
+    pub(crate) fn shell(&self, pod: &str, script: &str) -> String {
+        self.kubectl(&["exec", pod, "--", "sh", "-c", script])
+    }
+
+    /// Waits for a condition of the cluster, and returns how long it took.
+    #[track_caller]
+    pub(crate) fn until(&self, what: &str, limit: Duration, mut condition: impl FnMut(&Self) -> bool) -> Duration {
+        let begun = Instant::now();
+        let came = polled(limit, PAUSE, &mut || condition(self));
+        assert!(came, "not within {} s: {what}\n{}", limit.as_secs(), self.describe());
+        begun.elapsed()
+    }
+
+    /// Describes the cluster for a failed test.
+    fn describe(&self) -> String {
+        let get = |args: &[&str]| self.command(args).output().map(|o| o.stdout).unwrap_or_default();
+        let pods = get(&["get", "pods,statefulsets,persistentvolumeclaims", "--output", "wide"]);
+        String::from_utf8_lossy(&pods).into_owned()
+    }
+}
+
+impl Drop for Namespace {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            println!("--- {} when the test failed\n{}", self.0, self.describe());
+        }
+        let quietly = |args: &[&str]| self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
+        // First the namespace, so that no controller makes new pods; then the pods without their long grace.
+        quietly(&["delete", "namespace", &self.0, "--ignore-not-found", "--wait=false"]);
+        quietly(&["delete", "pods", "--all", "--grace-period", "1", "--wait=false"]);
+    }
+}
+
+/// Waits until all namespaces of this run are deleted. Tests do not wait for it themselves, to save time.
+pub(crate) fn until_all_are_gone() {
+    let mine = format!("-{}-", std::process::id());
+    let left = || {
+        let output = Command::new("kubectl").args(["get", "namespaces", "--output", "name"]).output();
+        let names = output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default();
+        let names = names.lines().filter(|n| n.starts_with("namespace/e2e-") && n.contains(&mine));
+        names.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let gone = polled(Duration::from_secs(180), PAUSE, &mut || left().is_empty());
+    assert!(gone, "namespaces that do not go away: {:?}", left());
+}

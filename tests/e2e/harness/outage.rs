@@ -1,0 +1,123 @@
+//! Stops brokers as a power failure does, and keeps them from starting again.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::messages::drain;
+use super::operator;
+use super::world::{NAME, World};
+
+pub(crate) const AUTO: [&str; 6] = ["recover", NAME, "--strategy", "auto", "--yes", "-v"];
+pub(crate) const PODS: [&str; 3] = ["mq-0", "mq-1", "mq-2"];
+/// The time limit for a start of brokers beside other tests.
+pub(crate) const BOOT: Duration = Duration::from_secs(300);
+
+pub(crate) fn ready(pod: &Value) -> bool {
+    pod.pointer("/status/containerStatuses/0/ready") == Some(&json!(true))
+}
+
+/// Evaluates Erlang in a broker.
+#[track_caller]
+pub(crate) fn eval(world: &World, pod: &str, code: &str) -> String {
+    world.namespace.kubectl(&["exec", pod, "--", "timeout", "-k", "2", "60", "rabbitmqctl", "-q", "eval", code])
+}
+
+/// Kills the Erlang VMs at the same moment, and deletes the pods before their containers restart.
+pub(crate) fn halt(world: &World, pods: &[&str]) {
+    let code = format!("Pods = {pods:?},\n{}", include_str!("halt.erl"));
+    let mut exec = world.namespace.command(&["exec", pods[0], "--", "timeout", "-k", "2", "40"]);
+    exec.args(["rabbitmqctl", "-q", "eval", &code]);
+    // The CLI fails with the broker that it asked.
+    exec.stdout(Stdio::null()).stderr(Stdio::null()).status().expect("kubectl starts");
+
+    world.namespace.kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], pods].concat());
+}
+
+/// Makes new pods wait at the start gate of the built-in chart, so that their volumes do not change.
+pub(crate) fn hold(world: &World) {
+    let pods = format!("--from-literal=pods={}\n", world.pods().join("\n"));
+    world.namespace.kubectl(&["create", "configmap", "mq-hold", &pods]);
+}
+
+/// Halts these brokers, and waits until their new pods are at the start gate.
+pub(crate) fn cut(world: &World, ordinals: &[u32]) {
+    let pods: Vec<&str> = ordinals.iter().map(|ordinal| world.pod(*ordinal)).collect();
+    halt(world, &pods);
+
+    world
+        .namespace
+        .until("the pods are held", BOOT, |namespace| pods.iter().all(|pod| is_held(&namespace.object("pod", pod))));
+}
+
+pub(crate) fn is_held(pod: &Value) -> bool {
+    pod.pointer("/status/initContainerStatuses/0/state/running").is_some()
+}
+
+/// A StatefulSet that was deleted without its pods, so that no pod that ends comes back.
+pub(crate) struct Removed(Value);
+
+impl Removed {
+    pub(crate) fn new(world: &World, name: &str) -> Self {
+        let mut set = world.namespace.object("statefulset", name);
+        set.as_object_mut().expect("an object").remove("status");
+        let metadata = set["metadata"].as_object_mut().expect("metadata");
+        metadata.retain(|key, _| ["name", "labels", "annotations"].contains(&key.as_str()));
+
+        world.namespace.kubectl(&["delete", "statefulset", name, "--cascade=orphan"]);
+        Self(set)
+    }
+
+    /// Creates the StatefulSet again with this `podManagementPolicy`.
+    pub(crate) fn restore(mut self, world: &World, policy: &str) {
+        self.0["spec"]["podManagementPolicy"] = json!(policy);
+        world.namespace.apply(&[self.0]);
+    }
+
+    /// Creates the StatefulSet again with ordered pods. The first one waits for peers that exist only after it is ready.
+    pub(crate) fn deadlock(self, world: &World) {
+        let first = format!("{}-0", self.0["metadata"]["name"].as_str().expect("a name"));
+        self.restore(world, "OrderedReady");
+
+        world.namespace.until("the first broker waits", BOOT, |namespace| {
+            let log = namespace.log(&first);
+            // Khepri waits without a word, after the second start of its Raft system.
+            let khepri_waits = world.is_on_khepri() && log.matches("starting Ra system: coordination").count() > 1;
+            khepri_waits || log.contains("Waiting for Mnesia tables")
+        });
+    }
+}
+
+/// Halts these groups of brokers one after the other, and lets ordered pods run into their deadlock.
+pub(crate) fn deadlock(world: &World, groups: &[&[&str]]) {
+    let set = Removed::new(world, NAME);
+    for pods in groups {
+        halt(world, pods);
+    }
+    set.deadlock(world);
+}
+
+/// Checks that all messages exist, and that nothing of the recovery is left.
+#[track_caller]
+pub(crate) fn assert_back(world: &World, password: &str) {
+    drain(world, password);
+    world.assert_healthy();
+    assert_no_trace(world);
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+}
+
+/// Checks that a recovery has removed its notes and switches.
+#[track_caller]
+pub(crate) fn assert_no_trace(world: &World) {
+    assert!(world.namespace.object("configmap", "mq-hold").is_null(), "a broker is held back");
+
+    let set = world.namespace.object("statefulset", world.stateful_set());
+    assert!(set["metadata"]["annotations"]["mqctl/recovery"].is_null(), "{set:#}");
+    assert!(set["spec"]["ordinals"].is_null(), "{set:#}");
+    assert_eq!(set["spec"]["updateStrategy"]["type"], "RollingUpdate");
+
+    let evidence = world.namespace.object("configmap", "mq-mqctl-evidence");
+    assert!(evidence["data"]["recovery.json"].is_null(), "{evidence:#}");
+    operator::assert_in_charge(world);
+}

@@ -1,0 +1,59 @@
+//! The kind of release that a test begins with.
+
+use super::environment::Helm;
+use super::family::Family;
+use super::operator;
+use super::runner::Test;
+use super::world::World;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Chart {
+    Builtin,
+    Operator,
+    Of(Family),
+}
+
+/// Chart, version of Helm, image tag and number of brokers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Setup {
+    chart: Chart,
+    helm: Helm,
+    tag: &'static str,
+    brokers: u32,
+}
+
+impl Setup {
+    pub(crate) const fn builtin(helm: Helm, tag: &'static str, brokers: u32) -> Self {
+        Self { chart: Chart::Builtin, helm, tag, brokers }
+    }
+
+    pub(crate) const fn operator(helm: Helm, tag: &'static str, brokers: u32) -> Self {
+        Self { chart: Chart::Operator, helm, tag, brokers }
+    }
+
+    pub(crate) const fn family(family: Family, helm: Helm, brokers: u32) -> Self {
+        Self { chart: Chart::Of(family), helm, tag: family.tag(), brokers }
+    }
+
+    /// Writes the profile. Installs the operator if the chart needs it, but no release.
+    pub(crate) fn world(self, name: &str) -> World {
+        let mut world = World::new(name, self.helm, self.tag, self.brokers);
+        match self.chart {
+            Chart::Builtin => {}
+            Chart::Operator => operator::set_chart(&mut world),
+            Chart::Of(family) => family.set_chart(&mut world),
+        }
+        world
+    }
+
+    /// Returns a test that has a world of its own.
+    pub(crate) fn test(self, name: &str, body: impl FnOnce(&mut World) + Send + 'static) -> Test {
+        let title = name.to_owned();
+        self.if_possible(Test::new(name, move || body(&mut self.world(&title))))
+    }
+
+    /// Leaves the test out if the cluster cannot run this chart.
+    pub(crate) fn if_possible(self, test: Test) -> Test {
+        test.needs("the image of the operator", self.chart != Chart::Operator || operator::is_available())
+    }
+}

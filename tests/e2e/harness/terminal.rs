@@ -1,0 +1,32 @@
+//! Runs mqctl in a pseudo-terminal and answers its questions.
+
+use rexpect::process::WaitStatus;
+use rexpect::session::{PtySession, spawn_command};
+
+use crate::harness::world::World;
+use crate::program;
+
+/// The time limit for a question, which covers the slowest step.
+const PATIENCE_MS: u64 = 420_000;
+
+pub(crate) fn open_terminal(world: &World, args: &[&str]) -> PtySession {
+    let mut command = world.command(program::mqctl());
+    // A pipeline that runs this test is no person.
+    command.args(args).env_remove("CI");
+    spawn_command(command, Some(PATIENCE_MS)).expect("a terminal")
+}
+
+/// Answers all questions, checks for success, and returns the output after the last answer.
+#[track_caller]
+pub(crate) fn at_terminal(world: &World, args: &[&str], answers: &[(&str, &str)]) -> String {
+    let mut session = open_terminal(world, args);
+    for (question, answer) in answers {
+        let heard = session.exp_string(question);
+        heard.unwrap_or_else(|e| panic!("mqctl {args:?} never asked `{question}`: {e}"));
+        session.send(answer).and_then(|_| session.flush()).expect("a terminal takes keys");
+    }
+    let rest = session.exp_eof().expect("an end");
+    let ended = session.process().wait().expect("an end");
+    assert!(matches!(ended, WaitStatus::Exited(_, 0)), "mqctl {args:?}: {ended:?}\n{rest}");
+    rest
+}

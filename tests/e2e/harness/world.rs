@@ -1,0 +1,312 @@
+//! The environment of one test: a namespace, a home folder, a working folder with a profile, and one Helm version.
+
+use std::cell::{Cell, RefCell};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use tempfile::TempDir;
+
+use crate::harness::environment::{Helm, KHEPRI, image, version};
+use crate::harness::namespace::Namespace;
+use crate::harness::running::{RunResult, Running};
+use crate::program;
+
+/// The time limit for each command on a small, busy cluster.
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// The name of the release and of the profile.
+pub(crate) const NAME: &str = "mq";
+
+pub(crate) struct World {
+    pub(crate) namespace: Namespace,
+    pub(crate) profile: Value,
+    /// Replaces the kubeconfig of the suite.
+    pub(crate) kubeconfig: Option<PathBuf>,
+    /// The number of mqctl commands so far.
+    pub(crate) commands: Cell<usize>,
+    folder: TempDir,
+    helm: Helm,
+    /// The name and duration of each mqctl command.
+    took: RefCell<Vec<String>>,
+}
+
+impl World {
+    /// Writes the profile and creates nothing in the cluster.
+    pub(crate) fn new(test: &str, helm: Helm, tag: &str, replicas: u32) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        for name in ["bin", "home", "tmp", "work/profiles"] {
+            std::fs::create_dir_all(folder.path().join(name)).expect("a folder in it");
+        }
+        std::os::unix::fs::symlink(helm.program(), folder.path().join("bin/helm")).expect("a link");
+        let namespace = Namespace::new(test);
+        let profile = profile(&namespace.0, tag, replicas);
+        let (commands, took) = Default::default();
+        let world = Self { namespace, profile, kubeconfig: None, commands, folder, helm, took };
+        world.write_profile();
+        world
+    }
+
+    /// Changes the profile on disk.
+    pub(crate) fn set_field(&mut self, pointer: &str, value: Value) {
+        let (parent, key) = pointer.rsplit_once('/').expect("a JSON pointer");
+        self.profile.pointer_mut(parent).expect("a section of the profile")[key] = value;
+        self.write_profile();
+    }
+
+    /// Adds fields to the profile on disk, like a person who pastes a hint into it.
+    pub(crate) fn add_fields(&mut self, fields: Map<String, Value>) {
+        merge(&mut self.profile, Value::Object(fields));
+        self.write_profile();
+    }
+
+    /// Reads the profile again, after mqctl has written it.
+    pub(crate) fn read_profile(&mut self) {
+        let text = std::fs::read(self.work().join("profiles/mq.yaml")).expect("the profile");
+        self.profile = serde_yaml::from_slice(&text).expect("the profile is YAML");
+    }
+
+    /// Lets a preStop hook that waits for a quorum wait longer than any test does. A test then fails by a hang, and needs
+    /// no stopwatch.
+    pub(crate) fn with_patient_pre_stop_hook(mut self) -> Self {
+        self.set_field("/values/preStop", json!({"limitSeconds": 540}));
+        self
+    }
+
+    fn write_profile(&self) {
+        // JSON is YAML.
+        std::fs::write(self.work().join("profiles/mq.yaml"), self.profile.to_string()).expect("the profile");
+    }
+
+    pub(crate) fn root(&self) -> PathBuf {
+        self.folder.path().to_owned()
+    }
+
+    pub(crate) fn work(&self) -> PathBuf {
+        self.folder.path().join("work")
+    }
+
+    pub(crate) fn secrets_file(&self) -> PathBuf {
+        self.work().join("profiles/mq.secrets.yaml")
+    }
+
+    /// Returns the folder with the extracted built-in chart.
+    pub(crate) fn chart(&self) -> PathBuf {
+        let folder = self.folder.path().join("home/.cache/mqctl/charts");
+        let charts: Vec<PathBuf> =
+            std::fs::read_dir(&folder).expect("the cache").map(|e| e.expect("an entry").path()).collect();
+        assert_eq!(charts.len(), 1, "one chart, and nothing half done beside it: {charts:?}");
+        charts[0].clone()
+    }
+
+    /// Prepares a program in the environment of the test.
+    pub(crate) fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+        let mut command = Command::new(program);
+        let root = self.folder.path();
+        let path = format!("{}:{}", root.join("bin").display(), std::env::var("PATH").unwrap_or_default());
+        let foreign = |name: &String| name.starts_with("MQCTL_") || name.starts_with("XDG_") || name == "NO_COLOR";
+        std::env::vars().map(|(name, _)| name).filter(foreign).for_each(|name| {
+            command.env_remove(name);
+        });
+        command.env("PATH", path).env("HOME", root.join("home")).env("TMPDIR", root.join("tmp"));
+        command.envs(self.kubeconfig.iter().map(|file| ("KUBECONFIG", file)));
+        command.current_dir(self.work());
+        command
+    }
+
+    /// Adds mqctl to `PATH` for scripts.
+    pub(crate) fn link_mqctl(&self) {
+        std::os::unix::fs::symlink(program::mqctl(), self.folder.path().join("bin/mqctl")).expect("a link");
+    }
+
+    /// Runs a program until it ends.
+    #[track_caller]
+    pub(crate) fn run(command: &mut Command) -> RunResult {
+        Running::start(command).wait(LIMIT)
+    }
+
+    /// Prepares and counts a command of mqctl.
+    pub(crate) fn mqctl_command(&self, args: &[&str]) -> Command {
+        self.commands.set(self.commands.get() + 1);
+        let mut command = self.command(program::mqctl());
+        command.args(args);
+        command
+    }
+
+    /// Starts mqctl.
+    pub(crate) fn start(&self, args: &[&str]) -> Running {
+        Running::start(&mut self.mqctl_command(args))
+    }
+
+    /// Runs mqctl until it ends.
+    #[track_caller]
+    pub(crate) fn mqctl(&self, args: &[&str]) -> RunResult {
+        let ran = self.start(args).wait(LIMIT);
+        self.took.borrow_mut().push(format!("{} {:.1}", args[0], ran.took.as_secs_f64()));
+        ran
+    }
+
+    /// Returns the name of the StatefulSet. The test charts get the name of the release for it.
+    pub(crate) fn stateful_set(&self) -> &'static str {
+        if self.profile["chart"] == "operator" { "mq-server" } else { NAME }
+    }
+
+    /// Returns the names of the first three pods.
+    pub(crate) fn pods(&self) -> [&'static str; 3] {
+        if self.stateful_set() == NAME {
+            ["mq-0", "mq-1", "mq-2"]
+        } else {
+            ["mq-server-0", "mq-server-1", "mq-server-2"]
+        }
+    }
+
+    pub(crate) fn pod(&self, ordinal: u32) -> &'static str {
+        self.pods()[ordinal as usize]
+    }
+
+    /// Returns the pods of the brokers that the profile asks for, up to three.
+    pub(crate) fn brokers(&self) -> Vec<&'static str> {
+        let replicas = self.profile["replicas"].as_u64().expect("the suite says how many");
+        self.pods().into_iter().zip(0..replicas).map(|(pod, _)| pod).collect()
+    }
+
+    /// Returns the name of a broker's volume claim.
+    pub(crate) fn claim(&self, ordinal: u32) -> String {
+        let template = if self.stateful_set() == NAME { "data" } else { "persistence" };
+        format!("{template}-{}", self.pod(ordinal))
+    }
+
+    /// Returns whether the brokers use Khepri after the install.
+    pub(crate) fn is_on_khepri(&self) -> bool {
+        self.has_version(KHEPRI)
+    }
+
+    /// Returns whether the profile has the version of RabbitMQ that this tag has, in any variant of the image.
+    pub(crate) fn has_version(&self, tag: &str) -> bool {
+        self.profile["image"]["tag"].as_str().is_some_and(|own| version(own) == version(tag))
+    }
+
+    #[track_caller]
+    pub(crate) fn install(&self) -> RunResult {
+        self.mqctl(&["install", NAME, "--yes", "-vv"]).expect(0)
+    }
+
+    #[track_caller]
+    pub(crate) fn delete(&self) -> RunResult {
+        self.mqctl(&["delete", NAME, "--yes", "-vv"]).expect(0)
+    }
+
+    #[track_caller]
+    pub(crate) fn purge(&self) -> RunResult {
+        self.mqctl(&["delete", NAME, "--purge", "--confirm", NAME, "-vv"]).expect(0)
+    }
+
+    /// Runs Helm in the namespace. It may fail.
+    pub(crate) fn helm(&self, args: &[&str]) -> RunResult {
+        let program = self.folder.path().join("bin/helm");
+        Running::start(self.command(program).args(args).args(["--namespace", &self.namespace.0])).wait(LIMIT)
+    }
+
+    pub(crate) fn helm_word(&self) -> &'static str {
+        self.helm.word()
+    }
+
+    /// Returns status and revision of all releases in the namespace.
+    pub(crate) fn releases(&self) -> Vec<(String, String)> {
+        let states = ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
+        let listed = self.helm(&[&["list", "--output", "json"], &states[..]].concat()).expect(0).json();
+        let text = |release: &Value, key: &str| release[key].as_str().expect("helm prints texts").to_owned();
+        listed.as_array().expect("a list").iter().map(|r| (text(r, "status"), text(r, "revision"))).collect()
+    }
+
+    /// Returns the credentials of the profile and of the Secret, with their fingerprints.
+    #[track_caller]
+    pub(crate) fn credentials(&self) -> Credentials {
+        let shown = self.mqctl(&["credentials", "show", NAME, "--reveal", "--force", "-o", "json"]).expect(0).json();
+        Credentials { profile: shown["profile"].clone(), cluster: shown["cluster"].clone() }
+    }
+
+    /// Checks that `status` reports a healthy cluster with all members.
+    #[track_caller]
+    pub(crate) fn assert_healthy(&self) -> Value {
+        let status = self.mqctl(&["status", NAME, "-o", "json"]).expect(0).json();
+        assert_eq!(status["verdict"], "healthy", "{status:#}");
+        assert_eq!(status["credentialsAgree"], true, "{status:#}");
+        let replicas = self.profile["replicas"].as_u64().expect("the suite says how many");
+        let nodes = status["nodes"].as_array().expect("nodes");
+        assert_eq!(nodes.len() as u64, replicas, "{status:#}");
+        let mut all: Vec<&Value> = nodes.iter().map(|node| &node["broker"]["node"]).collect();
+        all.sort_by_key(|name| name.as_str());
+        for node in nodes {
+            for list in ["members", "up"] {
+                let seen: Vec<&Value> = node["broker"][list].as_array().into_iter().flatten().collect();
+                assert_eq!(seen, all, "`{list}` of {}: {status:#}", node["pod"]);
+            }
+            assert_eq!(node["broker"]["login"], true, "{status:#}");
+        }
+        let releases = self.releases();
+        assert!(releases.len() == 1 && releases[0].0 == "deployed", "{releases:?}");
+        status
+    }
+
+    /// Checks that a rejected command has changed neither the cluster nor the files.
+    #[track_caller]
+    pub(crate) fn assert_nothing_changed(&self) {
+        assert!(!self.namespace.exists(), "namespace {} was created", self.namespace.0);
+        assert!(!self.secrets_file().exists(), "the secrets file was written");
+    }
+}
+
+impl Drop for World {
+    /// Prints the duration of the commands.
+    fn drop(&mut self) {
+        println!("       {}: {}", self.namespace.0, self.took.borrow().join(", "));
+    }
+}
+
+/// The output of `credentials show --reveal`. Only a failed test prints it, and its cluster is temporary.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Credentials {
+    pub(crate) profile: Value,
+    pub(crate) cluster: Value,
+}
+
+impl Credentials {
+    pub(crate) fn password(&self) -> &str {
+        self.profile["password"]["value"].as_str().expect("a password")
+    }
+
+    /// Checks that both places have the same credentials.
+    #[track_caller]
+    pub(crate) fn agree(self) -> Self {
+        for key in ["erlangCookie", "password"] {
+            assert!(self.profile[key]["value"].as_str().is_some_and(|text| text.len() == 32), "{self:?}");
+            assert!(self.profile[key]["fingerprint"].as_str().is_some_and(|print| print.len() == 19), "{self:?}");
+        }
+        assert_eq!(self.profile, self.cluster);
+        self
+    }
+}
+
+/// Adds the fields of one document to another, at any depth.
+pub(crate) fn merge(target: &mut Value, addition: Value) {
+    match addition {
+        Value::Object(fields) => fields.into_iter().for_each(|(key, value)| merge(&mut target[key], value)),
+        other => *target = other,
+    }
+}
+
+/// Returns a profile for small pods, so that several clusters fit on two cores.
+fn profile(namespace: &str, tag: &str, replicas: u32) -> Value {
+    json!({
+        "format": 1, "namespace": namespace, "replicas": replicas,
+        "image": {"repository": image(), "tag": tag},
+        "storage": {"size": "1Gi"},
+        "values": {
+            "erlangArguments": "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none",
+            "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "512Mi"}},
+        },
+        "timeouts": {"install": "8m", "boot": "8m"},
+    })
+}

@@ -1,0 +1,96 @@
+//! Only one mqctl process changes a release: two parallel runs, one that loses the lock, and an outdated plan.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::runner::Test;
+use crate::harness::running::{RunResult, Running};
+use crate::harness::terminal::open_terminal;
+use crate::harness::world::{NAME, World};
+use crate::lifecycle::killed::{INSTALL, finish_install};
+use crate::program;
+
+const LEASE: &str = "mq-mqctl";
+const LIMIT: Duration = Duration::from_secs(240);
+
+pub(super) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("lock: two installs at once", two_at_once).long(),
+        Test::new("lock: unlock", unlock).long(),
+        Test::new("lock: a release changes while a plan waits", outdated_plan),
+    ]
+}
+
+/// One install completes. The other one stops or finds nothing to do, and both have the same secrets.
+fn two_at_once() {
+    let world = World::new("lock: two parallel installs", Helm::Four, KHEPRI, 1);
+    let elsewhere = world.root().join("elsewhere");
+    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
+    std::fs::copy(world.work().join("profiles/mq.yaml"), elsewhere.join("profiles/mq.yaml")).expect("the profile");
+    let start = |folder: &Path| Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(folder));
+    let both = [start(&world.work()), start(&elsewhere)];
+    let ended = both.map(|running| running.wait(LIMIT));
+    let said: Vec<String> = ended.iter().map(RunResult::summary).collect();
+    assert!(ended.iter().any(|ran| ran.code == Some(0)), "nobody came to an end: {said:?}");
+    for ran in &ended {
+        let outrun = ran.code == Some(75) && ran.stderr.contains("another mqctl ");
+        assert!(ran.code == Some(0) || outrun, "{}", ran.summary());
+    }
+    // Whoever was second goes on with what is there.
+    start(&elsewhere).wait(LIMIT).expect(0);
+    finish_install(&world);
+    let [one, other] = [world.secrets_file(), elsewhere.join("profiles/mq.secrets.yaml")]
+        .map(|file| std::fs::read_to_string(file).expect("a secrets file"));
+    assert!(one == other, "both secrets files hold what the cluster has");
+    assert!(world.namespace.object("lease", LEASE).is_null(), "it is given back");
+}
+
+/// The old plan would cut the cluster back to one broker. The other checkout also protects the release.
+fn outdated_plan() {
+    let mut world = World::new("lock: outdated plan", Helm::Three, KHEPRI, 1);
+    world.install();
+    let elsewhere = world.root().join("elsewhere");
+    std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
+    let profile = format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
+    std::fs::write(elsewhere.join("profiles/mq.yaml"), profile).expect("the profile");
+
+    world.set_field("/values/podLabels", json!({"team": "shop"}));
+    let mut upgrade = open_terminal(&world, &["upgrade", NAME]);
+    upgrade.exp_string("Continue?").expect("a prompt");
+    World::run(world.mqctl_command(&["scale", NAME, "3", "--yes"]).current_dir(&elsewhere)).expect(0);
+    let pods = world.namespace.pods();
+
+    upgrade.send_line("y").expect("a terminal takes keys");
+    upgrade.exp_string("`mq` has changed since the plan was made").expect("a refusal");
+    upgrade.send_line("n").ok();
+    upgrade.exp_eof().expect("an end");
+    assert_eq!(pods.len(), 3);
+    assert_eq!(world.namespace.pods(), pods);
+    assert!(world.namespace.object("lease", LEASE).is_null());
+
+    world.mqctl(&["delete", NAME, "--purge", "--confirm", NAME]).expect(64).assert_stderr(&["`mq` is protected"]);
+}
+
+/// The start gate holds the pods until the lock holder notices the loss. It starts no further step.
+fn unlock() {
+    let world = World::new("lock: unlock", Helm::Three, KHEPRI, 1);
+    world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
+    world.mqctl(&["unlock", NAME]).expect(0);
+    world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
+    let mut run = world.start(&INSTALL);
+    run.wait_for_stderr("at the start gate", LIMIT);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(75)
+        .assert_stderr(&["another mqctl process is changing `mq`", "mqctl unlock mq"]);
+    world.mqctl(&["unlock", NAME, "--yes"]).expect(0).assert_stderr(&["Lease mq-mqctl removed"]);
+    assert!(world.namespace.object("lease", LEASE).is_null());
+    // The holder renews it every 15 s.
+    std::thread::sleep(Duration::from_secs(20));
+    world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
+    run.wait(LIMIT).expect(75).assert_stderr(&["lost the lock on `mq`", "steps not run: login as user"]);
+    finish_install(&world);
+}

@@ -1,0 +1,43 @@
+//! Install, change, stop and delete a release, and what interrupts or refuses that.
+
+mod expose;
+mod first_use;
+mod init;
+mod interrupted;
+mod journey;
+pub(crate) mod killed;
+mod lock;
+mod objects;
+mod outages;
+mod rebuild;
+mod refusals;
+mod scale;
+mod stop_start;
+mod unpermitted;
+mod unready;
+mod whole_life;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [
+        scale::tests(),
+        whole_life::tests(),
+        journey::tests(),
+        stop_start::tests(),
+        interrupted::tests(),
+        first_use::tests(),
+        rebuild::tests(),
+        killed::tests(),
+        lock::tests(),
+        expose::tests(),
+        unready::tests(),
+        unpermitted::tests(),
+        outages::tests(),
+        init::tests(),
+        refusals::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}

@@ -1,0 +1,61 @@
+//! `mqctl stop` and `mqctl start` with parallel and ordered pods, and with messages.
+
+use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::family::Family;
+use crate::harness::kills::kill_after;
+use crate::harness::messages::drain;
+use crate::harness::messages::with_messages;
+use crate::harness::operator;
+use crate::harness::outage::PODS;
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+const STOP: [&str; 3] = ["stop", NAME, "--yes"];
+const START: [&str; 3] = ["start", NAME, "--yes"];
+
+pub(super) fn tests() -> Vec<Test> {
+    vec![
+        Setup::family(Family::Stable, Helm::Three, 3)
+            .test("stop and start: ordered pods, stable", |world| night(world, "OrderedReady"))
+            .long(),
+        Setup::operator(Helm::Four, KHEPRI, 3)
+            .test("stop and start: operator", |world| night(world, "Parallel"))
+            .long(),
+    ]
+}
+
+/// Kills both commands once and repeats them.
+fn night(world: &World, policy: &str) {
+    const KEPT: &str = "services,configmaps,secrets,persistentvolumeclaims,statefulsets";
+    let password = with_messages(world);
+    assert_eq!(world.namespace.object("statefulset", world.stateful_set())["spec"]["podManagementPolicy"], policy);
+    let (kept, releases) = (world.namespace.names(KEPT), world.releases());
+
+    kill_after(world, &STOP, "-2 stopped");
+    shows(world, &["status", NAME], 1, &["only in part", "mqctl start mq"]);
+    world.mqctl(&STOP).expect(0);
+    assert_eq!(world.namespace.names("pods"), [""; 0]);
+    assert_eq!((world.namespace.names(KEPT), world.releases()), (kept, releases), "all else stays");
+    shows(world, &["stop", NAME], 0, &["nothing to change"]);
+    shows(world, &["status", NAME], 1, &["stopped by ", "mqctl start mq"]);
+    shows(world, &["doctor", NAME], 4, &["stopped by ", "mqctl start mq"]);
+    shows(world, &["upgrade", NAME, "--yes"], 78, &["stopped by ", "mqctl start mq"]);
+
+    kill_after(world, &START, "scaled to 3 brokers");
+    world.mqctl(&START).expect(0);
+    shows(world, &["start", NAME], 0, &["nothing to change"]);
+    assert_eq!(world.namespace.pods().len(), PODS.len());
+    operator::assert_in_charge(world);
+    world.assert_healthy();
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    drain(world, &password);
+}
+
+#[track_caller]
+fn shows(world: &World, args: &[&str], code: i32, words: &[&str]) {
+    let ran = world.mqctl(args).expect(code);
+    for word in words {
+        assert!(ran.everything().contains(word), "`{word}` is not in what it said: {}", ran.summary());
+    }
+}

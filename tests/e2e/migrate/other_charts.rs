@@ -1,0 +1,158 @@
+//! Migrates between external charts, and changes the chart in place if it can use the existing data.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::amqp::{Broker, Kind, messages};
+use crate::harness::environment::Helm;
+use crate::harness::environment::{MNESIA, image};
+use crate::harness::family::Family;
+use crate::harness::messages::drain;
+use crate::harness::messages::{MESSAGES, with_messages};
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+use crate::migrate::load::{Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load};
+use crate::migrate::to_builtin::{
+    NEW, RETIRE, assert_empty, assert_healthy, assert_nothing_of_a_move, drained, install_and_fill,
+};
+
+/// The number of messages in each of two queues.
+const COUNT: usize = 500;
+/// Moves the new release on to the built-in chart.
+const MOVE_ON: [&str; 7] = ["migrate", NEW, "--to-chart", "builtin", "--as", "last", "--yes"];
+const BOOT: Duration = Duration::from_secs(300);
+
+pub(super) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("bitnami to groundhog2k", to_groundhog2k).long(),
+        Test::new("cloudpirates in place and back", in_place).long(),
+    ]
+}
+
+/// Checks that the new release has the new chart and matches its profile.
+#[track_caller]
+fn assert_settled(world: &World, name: &str, chart: &str) {
+    let status = world.mqctl(&["status", name, "-o", "json"]).expect(0).json();
+    assert_eq!((&status["verdict"], &status["credentialsAgree"]), (&json!("healthy"), &json!(true)), "{status:#}");
+    world.mqctl(&["plan", name, "--detailed-exitcode"]).expect(0);
+    let listed = world.helm(&["list", "--output", "json"]).expect(0).json();
+    let release = listed.as_array().and_then(|all| all.iter().find(|release| release["name"] == name)).cloned();
+    let made_of = release.as_ref().and_then(|release| release["chart"].as_str()).unwrap_or_default();
+    assert!(made_of.starts_with(chart), "{listed:#}");
+}
+
+/// Declares a queue in a virtual host that the user of the profile cannot access.
+fn foreign(world: &World, password: &str) {
+    let vhost = "rabbitmqctl add_vhost shop && rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'";
+    world.namespace.shell("mq-0", vhost);
+    Broker::of(&world.namespace, "mq-0", password).at("shop").fill("e2e.foreign", Kind::Quorum, COUNT, None);
+    world.namespace.shell("mq-0", "rabbitmqctl clear_permissions -p shop user");
+}
+
+/// Writes a small profile for the new cluster in advance.
+fn written(world: &World) {
+    let mut profile = world.profile.clone();
+    profile["chart"] = json!({"ref": Family::Groundhog2k.chart(world)});
+    profile["image"] = json!({"repository": image(), "tag": MNESIA});
+    profile["values"] = Family::Groundhog2k.values();
+    profile["values"]["fullnameOverride"] = json!(NEW);
+    profile["values"]["plugins"] = json!(["rabbitmq_shovel", "rabbitmq_stomp"]);
+    create_certificate(world, "last");
+    profile["values"]["options"] = json!({"ssl": {"enabled": true}});
+    profile["values"]["extraSecrets"] = json!([{"name": "mq-tls", "mountPath": "/ssl"}]);
+    profile["values"]["customConfig"] =
+        json!(format!("{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key"));
+    std::fs::write(world.work().join(format!("profiles/{NEW}.yaml")), profile.to_string()).expect("the profile");
+}
+
+fn to_groundhog2k() {
+    let world = Setup::family(Family::Bitnami, Helm::Four, 1).world("migrate: to groundhog2k");
+    let password = install_and_fill(&world, COUNT);
+    foreign(&world, &password);
+    written(&world);
+    let migrate = ["migrate", NAME, "--to-chart", &Family::Groundhog2k.chart(&world), "--yes", "-v"];
+    let report = world.mqctl(&[&migrate[..], &["-o", "json"]].concat()).expect(0).json();
+    let side = |messages: usize| json!({"queues": 3, "messages": messages});
+    assert_eq!(report["moved"]["after"], json!({"old": side(0), "new": side(3 * COUNT)}), "{report:#}");
+    assert_nothing_of_a_move(&world, "mq-next-0");
+    assert_empty(&world);
+    assert_settled(&world, NEW, "rabbitmq-2.");
+    uncounted(&world);
+    assert_healthy(&world);
+    let command = &[&MOVE_ON[..], &["--queues", "quorum"]].concat();
+    under_load(&world, &password, &Move { command, old_pod: "mq-next-0", new_pod: "last-0", kind: Kind::Quorum });
+    assert_configured(&world, "last-0");
+    assert!(accepts_tls(&world, "last", ""));
+    let listeners = world.namespace.shell("last-0", "rabbitmq-diagnostics -q listeners");
+    assert!(listeners.contains("61613"), "{listeners}");
+    drained(&world, "last-0", &password, COUNT);
+
+    world.namespace.shell("last-0", "rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'");
+    let broker = Broker::of(&world.namespace, "last-0", &password).at("shop");
+    assert_eq!(broker.empty("e2e.foreign"), messages(Kind::Quorum, COUNT));
+}
+
+/// mqctl cannot count the remaining messages if no broker of the old cluster runs.
+fn uncounted(world: &World) {
+    world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
+    world.namespace.until("the old nodes are gone", BOOT, |namespace| {
+        !namespace.names("pods").iter().any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
+    });
+    world.mqctl(&RETIRE).expect(78).assert_stderr(&["`mq` has zero replicas", "mqctl start mq"]);
+    for args in [&["delete", NAME, "--yes"][..], &["delete", NAME, "--purge", "--confirm", NAME]] {
+        world
+            .mqctl(args)
+            .expect(78)
+            .assert_stderr(&["its remaining messages cannot be counted", "mqctl delete mq --confirm mq"]);
+    }
+    world.mqctl(&["delete", NAME, "--confirm", NAME]).expect(0);
+    assert!(world.namespace.object("statefulset", NAME).is_null());
+    assert!(!world.namespace.object("persistentvolumeclaim", "data-mq-0").is_null());
+}
+
+/// Follows the documentation: delete, two changes in the profile, install. Then returns to the built-in chart.
+fn in_place() {
+    let mut world = Setup::family(Family::CloudPirates, Helm::Three, 1).world("migrate: in place");
+    let password = with_messages(&world);
+    let volumes = volumes(&world);
+    over(&mut world, "builtin", "mqctl-rabbitmq-1");
+    let chart = Family::CloudPirates.chart(&world);
+    over(&mut world, &chart, "rabbitmq-0.21");
+    assert_eq!(self::volumes(&world), volumes, "the same volumes");
+    drain(&world, &password);
+}
+
+fn volumes(world: &World) -> Vec<(Value, Value)> {
+    let claims = world.namespace.list("persistentvolumeclaims");
+    claims.iter().map(|claim| (claim["metadata"]["name"].clone(), claim["metadata"]["uid"].clone())).collect()
+}
+
+fn over(world: &mut World, to: &str, chart: &str) {
+    let args = ["migrate", NAME, "--to-chart", to, "--yes"];
+    let fit = world.mqctl(&[&args[..], &["-o", "json"]].concat()).expect(0).json();
+    assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)), "{fit:#}");
+    let page = world.mqctl(&args).expect(0);
+    let page = page.stdout.lines().map(str::trim);
+    let after = |head: &str| {
+        let line = page.clone().find_map(|line| line.strip_prefix(head));
+        line.unwrap_or_else(|| panic!("no `{head}` on the page")).to_owned()
+    };
+    let (delete, install) = (after("1  mqctl "), after("3  mqctl "));
+    let fields = ["chart: ", "values: "].map(|head| serde_json::from_str::<Value>(&after(head)).expect("a mapping"));
+    let command =
+        |line: &str| line.split_once('#').expect("a comment").0.split_whitespace().map(str::to_owned).collect();
+    for (line, then) in [(delete, Some(fields)), (install, None)] {
+        let words: Vec<String> = command(&line);
+        let words: Vec<&str> = words.iter().map(String::as_str).chain(["--yes"]).collect();
+        world.mqctl(&words).expect(0);
+        if let Some([chart, values]) = then {
+            world.set_field("/chart", chart);
+            world.set_field("/values", values);
+        }
+    }
+    assert_settled(world, NAME, chart);
+    let counted = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues messages --no-table-headers");
+    assert_eq!(counted.split_whitespace().collect::<Vec<_>>(), [MESSAGES.to_string(), MESSAGES.to_string()]);
+}

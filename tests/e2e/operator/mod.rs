@@ -1,0 +1,9 @@
+//! The RabbitMQ Cluster Operator. Tests of other subjects use it too, through `Setup::operator`.
+
+mod life;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    life::tests()
+}

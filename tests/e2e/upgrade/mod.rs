@@ -1,0 +1,11 @@
+//! New versions, differences between profile and cluster, and the obstacles that `upgrade` offers to repair.
+
+mod drift;
+mod repairs;
+mod versions;
+
+use crate::harness::runner::Test;
+
+pub(crate) fn tests() -> Vec<Test> {
+    [versions::tests(), repairs::tests(), drift::tests()].into_iter().flatten().collect()
+}

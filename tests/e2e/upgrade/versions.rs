@@ -1,0 +1,164 @@
+//! What `mqctl upgrade` rejects before any change, and which manual changes it reverts.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, add_images};
+use crate::harness::kills::kill_after;
+use crate::harness::messages::with_messages;
+use crate::harness::outage::ready;
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+use crate::lifecycle::killed::assert_back;
+
+const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
+
+pub(super) fn tests() -> Vec<Test> {
+    vec![
+        Test::new("rejected before any change", refusals).long(),
+        Test::new("a field was changed outside, Helm 3", || changed_beside(Helm::Three)).long(),
+        Test::new("from 3.10: mirrored queues and a missing image", from_3_10).long(),
+        Setup::builtin(Helm::Four, MNESIA, 1).test("4.0 to 4.3 with one command", two_versions).needs_version("4.2.5"),
+        Test::new("3.12 to 4.3, killed", four_versions).long().needs_version("4.2.5"),
+    ]
+}
+
+fn from_3_10() {
+    let world = World::new("upgrade: from 3.10", Helm::Four, OLD, 1);
+    let password = with_messages(&world);
+    world.namespace.shell("mq-0", r#"rabbitmqctl set_policy copies . '{"ha-mode": "all"}'"#);
+    let plan = ["upgrade", NAME, "--to", "4.3", "--dry-run"];
+    world.mqctl(&plan).expect(78).assert_stderr(&["these policies mirror: `copies`"]);
+    world.namespace.shell("mq-0", "rabbitmqctl clear_policy copies");
+    let planned = world.mqctl(&plan).expect(0);
+    for version in ["3.11.28", "3.12.14", "3.13.7", "4.2.5", "4.3.6"] {
+        assert!(planned.stdout.contains(&format!("{version}-management")), "{}", planned.summary());
+    }
+    assert_eq!(tag_in_profile(&world), OLD);
+
+    let stopped =
+        world.mqctl(&["upgrade", NAME, "--to", "4.3", "--via", "3.11.99-missing", "--yes", "--timeout", "45s"]);
+    assert!(stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"), "{}", stopped.summary());
+    assert_eq!(tag_in_profile(&world), KHEPRI);
+    world.mqctl(&["upgrade", NAME, "--to", "3.10", "--yes"]).expect(0);
+    assert_eq!(tag_in_profile(&world), OLD);
+    assert_back(&world, &password);
+}
+
+fn tag_in_profile(world: &World) -> Value {
+    let text = std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
+    serde_json::from_str::<Value>(&text).expect("the profile is still JSON")["image"]["tag"].take()
+}
+
+#[track_caller]
+fn assert_runs(world: &World, version_and_store: &str) {
+    let status = world.mqctl(&["status", NAME]).expect(0);
+    assert!(status.stdout.contains(&format!("RabbitMQ {version_and_store}")), "{}", status.summary());
+}
+
+/// Each run is killed one step later than the previous one: also while the brokers run two versions.
+fn four_versions() {
+    add_images(&["3.12.13", "3.13.7"]);
+    let mut world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
+    // Beside other tests, each of these brokers takes 100 s to restart.
+    world.set_field("/timeouts/boot", "10m".into());
+    let password = with_messages(&world);
+    let upgrade = ["upgrade", NAME, "--to", "4.3", "--yes", "--enable-feature-flags"];
+    kill_after(&world, &upgrade, "mq.yaml written");
+    assert_eq!(tag_in_profile(&world), KHEPRI);
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["nothing was changed"]);
+    kill_after(&world, &upgrade, "helm release upgraded");
+    kill_after(&world, &upgrade, "feature flags of 3.13 enabled");
+    assert_runs(&world, "3.13.7 (Mnesia)");
+    kill_in_rollout(&world, &upgrade, "4.2.5-management");
+    kill_after(&world, &upgrade, "feature flags of 4.2 enabled");
+    assert_runs(&world, "4.2.5 (Khepri)");
+    world.mqctl(&upgrade).expect(0);
+    assert_runs(&world, "4.3.6 (Khepri)");
+    let again = world.mqctl(&upgrade).expect(0);
+    assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
+    assert_back(&world, &password);
+}
+
+/// Kills mqctl when the first broker is ready with this image, and the last one still has the old image.
+fn kill_in_rollout(world: &World, args: &[&str], tag: &str) {
+    let has_tag = |pod: &Value| pod["spec"]["containers"][0]["image"].as_str().is_some_and(|one| one.ends_with(tag));
+    let run = world.start(args);
+    world.namespace.until("mq-2 has the new version", Duration::from_secs(400), |namespace| {
+        let pod = namespace.object("pod", "mq-2");
+        has_tag(&pod) && ready(&pod)
+    });
+    run.signal("KILL");
+    assert_eq!(run.wait(Duration::from_secs(20)).signal, Some(9));
+    assert!(!has_tag(&world.namespace.object("pod", "mq-0")));
+}
+
+fn two_versions(world: &mut World) {
+    let password = with_messages(world);
+
+    world.set_field("/image/tag", KHEPRI.into());
+    world.mqctl(&["upgrade", NAME, "--yes", "--enable-feature-flags"]).expect(0);
+    assert_runs(world, "4.3.6 (Khepri)");
+    assert_back(world, &password);
+}
+
+/// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all pods stay ready.
+fn refusals() {
+    let mut world = World::new("upgrade: refused", Helm::Three, MNESIA, 1);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["release `mq` not found", "mqctl install mq"]);
+    world.install();
+    let (pods, releases, objects) = (world.namespace.pods(), world.releases(), versions_of(&world));
+    world.set_field("/image/tag", KHEPRI.into());
+    for verb in ["upgrade", "install"] {
+        world.mqctl(&[verb, NAME, "--yes", "--confirm", NAME]).expect(78).assert_stderr(&["nothing was changed"]);
+    }
+    world
+        .mqctl(&UPGRADE)
+        .expect(78)
+        .assert_stderr(&["stores its metadata in Mnesia", "mqctl upgrade mq --enable-feature-flags"]);
+    world.set_field("/image/tag", "3.13.7-management".into());
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
+    world.set_field("/image/tag", MNESIA.into());
+    world.set_field("/storage/size", "2Gi".into());
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["volumeClaimTemplates", "1Gi to 2Gi", "nothing was changed"]);
+    world.set_field("/storage/size", "1Gi".into());
+    world.set_field("/values/resources/requests/memory", "900Mi".into());
+    world
+        .mqctl(&UPGRADE)
+        .expect(65)
+        .assert_stderr(&["must be less than or equal to memory limit", "nothing was changed"]);
+    assert_eq!((world.namespace.pods(), world.releases(), versions_of(&world)), (pods, releases, objects));
+    assert_eq!(tables(&world), "22", "the metadata of a healthy 4.0 on Mnesia");
+}
+
+/// Returns the resource versions of the objects that an upgrade writes. Each write changes them.
+fn versions_of(world: &World) -> Vec<Value> {
+    let list = world.namespace.list("statefulsets,services,configmaps,secrets,poddisruptionbudgets");
+    let one = |object: &Value| {
+        json!([object["kind"], object["metadata"]["name"], object["metadata"]["generation"], object["data"]])
+    };
+    list.iter().filter(|object| object["type"] != "helm.sh/release.v1").map(one).collect()
+}
+
+fn tables(world: &World) -> String {
+    world.namespace.shell("mq-0", "rabbitmqctl -q eval 'length(mnesia:system_info(tables)).'").trim().to_owned()
+}
+
+fn changed_beside(helm: Helm) {
+    let mut world = World::new(&format!("upgrade: beside {}", helm.word()), helm, KHEPRI, 1);
+    world.install();
+    let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
+    world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
+    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
+    let plan = world.mqctl(&["plan", NAME]).expect(0);
+    for words in ["reset 1 field", "app.kubernetes.io/version  (changed by kubectl-patch)"] {
+        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
+    }
+    world.mqctl(&UPGRADE).expect(0);
+    world.assert_healthy();
+    let set = world.namespace.object("statefulset", NAME);
+    assert_eq!(set["metadata"]["labels"]["app.kubernetes.io/version"], KHEPRI, "helm's own again");
+    assert_eq!(set.pointer("/spec/template/metadata/annotations/e2e~1changed"), Some(&json!("yes")));
+}
