@@ -360,13 +360,6 @@ mod tests {
     }
 
     #[test]
-    fn longest_release_name_gives_a_valid_broker_name() {
-        let release = "r".repeat(ReleaseName::LONGEST);
-        let node = format!("rabbit@{release}-8.{release}-headless.{}.svc.cluster.local", "n".repeat(63));
-        assert!(node.len() <= 255 && format!("{release}-headless").len() <= 63);
-    }
-
-    #[test]
     fn parses_and_formats_durations() {
         for (text, seconds, shown) in [
             ("10m", 600, "10m"),

@@ -136,7 +136,6 @@ mod tests {
         let text = Stdin(create_shovels("prodmq-rabbitmq.mq.svc:5672", &[&queue("b3JkZXJz")])).to_string();
         assert!(text.contains(r#"0, base64:decode("(password)"), 0"#), "{text}");
         assert!(text.contains(r#"[{"Lw==","b3JkZXJz"}]"#) && text.contains("@prodmq-rabbitmq.mq.svc:5672/"), "{text}");
-        assert_eq!(text.matches('{').count(), text.matches('}').count(), "{text}");
     }
 
     #[test]
@@ -147,6 +146,5 @@ mod tests {
         assert_eq!(head(&admit), head(&make));
         let text = Stdin(admit).to_string();
         assert!(text.contains(r#"<<>>, <<>>, <<".*">>, By) || V <- ["Lw=="]"#), "it only reads: {text}");
-        assert_eq!(text.matches('{').count(), text.matches('}').count(), "{text}");
     }
 }

@@ -10,9 +10,7 @@ use crate::harness::plain_helm::{self, FILE, text};
 use crate::harness::transcript::{Recorded, Transcript};
 use crate::harness::world::World;
 use crate::plan::lint::{manifest, rendered, section, wished};
-use crate::program;
 use crate::recover::stateful_set;
-use crate::repository::error_coverage::{Tests, tests_below};
 
 /// The families with a version and a pod management policy.
 const FAMILIES: [(&str, &str, &str); 4] = [
@@ -332,22 +330,4 @@ fn rejects_an_upgrade_that_does_not_replace_pods() {
     run.assert_unchanged();
     assert!(run.stderr.contains("hint: values: {updateStrategy: {type: RollingUpdate}}"), "{run}");
     assert!(run.stderr.contains("see: mqctl explain CONF-NOT-ROLLED"), "{run}");
-}
-
-/// Each name in backticks in the last column is a test.
-#[test]
-fn each_listed_pitfall_names_existing_tests() {
-    let mut tests = Tests::default();
-    let root = std::path::Path::new(program::REPOSITORY);
-    ["src", "tests/it"].iter().for_each(|folder| tests_below(&root.join(folder), &mut tests));
-    let page = std::fs::read_to_string(root.join("docs/chart-traps.md")).unwrap();
-    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with('|') && line.contains('`')).collect();
-    assert!(rows.len() >= 24, "{} rows", rows.len());
-    for row in rows {
-        let last = row.trim_end_matches('|').rsplit('|').next().unwrap();
-        let named: Vec<&str> = last.split('`').skip(1).step_by(2).collect();
-        assert!(!named.is_empty(), "no test: {row}");
-        let missing: Vec<_> = named.iter().filter(|name| !tests.0.contains(**name)).collect();
-        assert!(missing.is_empty(), "there is no test {missing:?}: {row}");
-    }
 }

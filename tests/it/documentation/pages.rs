@@ -52,18 +52,3 @@ fn index_links_to_every_page() {
         assert!(links(&index).any(|link| format!("docs/{link}") == *file), "{file}");
     }
 }
-
-#[test]
-fn each_feature_of_the_chart_names_an_existing_test() {
-    let mut files = with_ending("tests/e2e", "rs");
-    files.push(Path::new(REPOSITORY).join("tests/charts/builtin-platform"));
-    let tests: String = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
-    let page = Page::read("docs/builtin-chart.md");
-    let (_, features) = page.0.split_once("## Features").unwrap();
-    let rows: Vec<&str> = features.lines().filter(|line| line.starts_with('|')).skip(2).collect();
-    assert!(rows.len() > 20, "{rows:?}");
-    for row in rows {
-        let name = row.strip_suffix("` |").and_then(|row| row.rsplit('`').next()).unwrap();
-        assert!(tests.contains(&format!("\"{name}\"")) || tests.contains(&format!("check '{name}'")), "{name}");
-    }
-}

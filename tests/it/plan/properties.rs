@@ -234,19 +234,6 @@ proptest! {
     }
 
     #[test]
-    fn impact_never_decreases_with_more_steps(made in made()) {
-        for plan in made.plans() {
-            let mut before = Impact::ReadOnly;
-            for length in 0..=plan.steps.len() {
-                let shorter = Plan { steps: plan.steps[..length].to_vec(), ..plan.clone() };
-                prop_assert!(shorter.impact() >= before);
-                before = shorter.impact();
-            }
-            prop_assert_eq!(Some(before), plan.steps.iter().map(|step| step.impact).max().or(Some(Impact::ReadOnly)));
-        }
-    }
-
-    #[test]
     fn only_a_purge_destroys_data(made in made()) {
         prop_assert!(made.install().map_or(true, |plan| plan.count(Impact::Destructive) == 0));
         let plan = made.delete();

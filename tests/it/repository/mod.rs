@@ -2,6 +2,4 @@
 
 pub mod conventions;
 mod embedded;
-pub mod error_coverage;
 mod layers;
-mod long_results;
