@@ -66,14 +66,14 @@ fn confirm_by_name(interactivity: Interactivity, plan: &Plan, confirm: Option<&s
         ),
         Some(_) if !plan.protected => Ok(Consent::Immediate),
         _ if interactivity == Interactivity::Interactive => read_release_name(release),
-        Some(_) => refuse(
+        _ if plan.protected => refuse(
             format!("`{release}` is protected: to delete its data, type its name at a terminal"),
             format!(
-                "{}   # lifts the protection, unless the profile has `protected: true`",
+                "or lift the protection: remove `protected: true` from the profile if it is there, then: {}",
                 kubectl::remove_annotation(&plan.target, &plan.names.secret, PROTECTED)
             ),
         ),
-        None => refuse(
+        _ => refuse(
             "this deletes data and needs confirmation, but mqctl runs non-interactively".to_owned(),
             format!("check the plan with --dry-run, then confirm with --confirm {release}"),
         ),

@@ -17,7 +17,7 @@ fn with_unprotected_copy() -> World {
 }
 
 fn kubectl_hint(run: &Transcript) -> &str {
-    let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: kubectl "));
+    let hint = run.stderr.lines().find_map(|line| Some(line.split_once(", then: kubectl ")?.1));
     hint.unwrap_or_else(|| panic!("{run}"))
 }
 
@@ -45,7 +45,7 @@ fn an_upgrade_with_the_copy_keeps_the_protection() {
 #[test]
 fn the_hint_lifts_the_protection() {
     let world = with_unprotected_copy();
-    let refused = world.run(&PURGE).assert_exit(64);
+    let refused = world.run(&["delete", "copy", "--purge", "--yes"]).assert_exit(64);
 
     let lifted = world.shell(&format!("kubectl {}", kubectl_hint(&refused)), &[]).output().unwrap();
     assert!(lifted.status.success(), "{lifted:?}");
