@@ -15,7 +15,7 @@ else
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-ON_DEMAND=(cargo-deny rabbitmq-steps runners) # the tests that need them call `prepare` with their names
+ON_DEMAND=(cargo-deny chart-images rabbitmq-steps runners) # the tests that need them call `prepare` with their names
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
@@ -27,6 +27,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     operator) echo operator lib/go-build.sh image/docker-archive.py ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
+    chart-images) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/bitnami-layout image/docker-archive.py ;;
     images) echo image/import-images ;;
   esac
 }
@@ -34,7 +35,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
 part_needs() { # PART : the parts that it takes something out of
   case $1 in
     rabbitmq-conda) echo debian rabbitmq-trixie ;;
-    rabbitmq-steps) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
+    rabbitmq-steps | chart-images) echo debian rabbitmq-bookworm rabbitmq-trixie ;;
     rabbitmq-*) echo debian ;;
     operator) echo kube ;;
     images) echo debian pause "${RABBITMQ_PARTS[@]}" ;;
