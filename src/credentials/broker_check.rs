@@ -124,9 +124,14 @@ fn answers(
 
 impl Brokers<'_> {
     /// Returns the fingerprint of the cookie that all brokers have, or nothing if no broker reported one.
+    ///
+    /// Beside brokers that serve clients, one that cannot boot does not count: it may have started with a wrong cookie
+    /// from the Secret, and then a restart helps only after the Secret is corrected.
     fn common_cookie(&self) -> Result<Option<Fingerprint>> {
+        let counts = |answer: &BrokerStatus| answer.running == Some(true) || self.booted().is_none();
+
         let mut common: Option<(&str, Fingerprint)> = None;
-        for (pod, answer) in &self.answers {
+        for (pod, answer) in self.answers.iter().filter(|(_, answer)| counts(answer)) {
             let Some(cookie) = answer.cookie.as_deref().and_then(Fingerprint::from_hex) else { continue };
             let Some((first, expected)) = &common else {
                 common = Some((pod, cookie));

@@ -58,7 +58,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
     let fix = if is_in_secret {
         snapshot.kubectl(&["delete", "pod", pods[0]])
     } else {
-        format!("mqctl credentials verify {}", snapshot.profile.name)
+        format!("mqctl credentials adopt {}", snapshot.profile.name)
     };
     Some(
         wrong_cookie(&pods)

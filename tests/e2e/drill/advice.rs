@@ -13,7 +13,6 @@ const MOST_HINTS: usize = 3;
 #[derive(Default)]
 pub(super) struct Advised {
     transcript: String,
-    fixes: usize,
 }
 
 /// A part of a fix or a hint.
@@ -43,14 +42,8 @@ impl Advised {
         &self.transcript
     }
 
-    /// Returns the number of fixes that were followed.
-    pub(super) fn fixes(&self) -> usize {
-        self.fixes
-    }
-
     /// Takes the steps of a fix of `doctor` in their order.
     pub(super) fn follow(&mut self, world: &mut World, fix: &str) {
-        self.fixes += 1;
         self.transcript += &format!("fix: {fix}\n");
 
         for step in fix.split(", then: ").flat_map(|part| part.split("; then ")) {

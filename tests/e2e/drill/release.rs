@@ -19,6 +19,8 @@ pub(super) struct Release {
     pub(super) ledger: Ledger,
     /// What the person at the keyboard has done in this round.
     pub(super) advised: Advised,
+    /// The findings whose fixes were followed in this round.
+    fixed: Vec<Value>,
     credentials: Credentials,
 }
 
@@ -29,7 +31,7 @@ impl Release {
         world.install();
 
         let (ledger, credentials) = (Ledger::open(&world), world.credentials().agree());
-        Self { world, ledger, advised: Advised::default(), credentials }
+        Self { world, ledger, advised: Advised::default(), fixed: Vec::new(), credentials }
     }
 
     pub(super) fn transcript(&self) -> &str {
@@ -71,11 +73,12 @@ impl Release {
         disturb: impl FnOnce(&mut Self) -> Vec<String>,
     ) -> Vec<String> {
         self.advised = Advised::default();
+        self.fixed.clear();
         let traffic = self.ledger.start_traffic();
         let mut broken = disturb(self);
 
         if let Err(report) = self.follow_advice() {
-            broken.push(format!("the advice does not lead back to health: {report:#}"));
+            broken.push(format!("the advice does not lead back to health: {}", report["findings"]));
             return broken;
         }
         drop(traffic);
@@ -99,8 +102,8 @@ impl Release {
         let word = |is_healthy| if is_healthy { "healthy" } else { "unhealthy" };
         let of_doctor = report["healthy"] == true;
         let of_status = self.world.mqctl(&["status", NAME, "-o", "json"]).json()["verdict"] == "healthy";
-        // Without consent, `recover` succeeds only if it sees nothing to do.
-        let of_recover = self.world.mqctl(&["recover", NAME]).code == Some(0);
+        // Without consent, `recover` succeeds only if it sees nothing to do. It also repairs what is only a warning.
+        let of_recover = of_doctor || self.world.mqctl(&["recover", NAME]).code == Some(0);
 
         [("status", of_status), ("recover", of_recover)]
             .into_iter()
@@ -111,6 +114,7 @@ impl Release {
 
     fn follow_fix(&mut self, finding: &Value) {
         self.advised.follow(&mut self.world, finding["fix"].as_str().expect("a fix"));
+        self.fixed.push(finding.clone());
     }
 
     /// Follows the fixes of `doctor` until it finds no problem. Returns its last report if they do not get there.
@@ -124,7 +128,7 @@ impl Release {
 
             // A release that was stopped on purpose is no problem, but has a fix.
             let finding = problem.unwrap_or(&report["findings"][0]);
-            if finding.is_null() || self.advised.fixes() == MOST_FIXES {
+            if finding.is_null() || self.fixed.len() == MOST_FIXES {
                 return Err(report);
             }
             self.follow_fix(finding);
@@ -134,8 +138,13 @@ impl Release {
     /// Gives the last fix time to work, and brokers time to start.
     fn settled_report(&self) -> Value {
         let report = self.world.mqctl(&DOCTOR).json();
-        let needs_a_first_fix = self.advised.fixes() == 0 && report["findings"][0]["severity"] == "error";
-        if report["healthy"] == true || needs_a_first_fix {
+        let finding = &report["findings"][0];
+        let is_next_step = match self.fixed.last() {
+            Some(last) => finding["code"] == last["code"] && finding["fix"] != last["fix"],
+            None => finding["severity"] == "error",
+        };
+
+        if report["healthy"] == true || is_next_step {
             return report;
         }
         self.world.mqctl(&[&DOCTOR[..], &["--wait", "--timeout", "3m"]].concat()).json()

@@ -11,7 +11,6 @@ use crate::harness::kills::STEP;
 use crate::harness::namespace::Namespace;
 use crate::harness::outage::BOOT;
 use crate::harness::running::{Running, polled};
-use crate::harness::terminal::at_terminal;
 use crate::harness::world::{NAME, World};
 
 const RECOVER: &str = "mqctl recover mq --strategy auto";
@@ -21,13 +20,6 @@ fn run(release: &mut Release, command: &str) {
     let ran = World::run(&mut shell(&release.world, command));
     release.advised.record(command, &ran);
     ran.expect(0);
-}
-
-/// Takes the first choice of the wizard, which is the recommended one.
-pub(super) fn wizard(release: &mut Release) {
-    let answers = [("Choose a recovery", ""), ("quit", "\r"), ("recover (newest-first)", ""), ("Continue?", "y\r")];
-    let shown = at_terminal(&release.world, &["recover", NAME], &answers);
-    assert!(shown.contains("mq is back"), "{shown}");
 }
 
 /// Runs only the generated commands, like a person who may not run mqctl against the cluster.

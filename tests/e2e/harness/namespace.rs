@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::harness::running::polled;
 
 /// The pause between two checks. Each kubectl process uses a tenth of a second of CPU time.
-const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// Gives each test its own namespace, even if two have the same name.
 static COUNT: AtomicUsize = AtomicUsize::new(0);

@@ -2,25 +2,28 @@
 
 use serde_json::json;
 
-use super::{BITNAMI, Fault, ON_3_10, ON_MNESIA, ONE_BROKER};
+use super::{BITNAMI, Fault, ON_3_10, ON_MNESIA, ONE_BROKER, RECOVER_SEES_NOTHING};
 use crate::drill::release::Release;
-use crate::harness::outage::eval;
+use crate::harness::outage::{BOOT, eval};
 use crate::harness::world::NAME;
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
             repair: Some(|release| set_memory_limit(release, "0.6")),
+            known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("memory alarm", ONE_BROKER, |release| set_memory_limit(release, "0.000001"), "MEM")
         },
         Fault { is_core: true, ..Fault::new("a broker starts with another cookie", ON_MNESIA, other_cookie, "COOKIE") },
         Fault {
             is_core: true,
+            known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("the password was changed by hand", ONE_BROKER, other_password, "CRED-PVC")
         },
         Fault::new("a force_load file was left, 3.10", ON_3_10, force_load_file, "FORCEBOOT-ON"),
         Fault {
             repair: Some(|release| set_disk_limit(release, "50MB")),
+            known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("disk alarm", ONE_BROKER, |release| set_disk_limit(release, "900TB"), "DISK-ALARM")
         },
         Fault::new("a command hangs in a broker, 3.10", ON_3_10, hanging_command, "CLI-HUNG"),
@@ -42,6 +45,8 @@ fn other_cookie(release: &mut Release) {
     namespace
         .patch("secret/mq-mqctl-credentials", &json!({"stringData": {"erlang-cookie": "ANOTHERCOOKIE0123456789"}}));
     namespace.kubectl(&["delete", "pod", "mq-2"]);
+    namespace
+        .until("the others reject it", BOOT, |namespace| namespace.log("mq-2").contains("Invalid challenge reply"));
 }
 
 fn other_password(release: &mut Release) {

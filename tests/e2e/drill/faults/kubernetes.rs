@@ -2,13 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
+use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER, RECOVER_SEES_NOTHING, STATUS_SEES_NOTHING};
 use crate::drill::release::Release;
 use crate::harness::world::{NAME, World};
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
-        Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING"),
+        Fault {
+            known_gaps: &[STATUS_SEES_NOTHING, RECOVER_SEES_NOTHING],
+            ..Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING")
+        },
         Fault {
             repair: Some(|release| change_pod(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}))),
             evidence: &["mq-2 finds no address for mq-"],

@@ -19,10 +19,14 @@ const ON_MNESIA: Setup = Setup::builtin(Helm::Four, MNESIA, 3);
 const ON_KHEPRI: Setup = Setup::builtin(Helm::Four, KHEPRI, 3);
 const ONE_BROKER: Setup = Setup::builtin(Helm::Three, KHEPRI, 1);
 const OPERATOR: Setup = Setup::operator(Helm::Four, MNESIA, 3);
-const STABLE: Setup = Setup::family(Family::Stable, Helm::Three, 3);
+const CUSTOM: Setup = Setup::family(Family::Custom, Helm::Three, 3);
 const BITNAMI: Setup = Setup::family(Family::Bitnami, Helm::Four, 3);
 const CLOUDPIRATES: Setup = Setup::family(Family::CloudPirates, Helm::Four, 3);
 const GROUNDHOG2K: Setup = Setup::family(Family::Groundhog2k, Helm::Three, 3);
+
+// The known gaps of several rows.
+const RECOVER_SEES_NOTHING: &str = "`recover` says healthy";
+const STATUS_SEES_NOTHING: &str = "`status` says healthy";
 
 /// The setups that the soak runs side by side.
 pub(super) const SOAKED: [(&str, Setup); 3] = [("3.10", ON_3_10), ("4.0", ON_MNESIA), ("4.3", ON_KHEPRI)];

@@ -32,12 +32,7 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             evidence: &["`quorum`, `stream`: 2 of 3 members online; broker lost: mq-2"],
             remedy: Some(remove_and_add_members),
-            ..Fault::new(
-                "a broker is scaled away by hand, Khepri",
-                ON_KHEPRI,
-                |release| scale(release, 2),
-                "QQ-MEMBERS",
-            )
+            ..Fault::new("a broker is scaled away by hand, Khepri", ON_KHEPRI, |release| scale(release, 2), "TWO-NODES")
         },
     ]
 }

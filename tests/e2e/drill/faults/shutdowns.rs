@@ -1,6 +1,6 @@
 //! All brokers stop, and cannot start again without help.
 
-use super::{BITNAMI, CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR, STABLE};
+use super::{BITNAMI, CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::drill::remedies::{self, force_boot};
 use crate::harness::outage::{BOOT, PODS, Removed, cut, deadlock, halt, hold};
@@ -11,34 +11,30 @@ const WAITS: &str = "BOOT-MNESIA";
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            says: &["recover (newest-first)"],
+            says: &[" first, then the others"],
             is_core: true,
             ..Fault::new("the first pod is not the newest", ON_MNESIA, first_pod_is_older, WAITS)
         },
         Fault {
-            says: &["recover (together)"],
+            says: &["1   start all together"],
             is_core: true,
             ..Fault::new("all brokers stop at once, Khepri", ON_KHEPRI, all_at_once, "KHEPRI-LEADER")
         },
         Fault {
-            says: &["recover (together)"],
+            says: &["1   start all together"],
             ..Fault::new("all brokers stop at once, cloudpirates", CLOUDPIRATES, all_at_once, WAITS)
         },
         Fault {
-            says: &["recover (newest-first)"],
+            says: &[" first, then the others"],
             ..Fault::new("the oldest broker has waited for minutes, 3.10", ON_3_10, oldest_waits_for_minutes, WAITS)
         },
         Fault {
-            says: &["from ordinal 1 on"],
+            says: &[" first, then the others"],
             ..Fault::new("newest first without a start gate, bitnami", BITNAMI, first_pod_is_older, WAITS)
         },
         Fault {
-            remedy: Some(remedies::wizard),
-            ..Fault::new("recover at a terminal", ON_MNESIA, first_pod_is_older, WAITS)
-        },
-        Fault {
             remedy: Some(remedies::script),
-            ..Fault::new("recover by the script, 3.10", ON_3_10, first_pod_is_older, WAITS)
+            ..Fault::new("recover by the script", ON_MNESIA, first_pod_is_older, WAITS)
         },
         Fault {
             remedy: Some(|release| force_boot(release, "live")),
@@ -46,11 +42,11 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             remedy: Some(|release| force_boot(release, "statefulset")),
-            ..Fault::new("force boot by the StatefulSet, operator", OPERATOR, held_at_the_gate, "NOT-READY")
+            ..Fault::new("force boot by the StatefulSet, operator", OPERATOR, held_at_the_gate, "RECOVERY")
         },
         Fault {
             remedy: Some(|release| force_boot(release, "chart")),
-            ..Fault::new("force boot by the chart, stable", STABLE, first_pod_is_older, WAITS)
+            ..Fault::new("force boot by the chart, custom", CUSTOM, first_pod_is_older, WAITS)
         },
         Fault {
             remedy: Some(remedies::force_boot_during_restarts),

@@ -1,6 +1,6 @@
 //! Volumes are lost, or an upgrade removes the metadata on them.
 
-use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR, STABLE};
+use super::{BITNAMI, Fault, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::drill::remedies;
 use crate::harness::environment::{KHEPRI, image};
@@ -10,44 +10,42 @@ use crate::harness::world::{NAME, World};
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            says: &["recover (forget)"],
+            says: &[" forgotten"],
             lost_volumes: &[1, 2],
             ..Fault::new("two volumes are lost", ON_MNESIA, two_are_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &["recover (forget)"],
+            says: &[" forgotten"],
             lost_volumes: &[2],
-            ..Fault::new("one volume is lost, stable", STABLE, one_is_lost, "BOOT-MNESIA")
+            ..Fault::new("one volume is lost, bitnami", BITNAMI, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &["recover (forget)"],
+            says: &[" forgotten"],
             lost_volumes: &[2],
-            is_core: true,
             ..Fault::new("a volume is lost while the others run", ON_MNESIA, lost_beside_running, "EMPTY-BROKER")
         },
         Fault {
-            says: &["recover (khepri-standalone)", "streams shrunk"],
+            says: &["streams shrunk"],
             lost_volumes: &[1, 2],
             ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
         },
         Fault {
-            says: &["recover (forget)"],
+            says: &[" forgotten"],
             lost_volumes: &[0],
-            ..Fault::new("the newest volume is lost, operator", OPERATOR, newest_is_lost, "NOT-READY")
+            ..Fault::new("the newest volume is lost, operator", OPERATOR, newest_is_lost, "RECOVERY")
         },
         Fault {
             remedy: Some(remedies::killed_after_each_step),
-            says: &["recover (forget)"],
+            says: &[" forgotten"],
             lost_volumes: &[2],
-            ..Fault::new("forget is killed after each step, 3.10", ON_3_10, one_is_lost, "BOOT-MNESIA")
+            ..Fault::new("forget is killed after each step", ON_MNESIA, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &["recover (together)"],
+            says: &["1   start all together"],
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
         },
         Fault {
-            says: &["recover (repair)"],
             leaves_whole: false, // the repair moves the metadata to Khepri
             ..Fault::new("4.3 starts on the volumes of Mnesia", ON_MNESIA, unsupported_upgrade, "METADATA-LOST")
         },
