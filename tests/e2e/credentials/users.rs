@@ -152,7 +152,7 @@ fn may_declare(client: &Broker, queue: &str) -> bool {
     let result =
         client.try_session(async |channel| channel.queue_declare(queue.into(), options, FieldTable::default()).await);
     let Err(error) = result else { return true };
-    assert!(error.to_string().contains("refused"), "{error}");
+    assert!(error.clone().contains("refused"), "{error}");
     false
 }
 

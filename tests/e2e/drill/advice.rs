@@ -83,9 +83,9 @@ impl Advised {
     pub(super) fn announced_loss(&self) -> Loss {
         let mut loss = Loss::default();
         for strategy in self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended")) {
-            let (_, lost) = strategy.split_once("classic queues of ").unwrap_or_default();
+            let (_, rest) = strategy.split_once("classic queues of ").unwrap_or_default();
             let pods =
-                lost.split([' ', ',']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with("mq-"));
+                rest.split([' ', ',']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with("mq-"));
             loss.classic_queues_of.extend(pods.map(str::to_owned));
             loss.newest |= strategy.contains("what only they knew");
         }

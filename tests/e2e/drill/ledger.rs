@@ -170,8 +170,12 @@ impl Ledger {
             loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
                 || (loss.newest && number > book.last_before_fault)
         };
-        let lost: Vec<&u64> = confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
-        if lost.is_empty() { Ok(()) } else { Err(format!("`{queue}` has lost confirmed messages on {pod}: {lost:?}")) }
+        let missing: Vec<&u64> = confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
+        if missing.is_empty() {
+            Ok(())
+        } else {
+            Err(format!("`{queue}` has lost confirmed messages on {pod}: {missing:?}"))
+        }
     }
 
     fn audit_exchanges(&self, loss: &Loss) -> Vec<String> {
@@ -283,12 +287,12 @@ async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<BTr
         arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
     }
     channel.basic_qos(1000, BasicQosOptions::default()).await?;
-    let mut consumer =
+    let mut deliveries =
         channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments).await?;
 
     let mut consumed = BTreeSet::new();
     while !consumed.contains(&last)
-        && let Ok(Some(delivery)) = timeout(PATIENCE, consumer.next()).await
+        && let Ok(Some(delivery)) = timeout(PATIENCE, deliveries.next()).await
     {
         let delivery = delivery?;
         consumed.insert(String::from_utf8_lossy(&delivery.data).parse().expect("only the ledger publishes here"));

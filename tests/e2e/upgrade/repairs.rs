@@ -244,7 +244,7 @@ fn record_of_a_custom_resource() {
 
 /// Starts a manual upgrade with one additional value.
 fn plain_upgrade(world: &World, more: &[&str]) -> Running {
-    let chart = Family::Bitnami.chart(&world);
+    let chart = Family::Bitnami.chart(world);
     let args = ["upgrade", NAME, &chart, "--reuse-values", "--set", "terminationGracePeriodSeconds=99"];
     let place = ["--namespace", &world.namespace.0];
     Running::start(world.command(world.root().join("bin/helm")).args(args).args(place).args(more))
