@@ -49,9 +49,14 @@ for folder in msg_stores quorum stream; do
   if [ -n "$node" ] && [ -d "$dir/$folder" ]; then echo "$(du -sk "$dir/$folder" | cut -f1) $folder"; fi
 done
 section cookie
-for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
-  if [ -r "$file" ]; then tr -d '\r\n' <"$file" | sha256sum | cut -d' ' -f1 && break; fi
-done
+# The variable overrides the file, which the chart of CloudPirates cannot rewrite after the first start.
+if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ]; then
+  printf '%s' "$RABBITMQ_ERLANG_COOKIE" | sha256sum | cut -d' ' -f1
+else
+  for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
+    if [ -r "$file" ]; then tr -d '\r\n' <"$file" | sha256sum | cut -d' ' -f1 && break; fi
+  done
+fi
 section cookie-mode
 for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
   if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
@@ -92,7 +97,7 @@ evaluate() {
 
 evaluate_without_cli() {
   case ${node#*@} in *.*) names=-name ;; *) names=-sname ;; esac
-  [ -n "$node" ] && [ -r "${HOME:-}/.erlang.cookie" ] || return 1
+  [ -n "$node" ] && [ -r "${HOME:-}/.erlang.cookie" ] && [ -z "${RABBITMQ_ERLANG_COOKIE:-}" ] || return 1
   # A broker with encrypted distribution would log the failed attempt.
   case ${RABBITMQ_CTL_ERL_ARGS:-} in *ssl_dist_opt*) return 1 ;; esac
   printf '%s' "$code" | ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 10 erl -noshell -boot start_clean +S 1:1 +sbwt none \

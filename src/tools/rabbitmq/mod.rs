@@ -75,7 +75,7 @@ const FIELDS: &str = r#"
     unacked => case C of null -> null; _ -> lists:sum([B || {_, B} <- C]) end,
     flagsOff => case R of true -> N(T(fun() -> maps:keys(rabbit_feature_flags:list(disabled, stable)) end)); _ -> null end,
     cookie => T(fun() -> binary:encode_hex(crypto:hash(sha256, atom_to_list(erlang:get_cookie()))) end),
-    cookieFile => T(fun() -> {ok, [[H]]} = init:get_argument(home), {ok, F} = file:read_file(filename:join(H, ".erlang.cookie")),
+    cookieFile => T(fun() -> "" = os:getenv("RABBITMQ_ERLANG_COOKIE", ""), {ok, [[H]]} = init:get_argument(home), {ok, F} = file:read_file(filename:join(H, ".erlang.cookie")),
     binary:encode_hex(crypto:hash(sha256, re:replace(F, "[\r\n]+$", "", [{return, binary}]))) end),
 "#;
 
@@ -196,7 +196,8 @@ pub struct BrokerStatus {
     /// SHA-256 of the Erlang cookie that the broker runs with, in hexadecimal. It is never printed completely.
     #[serde(skip_serializing)]
     pub cookie: Option<String>,
-    /// SHA-256 of the cookie in the file that the broker would read at its next start.
+    /// SHA-256 of the cookie in the file that the broker would read at its next start. Absent if the variable
+    /// `RABBITMQ_ERLANG_COOKIE` overrides that file.
     #[serde(skip_serializing)]
     pub cookie_file: Option<String>,
     /// Whether the internal authentication backend accepts the password; `None` if this was not tested.

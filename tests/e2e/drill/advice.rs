@@ -78,10 +78,12 @@ impl Advised {
         self.transcript += &format!("$ {command}\n{}{}[{}]\n", ran.stderr, ran.stdout, ran.ending());
     }
 
-    /// Reads the loss from the recommended strategies, such as
+    /// Reads the loss from the hint to rebuild, and from the recommended strategies, such as
     /// `1  start mq-0, forget mq-2, then let it rejoin  classic queues of mq-2 with their messages  recommended`.
     pub(super) fn announced_loss(&self) -> Loss {
-        let mut loss = Loss::default();
+        let is_rebuild = |line: &str| line.starts_with("$ mqctl rebuild") && line.contains("loses all messages");
+        let mut loss = Loss { all_messages: self.transcript.lines().any(is_rebuild), ..Loss::default() };
+
         for strategy in self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended")) {
             let (_, rest) = strategy.split_once("classic queues of ").unwrap_or_default();
             let pods =

@@ -42,6 +42,8 @@ pub(super) struct Loss {
     pub(super) classic_queues_of: BTreeSet<String>,
     /// Whether anything that was confirmed after the fault began may be lost, too.
     pub(super) newest: bool,
+    /// Whether all messages are lost, as in a rebuild.
+    pub(super) all_messages: bool,
 }
 
 /// What the brokers have confirmed. Messages and declarations are numbered in one sequence.
@@ -167,7 +169,8 @@ impl Ledger {
         }
 
         let is_announced = |number: u64| {
-            loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
+            loss.all_messages
+                || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
                 || (loss.newest && number > book.last_before_fault)
         };
         let missing: Vec<&u64> = confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();

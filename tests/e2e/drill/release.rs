@@ -84,7 +84,8 @@ impl Release {
         drop(traffic);
 
         let announced = self.advised.announced_loss();
-        if announced.classic_queues_of != may_lose.classic_queues_of {
+        if announced.classic_queues_of != may_lose.classic_queues_of || announced.all_messages != may_lose.all_messages
+        {
             broken.push(format!("mqctl has announced {announced:?}, but the fault costs {may_lose:?}"));
         }
         broken.extend(self.ledger.audit(&Loss { newest: announced.newest && may_lose.newest, ..announced }));

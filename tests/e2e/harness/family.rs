@@ -133,8 +133,12 @@ impl Family {
         values["livenessProbe"] = json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
 
         match self {
-            // The start command fails above the hard limit of the node.
-            Self::Stable => values["rabbitmq"]["ulimitNofiles"] = json!("20000"),
+            Self::Stable => {
+                // The start command fails above the hard limit of the node.
+                values["rabbitmq"]["ulimitNofiles"] = json!("20000");
+                // The chart would set the arguments of the Erlang VM a second time, which Helm 4 rejects.
+                values["rabbitmq"]["maxAvailableSchedulers"] = json!(0);
+            }
             Self::CloudPirates => {
                 values["image"] = json!({"imagePullPolicy": "IfNotPresent"});
                 values["initContainer"] = json!({"image": {"tag": "1.37.0"}});

@@ -37,7 +37,7 @@ spec:
       {{- end }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       initContainers:
-        # The cookie is laid on the volume anew at every start of a pod.
+        # Only the first start can write the file, which is read-only afterwards. The broker obeys its variable.
         - name: init-erlang-cookie
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.imagePullPolicy }}
@@ -47,7 +47,8 @@ spec:
             - -ec
             - |
               cd {{ $mount }}
-              (umask 077 && printf '%s' "$RABBITMQ_ERLANG_COOKIE" >.cookie && chmod 400 .cookie && mv -f .cookie .erlang.cookie)
+              [ -e .erlang.cookie ] || printf '%s' "$RABBITMQ_ERLANG_COOKIE" >.erlang.cookie
+              chmod 400 .erlang.cookie
           env:
             - name: RABBITMQ_ERLANG_COOKIE
               valueFrom: {secretKeyRef: {name: {{ include "rabbitmq.secret" . }}, key: {{ .Values.auth.existingErlangCookieKey }}}}
@@ -82,6 +83,8 @@ spec:
             - {name: RABBITMQ_DEFAULT_USER, value: {{ .Values.auth.username | quote }}}
             - name: RABBITMQ_DEFAULT_PASS
               valueFrom: {secretKeyRef: {name: {{ include "rabbitmq.secret" . }}, key: {{ .Values.auth.existingPasswordKey }}}}
+            - name: RABBITMQ_ERLANG_COOKIE
+              valueFrom: {secretKeyRef: {name: {{ include "rabbitmq.secret" . }}, key: {{ .Values.auth.existingErlangCookieKey }}}}
             {{- end }}
             {{- with semverCompare ">=0.7.0-0" .Chart.Version | ternary .Values.extraEnvVars .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}

@@ -49,6 +49,8 @@ pub(super) struct Fault {
     pub(super) says: &'static [&'static str],
     /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their classic queues.
     pub(super) lost_volumes: &'static [u32],
+    /// Whether the only way out is a rebuild, which loses all messages.
+    pub(super) needs_rebuild: bool,
     /// Promises that mqctl is known to break here, as parts of the drill's complaints. The drill only prints these.
     pub(super) known_gaps: &'static [&'static str],
     /// Whether the next row can use the release.
@@ -69,6 +71,7 @@ impl Fault {
             remedy: None,
             says: &[],
             lost_volumes: &[],
+            needs_rebuild: false,
             known_gaps: &[],
             leaves_whole: true,
             is_core: false,
@@ -78,7 +81,8 @@ impl Fault {
     /// Replicated queues keep every confirmed message while a majority of the volumes exists.
     pub(super) fn may_lose(&self, world: &World) -> Loss {
         let classic_queues_of = self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
-        Loss { classic_queues_of, newest: 2 * self.lost_volumes.len() > world.brokers().len() }
+        let newest = 2 * self.lost_volumes.len() > world.brokers().len();
+        Loss { classic_queues_of, newest, all_messages: self.needs_rebuild }
     }
 }
 

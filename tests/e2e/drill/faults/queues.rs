@@ -34,6 +34,12 @@ pub(super) fn rows() -> Vec<Fault> {
             remedy: Some(remove_and_add_members),
             ..Fault::new("a broker is scaled away by hand, Khepri", ON_KHEPRI, |release| scale(release, 2), "TWO-NODES")
         },
+        Fault {
+            says: &["failed for `quorum`: the queue has no leader with a majority"],
+            needs_rebuild: true,
+            leaves_whole: false, // the classic queues may come back on other brokers
+            ..Fault::new("two members lose their data, 3.10", ON_3_10, majority_without_data, "QQ-LEADERLESS")
+        },
     ]
 }
 
@@ -48,6 +54,10 @@ fn crashed_processes(release: &mut Release) {
 
 fn member_without_data(release: &mut Release) {
     damage(release, "mq-0", "DeleteMember(1)");
+}
+
+fn majority_without_data(release: &mut Release) {
+    damage(release, "mq-0", "DeleteMember(0), DeleteMember(1)");
 }
 
 fn stopped_virtual_host(release: &mut Release) {
