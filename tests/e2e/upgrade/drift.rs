@@ -119,16 +119,22 @@ fn settings() {
     world.install();
     assert_told(&world, &[]);
     let eval = |world: &World, code: &str| world.namespace.shell(POD, &format!("rabbitmqctl eval '{code}'"));
+    // The number of missing plugins depends on those that the chart enables by itself.
+    let kinds = |world: &World| {
+        let mut kinds = told(world, "status").1;
+        kinds.dedup();
+        kinds
+    };
     let channel_max = "application:get_env(rabbit, channel_max).";
 
     world.set_field("/values/rabbitmq/extraConfiguration", json!("channel_max = 777"));
     world.set_field("/plugins", json!(["rabbitmq_shovel"]));
-    assert_eq!(told(&world, "status").1, ["setting", "plugin", "plugin"]);
+    assert_eq!(kinds(&world), ["setting", "plugin"]);
 
     let mut upgrade = world.start(&["upgrade", NAME, "--yes"]);
     upgrade.wait_for_stderr("helm release upgraded", Duration::from_secs(120));
     upgrade.kill_alone();
-    assert_eq!(told(&world, "status").1, ["setting", "plugin", "plugin", "restart"]);
+    assert_eq!(kinds(&world), ["setting", "plugin", "restart"]);
 
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0).assert_stderr(&["mq-0 restarted"]);
     assert!(eval(&world, channel_max).contains("{ok,777}"));
