@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::release::{self, Chart, ComparisonInput, ImportedProfile, ReleaseSnapshot};
 use super::{answers_from_flags, draft, may_replace, questions, read_files};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::chart::{self, ChartLocation, ChartRequest, LookupError};
+use crate::chart::{self, ChartLocation, ChartRef, ChartRequest, LookupError};
 use crate::cli::Init;
 use crate::cluster::ClusterState;
 use crate::cluster::permissions::INSTALL_PERMISSIONS;
@@ -42,7 +42,7 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
         interactivity: Interactivity::NonInteractive,
         policy: LookupPolicy::Always,
     };
-    // The profile's folder may not exist yet, so the lookup uses the path from the current folder.
+    // The profile's folder may not exist yet, so Helm gets the path from the current folder.
     let from_here = (reference != named).then(|| ChartLocation::Local(named.into()));
     // Helm's own error says more than the message that no profile can be made.
     let refused = RefCell::new(None);
@@ -63,7 +63,7 @@ pub(super) fn run(args: &Init, name: &str, path: &Path, context: &Context) -> Re
     let known: Vec<&SecretStore> = own_secret.iter().map(|candidate| &candidate.secrets).collect();
     let imported = release::to_profile(&reading, answers, &chart, &known);
     let imported = imported.map_err(|failure| refused.take().unwrap_or_else(|| failure.into()))?;
-    import(args, context, &reading, imported, own_secret)
+    import(args, context, &reading, imported, own_secret, from_here)
 }
 
 /// Checks the credentials of the release, compares the profile with its objects, and carries out the plan.
@@ -73,6 +73,7 @@ fn import(
     reading: &ReleaseSnapshot,
     imported: ImportedProfile,
     own_secret: Option<Candidate>,
+    chart_from_here: Option<ChartLocation>,
 ) -> Result<ExitCode> {
     let ImportedProfile { draft, alternatives, secret_values, secrets, mut warnings } = imported;
     let release = &context.release(draft.profile.clone())?;
@@ -93,7 +94,12 @@ fn import(
 
     let drafts: Vec<&ProfileDraft> = std::iter::once(&draft).chain(&alternatives).collect();
     let profiles: Vec<_> = drafts.iter().map(|draft| &draft.profile).collect();
-    let input = ComparisonInput { context, reading, release, state: &state, secrets: &secrets };
+    let mut rendered = draft.profile.clone();
+    if let (ChartRef::External(chart), Some(location)) = (&mut rendered.chart, chart_from_here) {
+        chart.location = location;
+    }
+    let input =
+        ComparisonInput { context, reading, release: &context.release(rendered)?, state: &state, secrets: &secrets };
     let (chosen, comparison) = input.choose(&profiles)?;
 
     let plan = take_over(ImportInput {

@@ -32,6 +32,11 @@ impl<'a> Step<'a> {
             return Self::Command(text);
         }
 
+        // Words may lead to the command, as in "finish it: mqctl credentials rotate mq".
+        if let Some(colon) = text.find(": mqctl ") {
+            return Self::Command(&text[colon + 2..]);
+        }
+
         let is_field = text.split_once(": ").is_some_and(|(field, _)| !field.contains(' '));
         serde_yaml::from_str(text).ok().filter(|_| is_field).map_or(Self::Manual, Self::Setting)
     }

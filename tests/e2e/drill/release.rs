@@ -45,7 +45,8 @@ impl Release {
 
             let report = until_first(&release.world, fault.finding);
             let mut broken = release.compare_verdicts(&report);
-            broken.extend(missing(&report["findings"].to_string(), fault.evidence, "`doctor`"));
+            let findings = report["findings"].to_string();
+            broken.extend(missing(&findings, fault.evidence, &format!("the report {findings}")));
 
             if let Some(repair) = fault.repair {
                 repair(release);
@@ -173,5 +174,5 @@ impl Release {
 
 fn missing(text: &str, expected: &[&str], speaker: &str) -> Vec<String> {
     let absent = expected.iter().filter(|words| !text.contains(**words));
-    absent.map(|words| format!("{speaker} does not say `{words}`:\n{text}")).collect()
+    absent.map(|words| format!("{speaker} does not say `{words}`")).collect()
 }

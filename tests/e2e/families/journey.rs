@@ -92,7 +92,9 @@ fn first_plan(family: Family) -> &'static [&'static str] {
 /// In a cluster, the container of an old pod restarts meanwhile, although its Secret has left the release.
 fn first_upgrade(world: &World, family: Family) {
     let before = world.namespace.pods();
-    let run = world.start(&["upgrade", NAME, "--yes", "-v"]);
+    // mqctl cannot tell what else the Secret of an unknown chart holds, so its removal needs the name.
+    let consent = if family == Family::Custom { "--confirm=mq" } else { "--yes" };
+    let run = world.start(&["upgrade", NAME, consent, "-v"]);
     if let [_, .., last] = &before[..] {
         world.namespace.until("the last pod is replaced", BOOT, |namespace| !namespace.pods().contains(last));
         // The command ends with the container.

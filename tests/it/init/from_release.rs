@@ -75,7 +75,7 @@ fn creates_a_profile_from_a_stable_release() {
     4. reads helm history prodmq --output json HELM_TARGET
     5. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     6. reads helm list --output json (in any state) HELM_TARGET
-    7. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    7. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -103,7 +103,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    8. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    8. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -129,7 +129,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    9. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    9. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -154,7 +154,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    10. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    10. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -176,7 +176,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    11. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    11. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {
@@ -196,7 +196,7 @@ fn creates_a_profile_from_a_stable_release() {
       <     "type": "LoadBalancer"
       <   }
       < }
-    12. reads helm template prodmq profiles/../charts/stable-like --values - HELM_TARGET
+    12. reads helm template prodmq ./charts/stable-like --values - HELM_TARGET
       < {
       <   "fullnameOverride": "prodmq",
       <   "image": {

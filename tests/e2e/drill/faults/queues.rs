@@ -78,6 +78,10 @@ fn scale(release: &mut Release, replicas: u32) {
 
 /// Lets `recover` remove the members of the missing broker, and brings it back. The advice then adds them again.
 fn remove_and_add_members(release: &mut Release) {
-    release.world.mqctl(&["recover", NAME, "--yes"]).expect(0).assert_stderr(&["delete members on mq-2"]);
+    release
+        .world
+        .mqctl(&["recover", NAME, "--yes"])
+        .expect(3)
+        .assert_stderr(&["delete members on mq-2", "cannot repair `classic.mq-2`"]);
     scale(release, 3);
 }

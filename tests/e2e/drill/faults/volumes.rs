@@ -41,7 +41,9 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("forget is killed after each step", ON_MNESIA, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &["1   start all together"],
+            says: &["together, then the others"],
+            known_gaps: &["mq-2 serves no consumer of `stream`"],
+            leaves_whole: false,
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
         },
