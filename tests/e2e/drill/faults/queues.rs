@@ -35,7 +35,7 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("a broker is scaled away by hand, Khepri", ON_KHEPRI, |release| scale(release, 2), "TWO-NODES")
         },
         Fault {
-            says: &["failed for `quorum`: the queue has no leader with a majority"],
+            remedy: Some(last_resort),
             needs_rebuild: true,
             leaves_whole: false, // the classic queues may come back on other brokers
             ..Fault::new("two members lose their data, 3.10", ON_3_10, majority_without_data, "QQ-LEADERLESS")
@@ -58,6 +58,15 @@ fn member_without_data(release: &mut Release) {
 
 fn majority_without_data(release: &mut Release) {
     damage(release, "mq-0", "DeleteMember(0), DeleteMember(1)");
+}
+
+/// `recover` must not change the members of such a queue. Its last hint is the rebuild.
+fn last_resort(release: &mut Release) {
+    let refusal = "failed for `quorum`: the queue has no leader with a majority";
+    let ran = release.world.mqctl(&["recover", NAME, "--yes"]).expect(3).assert_stderr(&[refusal]);
+
+    let hint = ran.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    assert!(release.advised.execute(&mut release.world, hint), "{}", release.transcript());
 }
 
 fn stopped_virtual_host(release: &mut Release) {
