@@ -58,7 +58,11 @@ impl Translator<'_> {
         for section in ["", "rabbitmq."] {
             let Some(all) = self.take(&format!("{section}maxAvailableSchedulers")) else { continue };
             let online = self.take(&format!("{section}onlineSchedulers")).unwrap_or_else(|| all.clone());
-            self.add("erlangArguments", format!("+S {}:{}", text(&all), text(&online)).into());
+
+            // The charts leave the argument out for 0 and for an empty text.
+            if !["0", ""].contains(&text(&all).as_str()) {
+                self.add("erlangArguments", format!("+S {}:{}", text(&all), text(&online)).into());
+            }
         }
     }
 

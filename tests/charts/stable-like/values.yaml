@@ -16,6 +16,8 @@ rabbitmq:
   extraPlugins: ""
   tls: {enabled: false, existingSecret: ""}
   env: {}
+  maxAvailableSchedulers: 2
+  onlineSchedulers: 1
 replicas: 1
 podManagementPolicy: OrderedReady
 updateStrategy: {type: RollingUpdate}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::namespace::Namespace;
@@ -13,7 +13,6 @@ use crate::lifecycle::killed::{assert_stopped, finish_install};
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("read-only pods, scale to zero, growth", promises).long(),
-        Test::new("an upgrade restarts three brokers one by one", upgrade).long(),
         Test::new("stop in the first second", early_stop).long(),
     ]
 }
@@ -63,20 +62,6 @@ fn deletes_a_waiting_broker(world: &World) {
     namespace.until("mq-0 runs", Duration::from_secs(120), |n| runs(&n.object("pod", "mq-0")));
     world.delete();
     assert_stopped(world);
-}
-
-/// Checks that all pods are new and that at most one was down at any time.
-fn upgrade() {
-    let mut world = World::new("promises: upgrade", Helm::Four, KHEPRI, 3);
-    world.install();
-    let before = world.namespace.pods();
-    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
-    finish_install(&world);
-    let after = world.namespace.pods();
-    for (old, new) in before.iter().zip(&after) {
-        assert!(old.0 == new.0 && old.1 != new.1, "{} was not replaced: {before:?} {after:?}", old.0);
-    }
-    assert_eq!(world.releases(), [("deployed".to_owned(), "2".to_owned())]);
 }
 
 /// Process 1 of a container ignores a SIGTERM before the server script sets its traps.

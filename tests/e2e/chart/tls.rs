@@ -19,7 +19,7 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::operator(Helm::Four, KHEPRI, 1).test("TLS only, generated and renewed, operator", generated).long(),
         Setup::builtin(Helm::Four, OLD, 1).test("TLS with Secrets as from cert-manager", own_secret).long(),
-        Setup::builtin(Helm::Three, KHEPRI, 3).test("TLS between brokers is turned off and on", switched).long(),
+        Setup::builtin(Helm::Three, KHEPRI, 2).test("TLS between brokers is turned off and on", switched).long(),
     ]
 }
 
@@ -86,14 +86,14 @@ fn switched(world: &mut World) {
     for is_on in [false, true] {
         world.set_field("/tls/betweenNodes", json!(is_on));
         world.mqctl(&UPGRADE).expect(0).assert_stderr(&["all brokers stop", LOGIN]);
-        assert_eq!(encrypted_peers(world), if is_on { "2" } else { "0" });
+        assert_eq!(encrypted_peers(world), if is_on { "1" } else { "0" });
     }
     let without_certificate = "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
     let refused = world.namespace.shell(world.pod(0), without_certificate);
     assert!(refused.contains("alert handshake failure"), "{refused}");
-    world.namespace.shell(world.pod(2), "sh /mqctl/scripts/pre-stop.sh 60");
+    world.namespace.shell(world.pod(1), "sh /mqctl/scripts/pre-stop.sh 60");
     world.namespace.until("the hook has reached the broker", BOOT, |namespace| {
-        namespace.kubectl(&["logs", world.pod(2), "--container", "rabbitmq"]).contains("pre-stop: ")
+        namespace.kubectl(&["logs", world.pod(1), "--container", "rabbitmq"]).contains("pre-stop: ")
     });
     assert_eq!(findings(world), [""; 0]);
     assert_back(world, &password);

@@ -11,13 +11,13 @@ use crate::harness::world::{NAME, World};
 const LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 3).test("logs: all pods, restarts, Ctrl-C", |world| logs(world)).long()]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 2).test("logs: all pods, restarts, Ctrl-C", |world| logs(world)).long()]
 }
 
 fn logs(world: &World) {
     world.install();
     let all = world.mqctl(&["logs", NAME]).expect(0).stdout;
-    for pod in ["mq-0", "mq-1", "mq-2"] {
+    for pod in world.brokers() {
         assert!(all.contains(&format!("{pod} | ")), "nothing of {pod}");
         assert!(all.contains(&format!("── {pod}: startup complete ──")), "no boot of {pod} is marked");
     }
@@ -51,8 +51,8 @@ fn the_container_before_is_shown(world: &World) {
 
 fn a_follower_sees_a_new_pod(world: &World) {
     let running = world.start(&["logs", NAME, "--follow", "--since", "1s"]);
-    world.namespace.kubectl(&["delete", "pod", "mq-2", "--wait=false"]);
-    let booted = || running.stdout().contains("── mq-2: startup complete ──");
+    world.namespace.kubectl(&["delete", "pod", "mq-1", "--wait=false"]);
+    let booted = || running.stdout().contains("── mq-1: startup complete ──");
     world.namespace.until("the new pod's boot is followed", LIMIT, |_| booted());
     let group = running.group();
     running.signal("INT");

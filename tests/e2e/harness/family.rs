@@ -105,7 +105,8 @@ impl Family {
         match self {
             Self::Stable => {
                 let env: std::collections::BTreeMap<_, _> = env.into_iter().collect();
-                values["rabbitmq"] = json!({"env": env, "extraConfiguration": limit});
+                // With schedulers, the chart sets the arguments of the Erlang VM a second time, which Helm 4 rejects.
+                values["rabbitmq"] = json!({"env": env, "extraConfiguration": limit, "maxAvailableSchedulers": 0});
             }
             Self::Bitnami | Self::Bitnami8 | Self::CloudPirates => {
                 values["extraEnvVars"] = listed(env);
@@ -136,8 +137,6 @@ impl Family {
             Self::Stable => {
                 // The start command fails above the hard limit of the node.
                 values["rabbitmq"]["ulimitNofiles"] = json!("20000");
-                // The chart would set the arguments of the Erlang VM a second time, which Helm 4 rejects.
-                values["rabbitmq"]["maxAvailableSchedulers"] = json!(0);
             }
             Self::CloudPirates => {
                 values["image"] = json!({"imagePullPolicy": "IfNotPresent"});

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::runner::Test;
 use crate::harness::running::polled;
 use crate::harness::setup::Setup;
@@ -16,12 +16,15 @@ const ADDRESS: &str = "192.0.2.39";
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![
-        Setup::builtin(Helm::Four, KHEPRI, 1)
-            .test("expose: node port from install to purge", |world| node_port(world))
-            .long(),
-        Setup::builtin(Helm::Three, MNESIA, 1).test("expose: load balancer in the profile", load_balancer).long(),
-    ]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("expose: node port and load balancer", expose).long()]
+}
+
+fn expose(world: &mut World) {
+    node_port(world);
+    load_balancer(world);
+
+    world.purge();
+    assert!(service(world).is_null(), "a purge takes the Service");
 }
 
 fn service(world: &World) -> Value {
@@ -38,8 +41,6 @@ fn node_port(world: &World) {
     assert_eq!(exposed["exposed"]["type"], "NodePort");
     what_is_changed_by_hand_is_taken_back(world);
     it_outlives_the_release(world, port);
-    world.purge();
-    assert!(service(world).is_null(), "a purge takes the Service");
 }
 
 /// Includes a port that another program has added. Server-side apply alone would keep it.
@@ -74,12 +75,10 @@ fn it_outlives_the_release(world: &World, port: u64) {
     assert!(page.contains("exposed       NodePort "), "{page}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
     assert!(service(world).is_null(), "--remove takes the Service");
-    world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes"]).expect(0);
 }
 
 /// If the cluster has no load balancer controller, the test sets the address.
 fn load_balancer(world: &mut World) {
-    world.install();
     world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"], "annotations": {"e2e/kept": "yes"}}));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     let mut running = world.start(&["install", NAME, "--yes", "--timeout", "60s"]);
@@ -104,6 +103,4 @@ fn load_balancer(world: &mut World) {
     // No load balancer has this address to give.
     let refused = world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
     refused.assert_stderr(&[&format!("has the address {address} instead of 192.0.2.77")]);
-    world.purge();
-    assert!(service(world).is_null(), "a purge takes the Service");
 }

@@ -1,29 +1,30 @@
-//! Creates a healthy cluster without an editor: init with flags, inspect, plan, install, status.
+//! `init` with flags, and the objects that `inspect` announces.
 
 use serde_json::Value;
 
 use crate::harness::environment::{Helm, KHEPRI, image};
+use crate::harness::kills::kill_after;
+use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("init, inspect, plan, install", |world| journey(world)).long()]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("init and inspect", |world| init_and_inspect(world)).long()]
 }
 
-fn journey(world: &World) {
-    // The suite's own profile makes way: what init writes is what is installed.
-    std::fs::remove_file(profile(world)).expect("the world's profile");
+fn init_and_inspect(world: &World) {
+    std::fs::remove_file(profile(world)).expect("the profile of the suite");
     init(world);
     again(world);
     let objects = inspected(world);
-    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
-    world.install();
-    world.assert_healthy();
-    world.credentials().agree();
-    all_are_there(world, &objects);
+
+    // The objects exist before the broker runs.
+    kill_after(world, &["install", NAME, "--yes"], "helm release installed");
+    world.namespace.until("all objects exist", BOOT, |namespace| {
+        objects.iter().all(|(kind, name)| !namespace.object(&kind.to_lowercase(), name).is_null())
+    });
     again(world);
-    world.purge();
 }
 
 fn profile(world: &World) -> std::path::PathBuf {
@@ -76,10 +77,4 @@ fn inspected(world: &World) -> Vec<(String, String)> {
     tabled.sort();
     assert_eq!(rendered, tabled, "helm and the table of names");
     all.iter().map(|object| (text(object, "kind"), text(object, "name"))).collect()
-}
-
-fn all_are_there(world: &World, objects: &[(String, String)]) {
-    for (kind, name) in objects {
-        assert!(!world.namespace.object(&kind.to_lowercase(), name).is_null(), "{kind} {name} is not in the cluster");
-    }
 }

@@ -8,13 +8,12 @@ mod journey;
 pub(crate) mod killed;
 mod lock;
 mod objects;
-mod outages;
+mod obstacles;
 mod rebuild;
 mod refusals;
 mod scale;
 mod stop_start;
 mod unpermitted;
-mod unready;
 mod whole_life;
 
 use crate::harness::runner::Test;
@@ -31,9 +30,8 @@ pub(crate) fn tests() -> Vec<Test> {
         killed::tests(),
         lock::tests(),
         expose::tests(),
-        unready::tests(),
         unpermitted::tests(),
-        outages::tests(),
+        obstacles::tests(),
         init::tests(),
         refusals::tests(),
     ]

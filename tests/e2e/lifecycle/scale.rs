@@ -16,6 +16,7 @@ use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::lifecycle::stop_start::stop_and_start;
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const RESTART: [&str; 3] = ["restart", NAME, "--yes"];
@@ -30,7 +31,9 @@ const REPLICATED: [(&str, &str, i32); 4] = [
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::operator(Helm::Four, KHEPRI, 3).test("scale and restart: operator", down_up_and_restart).long(),
+        Setup::operator(Helm::Four, KHEPRI, 3)
+            .test("scale, restart, stop and start: operator", down_up_and_restart)
+            .long(),
         Setup::builtin(Helm::Three, MNESIA, 1)
             .test("scale: by replicas in the profile", replicas_in_the_profile)
             .long(),
@@ -103,6 +106,7 @@ fn down_up_and_restart(world: &mut World) {
         .shell(world.pod(2), "find /var/lib/rabbitmq /opt/bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
 
     restart(world);
+    stop_and_start(world);
     let broker = Broker::of(&world.namespace, world.pod(2), &password);
     for (queue, kind) in [("quorum-of-1", Kind::Quorum), ("quorum-of-3", Kind::Quorum), ("classic-on-0", Kind::Classic)]
     {

@@ -1,6 +1,6 @@
 //! `mqctl stop` and `mqctl start` with parallel and ordered pods, and with messages.
 
-use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::environment::Helm;
 use crate::harness::family::Family;
 use crate::harness::kills::kill_after;
 use crate::harness::messages::drain;
@@ -17,19 +17,21 @@ const START: [&str; 3] = ["start", NAME, "--yes"];
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::family(Family::Stable, Helm::Three, 3)
-            .test("stop and start: ordered pods, stable", |world| night(world, "OrderedReady"))
-            .long(),
-        Setup::operator(Helm::Four, KHEPRI, 3)
-            .test("stop and start: operator", |world| night(world, "Parallel"))
+            .test("stop and start: ordered pods, stable", |world| ordered_pods(world))
             .long(),
     ]
 }
 
-/// Kills both commands once and repeats them.
-fn night(world: &World, policy: &str) {
-    const KEPT: &str = "services,configmaps,secrets,persistentvolumeclaims,statefulsets";
+fn ordered_pods(world: &World) {
     let password = with_messages(world);
-    assert_eq!(world.namespace.object("statefulset", world.stateful_set())["spec"]["podManagementPolicy"], policy);
+    assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], "OrderedReady");
+    stop_and_start(world);
+    drain(world, &password);
+}
+
+/// Kills both commands once and repeats them.
+pub(super) fn stop_and_start(world: &World) {
+    const KEPT: &str = "services,configmaps,secrets,persistentvolumeclaims,statefulsets";
     let (kept, releases) = (world.namespace.names(KEPT), world.releases());
 
     kill_after(world, &STOP, "-2 stopped");
@@ -49,7 +51,6 @@ fn night(world: &World, policy: &str) {
     operator::assert_in_charge(world);
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    drain(world, &password);
 }
 
 #[track_caller]

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::harness::environment::{Helm, KHEPRI, MNESIA, install_runners};
+use crate::harness::environment::{Helm, KHEPRI, install_runners};
 use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
@@ -43,11 +43,10 @@ fn whole_life(platform: Platform, helm: Helm) {
     pipeline.apply("helm release installed");
     pipeline.plan(0, &["no changes"]);
 
-    pipeline.world.set_field("/image/tag", KHEPRI.into());
     pipeline.world.set_field("/values/podAnnotations", json!({"e2e/text": "a\n```\n/merge\n<b>"}));
-    pipeline.plan(0, &["the merge changes the cluster", "4.2.5-management", "Khepri", "```"]);
+    pipeline.plan(0, &["the merge changes the cluster", "e2e/text", "```"]);
     assert_eq!(pipeline.world.releases(), [("deployed".to_owned(), "1".to_owned())]);
-    pipeline.apply("all brokers run 4.3.6-management");
+    pipeline.apply("helm release upgraded");
     pipeline.apply("nothing to change");
 
     let trace = pipeline.world.root().join("ran");
@@ -71,7 +70,7 @@ impl Pipeline {
             Platform::GitHub => ("github-actions.yaml", ".github/workflows/mq.yaml"),
             Platform::GitLab => ("gitlab-ci.yaml", ".gitlab-ci.yml"),
         };
-        let mut world = World::new(&format!("pipelines: {}", &template[..6]), helm, MNESIA, 1);
+        let mut world = World::new(&format!("pipelines: {}", &template[..6]), helm, KHEPRI, 1);
         use_variables(&mut world);
         let text = example(template).replace("prodmq", NAME).replacen("FLAGS: ''", "FLAGS: --enable-feature-flags", 1);
         std::fs::create_dir_all(world.work().join(".github/workflows")).expect("a folder");

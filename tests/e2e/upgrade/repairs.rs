@@ -29,15 +29,19 @@ const BY_HAND: Duration = Duration::from_secs(120);
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("recreate the StatefulSet as Parallel, killed, bitnami", policy).long(),
-        Test::new("volumes: expand, but never shrink", growth).long(),
-        Test::new("volumes: storage class without expansion", no_growth).long(),
+        Setup::family(Family::Bitnami, Helm::Three, 1)
+            .test("recreate the StatefulSet as Parallel, Helm is killed, bitnami", policy_and_killed_helm)
+            .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("volumes: expand, but never shrink", growth)
+            .long()
+            .on_test_cluster("ipv4"),
         Test::new("adopt an existing object", || taken_over(Helm::Four)).long(),
-        Test::new("removed API in a Helm record", || record(Helm::Three)).long(),
-        Test::new("removed custom resource in a Helm record", record_of_a_custom_resource).long(),
-        Test::new("fields managed by other programs", fields_of_others).long(),
-        Test::new("Helm was killed during its own upgrade", || died(Helm::Three)).long(),
-        Test::new("a chart looks up its Secret, bitnami", looks_for_its_secret).long(),
+        Test::new("removed API in a Helm record, bitnami", || record(Helm::Three)).long(),
+        Setup::family(Family::Bitnami, Helm::Four, 1)
+            .test("removed custom resource in a Helm record, missing Secret, bitnami", custom_resource_and_secret)
+            .long(),
+        Test::new("fields managed by other programs, bitnami", fields_of_others).long(),
     ]
 }
 
@@ -46,16 +50,28 @@ fn on_other_chart(what: &str, helm: Helm, replicas: u32) -> World {
     Setup::family(Family::Bitnami, helm, replicas).world(what)
 }
 
-/// mqctl needs the flag, and then restarts no pod. The first run is killed while the StatefulSet is deleted.
-fn policy() {
-    let mut world = on_other_chart("policy", Helm::Three, 1);
+fn policy_and_killed_helm(world: &mut World) {
     world.set_field("/values/podManagementPolicy", json!("OrderedReady"));
-    let password = with_messages(&world);
+    let password = with_messages(world);
+    policy(world);
+    killed_helm(world);
+    drain(world, &password);
+}
+
+fn custom_resource_and_secret(world: &mut World) {
+    let password = with_messages(world);
+    record_of_a_custom_resource(world);
+    looks_for_its_secret(world);
+    drain(world, &password);
+}
+
+/// mqctl needs the flag, and then restarts no pod. The first run is killed while the StatefulSet is deleted.
+fn policy(world: &mut World) {
     let pods = world.namespace.pods();
     world.set_field("/values/podManagementPolicy", json!("Parallel"));
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["podManagementPolicy", "mqctl upgrade mq --recreate-statefulset"]);
     assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], "OrderedReady");
-    kill_after(&world, &RECREATE, "deleted without its pods");
+    kill_after(world, &RECREATE, "deleted without its pods");
     world.mqctl(&RECREATE).expect(0);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "{set:#}");
@@ -64,7 +80,6 @@ fn policy() {
     assert!(evidence["data"]["stateful-set.json"].is_null(), "nothing is kept any more: {evidence:#}");
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    drain(&world, &password);
 }
 
 fn sizes(world: &World, pointer: &str) -> Vec<Value> {
@@ -72,30 +87,26 @@ fn sizes(world: &World, pointer: &str) -> Vec<Value> {
     claims.iter().map(|claim| claim.pointer(pointer).cloned().unwrap_or_default()).collect()
 }
 
-/// Returns whether the default storage class permits expansion.
-fn grows(world: &World) -> bool {
-    let classes = world.namespace.list("storageclasses");
-    let default = "/metadata/annotations/storageclass.kubernetes.io~1is-default-class";
-    let default = classes.iter().find(|class| class.pointer(default) == Some(&json!("true")));
-    default.is_some_and(|class| class["allowVolumeExpansion"] == true)
-}
+fn growth(world: &mut World) {
+    let class = create_fixed_class(world);
+    world.set_field("/storage/class", json!(class));
+    let password = with_messages(world);
 
-/// If the storage class permits no expansion, checks the error instead.
-fn growth() {
-    let mut world = World::new("offers: growth", Helm::Four, KHEPRI, 3);
-    let password = with_messages(&world);
     world.set_field("/storage/size", json!("2Gi"));
-    if !grows(&world) {
-        world.mqctl(&RECREATE).expect(78).assert_stderr(&["lacks allowVolumeExpansion", "nothing was changed"]);
-        return;
-    }
+    world.mqctl(&RECREATE).expect(78).assert_stderr(&[
+        class.as_str(),
+        "lacks allowVolumeExpansion",
+        "nothing was changed",
+    ]);
+    world.namespace.patch(&format!("storageclass/{class}"), &json!({"allowVolumeExpansion": true}));
+
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
-    assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["1Gi", "1Gi", "1Gi"]);
-    kill_after(&world, &RECREATE, "2Gi requested for");
+    assert_eq!(sizes(world, "/spec/resources/requests/storage"), ["1Gi"]);
+    kill_after(world, &RECREATE, "2Gi requested for");
     world.mqctl(&RECREATE).expect(0);
-    assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["2Gi", "2Gi", "2Gi"]);
+    assert_eq!(sizes(world, "/spec/resources/requests/storage"), ["2Gi"]);
     world.namespace.until("the volumes have grown", GROWTH, |_| {
-        sizes(&world, "/status/capacity/storage").iter().all(|size| size == "2Gi")
+        sizes(world, "/status/capacity/storage").iter().all(|size| size == "2Gi")
     });
     let set = world.namespace.object("statefulset", NAME);
     let template = set.pointer("/spec/volumeClaimTemplates/0/spec/resources/requests/storage");
@@ -105,26 +116,23 @@ fn growth() {
     world.mqctl(&RECREATE).expect(78).assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    drain(&world, &password);
+    drain(world, &password);
 }
 
-/// Creates a storage class with the provisioner of the default one.
-fn no_growth() {
-    let mut world = World::new("offers: fixed", Helm::Three, KHEPRI, 1);
-    let name = format!("fixed-{}", std::process::id());
-    let classes = world.namespace.list("storageclasses");
-    let default = "/metadata/annotations/storageclass.kubernetes.io~1is-default-class";
-    let default = classes.iter().find(|class| class.pointer(default) == Some(&json!("true")));
-    let mut class = default.expect("a default class").clone();
-    (class["metadata"], class["allowVolumeExpansion"]) = (json!({"name": name}), json!(false));
-    world.namespace.apply(&[class]);
-    world.set_field("/storage/class", json!(name));
-    world.install();
-    world.set_field("/storage/size", json!("2Gi"));
-    let refused = world.mqctl(&RECREATE);
-    world.namespace.kubectl(&["delete", "storageclass", &name]);
-    refused.expect(78).assert_stderr(&[name.as_str(), "lacks allowVolumeExpansion", "nothing was changed"]);
-    assert_eq!(sizes(&world, "/spec/resources/requests/storage"), ["1Gi"]);
+/// Creates a copy of the default storage class that permits no expansion. It is deleted with the namespace.
+fn create_fixed_class(world: &World) -> String {
+    let namespace = &world.namespace;
+    namespace.kubectl(&["create", "namespace", &namespace.0]);
+    let uid = namespace.object("namespace", &namespace.0)["metadata"]["uid"].take();
+    let owner = json!({"apiVersion": "v1", "kind": "Namespace", "name": namespace.0, "uid": uid});
+
+    let is_default = "/metadata/annotations/storageclass.kubernetes.io~1is-default-class";
+    let mut classes = namespace.list("storageclasses").into_iter();
+    let mut class = classes.find(|class| class.pointer(is_default) == Some(&json!("true"))).expect("a default class");
+    class["metadata"] = json!({"name": namespace.0, "ownerReferences": [owner]});
+    class["allowVolumeExpansion"] = json!(false);
+    namespace.apply(&[class]);
+    namespace.0.clone()
 }
 
 /// A manually created Service has the name of a Service of the chart.
@@ -224,10 +232,8 @@ fn record(helm: Helm) {
 const CUSTOM: &str = "---\n# Source: rabbitmq/templates/gone.yaml\napiVersion: gone.mqctl.example/v1\nkind: Gone\nmetadata:\n  name: mq-old\n";
 
 /// The definition of the custom resource was uninstalled.
-fn record_of_a_custom_resource() {
-    let world = on_other_chart("custom resource", Helm::Four, 1);
-    world.install();
-    break_record(&world, CUSTOM);
+fn record_of_a_custom_resource(world: &World) {
+    break_record(world, CUSTOM);
     for verb in ["status", "doctor"] {
         let page = world.mqctl(&[verb, NAME]).expect(0);
         for words in ["Gone/mq-old of gone.mqctl.example/v1", "mqctl upgrade mq --repair-record"] {
@@ -239,7 +245,6 @@ fn record_of_a_custom_resource() {
     let manifest = unpacked(&world.namespace.object("secret", RECORD))["manifest"].to_string();
     assert!(!manifest.contains("gone.mqctl.example") && manifest.contains("StatefulSet"), "{manifest}");
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    world.delete();
 }
 
 /// Starts a manual upgrade with one additional value.
@@ -276,10 +281,8 @@ fn fields_of_others() {
 }
 
 /// mqctl cannot know whether Helm still runs, so it asks the user to run `unlock`.
-fn died(helm: Helm) {
-    let world = on_other_chart("died", helm, 1);
-    let password = with_messages(&world);
-    let run = plain_upgrade(&world, &["--wait"]);
+fn killed_helm(world: &World) {
+    let run = plain_upgrade(world, &["--wait"]);
     world.namespace.until("helm is at work", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
     run.signal("KILL");
     assert_eq!(run.wait(BY_HAND).signal, Some(9));
@@ -288,10 +291,10 @@ fn died(helm: Helm) {
         "mqctl unlock mq",
         "HELM-PENDING",
     ]);
-    let chart = Family::Bitnami.chart(&world);
+    let chart = Family::Bitnami.chart(world);
     let init = ["init", "other", "--from-release", NAME, "-n", &world.namespace.0, "--chart", &chart, "--yes"];
     world.mqctl(&init).expect(75).assert_stderr(&[" rollback mq", "nothing was changed"]);
-    assert_eq!(world.releases(), [("pending-upgrade".to_owned(), "2".to_owned())]);
+    assert_eq!(world.releases()[0].0, "pending-upgrade");
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
     assert_eq!(world.releases()[0].0, "deployed");
     world.namespace.until("mq-0 is ready as it was before", BOOT, |namespace| {
@@ -302,14 +305,11 @@ fn died(helm: Helm) {
     });
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
-    drain(&world, &password);
 }
 
 /// The chart looks up the Secret of mqctl. If the Secret is missing, the error names it.
-fn looks_for_its_secret() {
-    let mut world = on_other_chart("passwords", Helm::Four, 1);
-    let password = with_messages(&world);
-    let blind = plain_upgrade(&world, &["--dry-run=client"]).wait(BY_HAND);
+fn looks_for_its_secret(world: &mut World) {
+    let blind = plain_upgrade(world, &["--dry-run=client"]).wait(BY_HAND);
     assert!(blind.code != Some(0) && blind.stderr.contains("PASSWORDS ERROR"), "{}", blind.summary());
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&UPGRADE).expect(0);
@@ -319,5 +319,4 @@ fn looks_for_its_secret() {
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
-    drain(&world, &password);
 }

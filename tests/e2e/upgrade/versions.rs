@@ -17,8 +17,7 @@ const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("rejected before any change", refusals).long(),
-        Test::new("a field was changed outside, Helm 3", || changed_beside(Helm::Three)).long(),
+        Test::new("rejected before any change, and a field that was changed outside", refusals).long(),
         Test::new("from 3.10: mirrored queues and a missing image", from_3_10).long(),
         Setup::builtin(Helm::Four, MNESIA, 1).test("4.0 to 4.3 with one command", two_versions).needs_version("4.2.5"),
         Test::new("3.12 to 4.3, killed", four_versions).long().needs_version("4.2.5"),
@@ -131,6 +130,9 @@ fn refusals() {
         .assert_stderr(&["must be less than or equal to memory limit", "nothing was changed"]);
     assert_eq!((world.namespace.pods(), world.releases(), versions_of(&world)), (pods, releases, objects));
     assert_eq!(tables(&world), "22", "the metadata of a healthy 4.0 on Mnesia");
+
+    world.set_field("/values/resources/requests/memory", "256Mi".into());
+    changed_outside(&mut world);
 }
 
 /// Returns the resource versions of the objects that an upgrade writes. Each write changes them.
@@ -146,9 +148,7 @@ fn tables(world: &World) -> String {
     world.namespace.shell("mq-0", "rabbitmqctl -q eval 'length(mnesia:system_info(tables)).'").trim().to_owned()
 }
 
-fn changed_beside(helm: Helm) {
-    let mut world = World::new(&format!("upgrade: beside {}", helm.word()), helm, KHEPRI, 1);
-    world.install();
+fn changed_outside(world: &mut World) {
     let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
     world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
     world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
@@ -159,6 +159,6 @@ fn changed_beside(helm: Helm) {
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
     let set = world.namespace.object("statefulset", NAME);
-    assert_eq!(set["metadata"]["labels"]["app.kubernetes.io/version"], KHEPRI, "helm's own again");
+    assert_eq!(set["metadata"]["labels"]["app.kubernetes.io/version"], MNESIA, "Helm has its label again");
     assert_eq!(set.pointer("/spec/template/metadata/annotations/e2e~1changed"), Some(&json!("yes")));
 }

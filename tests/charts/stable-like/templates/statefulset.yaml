@@ -60,6 +60,9 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.rabbitmq.existingPasswordSecret }}, key: rabbitmq-password}}
             - name: RABBITMQ_ERL_COOKIE
               valueFrom: {secretKeyRef: {name: {{ default $name .Values.rabbitmq.existingErlangSecret }}, key: rabbitmq-erlang-cookie}}
+            {{- with .Values.rabbitmq.maxAvailableSchedulers }}
+            - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: "+S {{ . }}:{{ $.Values.rabbitmq.onlineSchedulers }}"}
+            {{- end }}
             {{- range $key, $value := .Values.rabbitmq.env }}
             - {name: {{ $key }}, value: {{ $value | quote }}}
             {{- end }}
