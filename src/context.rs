@@ -37,8 +37,8 @@ pub(crate) struct Context {
     home: Option<PathBuf>,
     kubeconfig: OnceLock<Kubeconfig>,
     pub(crate) known: OnceLock<KnownCluster>,
-    /// The keys, the number of replicas and the target of the profile that was loaded.
-    loaded: OnceLock<(ProfileKeys, usize, Target)>,
+    /// The keys of the profile that was loaded.
+    loaded: OnceLock<ProfileKeys>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "door: the environment is read here")]
@@ -103,7 +103,7 @@ impl Context {
             self.read_names(&mut profile, &target)?;
             target = self.target(&profile)?;
         }
-        self.loaded.set((profile.keys(), profile.replicas as usize, target.clone())).ok();
+        self.loaded.set(profile.keys()).ok();
         self.require_known_cluster(&profile)?;
         Ok(Release::new(profile, target))
     }
@@ -151,8 +151,8 @@ impl Context {
     /// Replaces the hints of an error if the cluster rejected an object and the error says what the cluster accepts.
     /// The new hint says what to change.
     pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
-        if let (Some((keys, replicas, target)), Some(failure)) = (self.loaded.get(), error.downcast_mut::<Failure>()) {
-            refusal::advise(failure, *keys, *replicas, target);
+        if let (Some(keys), Some(failure)) = (self.loaded.get(), error.downcast_mut::<Failure>()) {
+            refusal::advise(failure, *keys);
         }
         error
     }

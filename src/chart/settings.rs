@@ -6,7 +6,7 @@ use super::families::set;
 use crate::tools::yaml;
 use Place::{
     Annotations, Configuration, Container, Image, Labels, LivenessProbe, NodeSelector, Pod, Priority, PullPolicy,
-    PullSecrets, ReadinessProbe, Resources, Tag, Tolerations, User, VolumeSize,
+    PullSecrets, Resources, Tag, Tolerations, User, VolumeSize,
 };
 
 /// A field that a refused object or a failed start can require to change.
@@ -24,7 +24,6 @@ pub(crate) enum Place {
     Labels,
     Annotations,
     LivenessProbe,
-    ReadinessProbe,
     Priority,
     Tolerations,
     NodeSelector,
@@ -68,11 +67,7 @@ const COMMON: Values = &[
     (Tolerations, &["values", "tolerations"]),
     (NodeSelector, &["values", "nodeSelector"]),
     (LivenessProbe, &["values", "livenessProbe"]),
-    (ReadinessProbe, &["values", "readinessProbe"]),
 ];
-
-/// The chart always sets this field, so that the profile needs no line for it.
-const ALWAYS: Path = &[];
 
 const FAMILIES: [(&str, Values); 5] = [
     (
@@ -83,7 +78,6 @@ const FAMILIES: [(&str, Values); 5] = [
             (Pod, &["values", "podSecurityContext"]),
             (Container, &["values", "securityContext"]),
             (PullSecrets, &["values", "image", "pullSecrets"]),
-            (ReadinessProbe, ALWAYS),
         ],
     ),
     // stable/rabbitmq 6.18.2: it has no security context of containers.
@@ -166,9 +160,6 @@ pub(crate) fn lines(keys: ProfileKeys, settings: &[Setting]) -> String {
     let (mut profile, mut others) = (json!({}), Vec::new());
     for Setting { place, below, value } in settings {
         let path = path(keys, *place);
-        if path == Some(ALWAYS) {
-            continue;
-        }
         if let Some(path) = path {
             let path: Vec<&str> = path.iter().copied().chain(below.iter().map(String::as_str)).collect();
             set(&mut profile, &path, value.clone());
@@ -192,7 +183,6 @@ impl Place {
             Labels => "labels",
             Annotations => "annotations",
             LivenessProbe => "livenessProbe",
-            ReadinessProbe => "readinessProbe",
             Priority => "priorityClassName",
             Tolerations => "tolerations",
             NodeSelector => "nodeSelector",

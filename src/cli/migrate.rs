@@ -11,8 +11,7 @@ use clap::Args;
 /// RabbitMQ version. It copies the definitions, and shovels move the messages of all durable queues. Both releases
 /// serve clients meanwhile. Streams and queues that are not durable are not moved.
 ///
-/// For the built-in chart, mqctl translates the values of the old chart. The plan names each setting that is left
-/// behind.
+/// mqctl translates the values of the old chart. The plan names each setting that is left behind.
 ///
 /// The same command resumes an interrupted migration; --to-chart is optional then. Exit code 75 means that messages are
 /// left or that clients still use the old release. Exit code 3 means that queues or messages are missing in the new
@@ -21,21 +20,15 @@ use clap::Args;
 /// --retire then stops and uninstalls the old release. Its volumes, Secret and profile are kept.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  mqctl migrate prodmq --to-chart builtin --dry-run                        show the plan only\n  mqctl migrate prodmq --to-chart builtin                                  move to prodmq-next\n  mqctl migrate prodmq --to-chart builtin --as shopmq                      move to shopmq\n  mqctl migrate prodmq --to-chart cloudpirates --chart-version 0.21.18     choose a chart\n  mqctl migrate prodmq --retire                                            uninstall prodmq"
+    after_help = "Examples:\n  mqctl migrate prodmq --to-chart builtin --dry-run       show the plan only\n  mqctl migrate prodmq --to-chart builtin                 move to prodmq-next\n  mqctl migrate prodmq --to-chart builtin --as shopmq     move to shopmq\n  mqctl migrate prodmq --to-chart operator                move to a RabbitmqCluster\n  mqctl migrate prodmq --retire                           uninstall prodmq"
 )]
 pub struct Migrate {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Move to this chart: builtin, operator, cloudpirates or groundhog2k
-    ///
-    /// A copy of such a chart also works: REPO/CHART, oci://…, a directory or a .tgz file. Not needed to resume a
-    /// migration.
-    #[arg(long, value_name = "CHART")]
+    /// Move to this chart; not needed to resume a migration
+    #[arg(long, value_name = "CHART", value_parser = ["builtin", "operator"])]
     pub to_chart: Option<String>,
-    /// Use this chart version; required for charts from a repository
-    #[arg(long, value_name = "VERSION", requires = "to_chart")]
-    pub chart_version: Option<String>,
     /// Name the new profile and release (default: NAME-next)
     #[arg(long = "as", value_name = "NEW")]
     pub new: Option<String>,

@@ -21,10 +21,9 @@ use crate::recovery::strategy::Strategy;
 ///
 /// Strategies that can lose data need the release name, typed or as --confirm RELEASE. Exit code 3 means that queues
 /// are missing or do not run after the recovery, 69 that the state is unknown, and 78 that the strategy cannot work.
-#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  mqctl recover prodmq                                           show the strategies and ask\n  mqctl recover prodmq --strategy auto --yes                     recover without a prompt\n  mqctl recover prodmq --strategy auto --as-script               print kubectl commands\n  mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only"
+    after_help = "Examples:\n  mqctl recover prodmq                                           show the strategies and ask\n  mqctl recover prodmq --strategy auto --yes                     recover without a prompt\n  mqctl recover prodmq --strategy auto --dry-run -v              print the plan with its commands\n  mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only"
 )]
 pub struct Recover {
     /// Profile name (reads profiles/NAME.yaml)
@@ -36,13 +35,10 @@ pub struct Recover {
     /// Start this pod first (default: the one that stopped last)
     #[arg(long, value_name = "POD", requires = "strategy", conflicts_with_all = ["evidence_only", "abandon"])]
     pub node: Option<String>,
-    /// Print the plan as kubectl commands without running them
-    #[arg(long, requires = "strategy", conflicts_with_all = ["evidence_only", "abandon"])]
-    pub as_script: bool,
     /// Save and show the evidence without starting or stopping brokers
     ///
     /// Exit code 3 means that some brokers could not be read. Without a terminal, helper pods need --yes.
-    #[arg(long, conflicts_with_all = ["strategy", "as_script"])]
+    #[arg(long, conflicts_with = "strategy")]
     pub evidence_only: bool,
     /// Do not create helper pods to read the volumes of stopped pods
     #[arg(long)]
@@ -52,7 +48,7 @@ pub struct Recover {
     /// Restores the StatefulSet and starts all brokers without waiting for them. The plan shows what this can lose.
     /// Afterwards `upgrade` works again, for example to correct an image or a limit that keeps the brokers from
     /// starting.
-    #[arg(long, conflicts_with_all = ["strategy", "as_script", "evidence_only"])]
+    #[arg(long, conflicts_with_all = ["strategy", "evidence_only"])]
     pub abandon: bool,
 }
 

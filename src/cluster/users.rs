@@ -12,6 +12,7 @@ use crate::profile::Release;
 use crate::tools::kubectl;
 use crate::tools::kubectl::objects::{self, SecretObject};
 use crate::tools::process::CommandRunner;
+use crate::tools::rabbitmq::broker;
 use crate::tools::rabbitmq::users::{self, ApplicationUser, Passwords, UserReport};
 use crate::tools::rabbitmq::well_known_passwords;
 use crate::tools::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, SecretStore, placeholder};
@@ -46,7 +47,7 @@ pub(crate) fn fetch(tools: &CommandRunner, release: &Release, state: &ClusterSta
     let report = match state.ready().next() {
         Some(pod) => {
             let reply = tools.run(&users::question(pod, desired, &passwords), &SecretStore::default())?;
-            users::read_report(&reply).ok_or_else(|| passwords.failure_reason(&reply))
+            broker::read(&reply)
         }
         None if state.has_existing_data() => Err("no broker is ready".to_owned()),
         None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),

@@ -17,7 +17,6 @@ use crate::execute::export_first;
 use crate::plan::preconditions::require_started;
 use crate::plan::recover::start_first::ForceBootMethod;
 use crate::plan::recover::{RecoveryInput, abandon, recover};
-use crate::plan::script::script;
 use crate::plan::{Impact, Plan, pending_release, replaced_secrets};
 use crate::profile::Release;
 use crate::recovery::in_progress::{RecoveryInProgress, clear_note};
@@ -28,7 +27,7 @@ use crate::terminal::prompt::{self, Interactivity};
 use crate::terminal::screen::Stream;
 use crate::terminal::{command_name, output};
 use crate::tools::helm;
-use crate::tools::kubectl::{Permission, recovery};
+use crate::tools::kubectl::recovery;
 use crate::tools::process::Program;
 use crate::tools::secret::SecretStore;
 use crate::tools::timestamp::Timestamp;
@@ -53,9 +52,7 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     if args.evidence_only {
         return evidence(args, context);
     }
-    // `--as-script` is for users who may not change the cluster themselves.
-    let rights: &[Permission] = if args.as_script { &[] } else { &RECOVER_PERMISSIONS };
-    let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, rights)?;
+    let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
     if args.abandon {
         return abandon(context, &mut outage);
     }
@@ -63,22 +60,18 @@ pub(crate) fn run(args: &Recover, context: &Context) -> Result<ExitCode> {
     let finished = outage.recovery_in_progress().is_none() && !outage.state.pods_held_back;
     match verdict {
         Verdict::Unknown => return Ok(print_verdict(context, &outage)),
-        Verdict::Healthy if finished => return recover_queues::run(args, context, outage),
+        Verdict::Healthy if finished => return recover_queues::run(context, outage),
         Verdict::Healthy | Verdict::Unhealthy => {}
     }
     require_started(&outage.release.profile, &outage.state)?;
-    // Without a strategy or for a script, mqctl shows the evidence even if the user cannot confirm this plan.
-    outage.read_volumes(context, args.as_script || args.strategy.is_none())?;
+    // Without a strategy, mqctl shows the evidence even if the user cannot confirm this plan.
+    outage.read_volumes(context, args.strategy.is_none())?;
     let options = strategies(&outage, args.node.as_deref());
     let is_interactive = context.interactivity == Interactivity::Interactive;
     let shows_menu =
         is_interactive && args.strategy.is_none() && !context.globals.dry_run && outage.state.recovery().is_none();
     show_evidence(context, &outage, &options, shows_menu)?;
     let Some(chosen) = choose(args, context, &outage, &options)? else { return Ok(ExitCode::Success) };
-    if args.as_script {
-        output::print_verbatim(&script(&make_plan(context, &outage, &chosen, "recover", &[])?));
-        return Ok(ExitCode::Success);
-    }
     carry_out(context, &mut outage, &chosen, "recover")
 }
 
@@ -254,7 +247,7 @@ fn ask(context: &Context, outage: &Outage, options: &[StrategyOption]) -> Result
     let allowed: Vec<&StrategyOption> = options.iter().filter(|option| option.details.is_ok()).collect();
     let Some(best) = recommended(options) else { return Err(no_strategy_possible(outage, options).into()) };
     let mut items: Vec<String> = allowed.iter().map(|option| option.title()).collect();
-    items.extend(["explain", "show as kubectl commands", "quit"].map(str::to_owned));
+    items.extend(["explain", "show the commands", "quit"].map(str::to_owned));
     loop {
         let choice = prompt::select("Choose a recovery", &items)?;
         match (allowed.get(choice), choice - allowed.len().min(choice)) {
@@ -265,7 +258,7 @@ fn ask(context: &Context, outage: &Outage, options: &[StrategyOption]) -> Result
             }
             (None, 1) => {
                 let best = self::allowed(outage, best)?;
-                output::print_status_verbatim(&script(&make_plan(context, outage, &best, "recover", &[])?));
+                output::print_status_verbatim(&make_plan(context, outage, &best, "recover", &[])?.commands_in_text());
             }
             _ => return Ok(None),
         }

@@ -3,24 +3,22 @@
 use anyhow::Result;
 
 use super::recover::print_verdict;
-use crate::cli::Recover;
 use crate::context::Context;
 use crate::doctor::outage::Outage;
 use crate::error::exit_code::ExitCode;
 use crate::plan::recover::repair_queues::repair_queues;
-use crate::plan::script::script;
 use crate::recovery::queue_faults;
 use crate::terminal::output;
-use crate::tools::rabbitmq::queue_states;
+use crate::tools::rabbitmq::queues;
 use crate::tools::secret::SecretStore;
 use crate::tools::verdict::FailedRead;
 
-pub(super) fn run(args: &Recover, context: &Context, mut outage: Outage) -> Result<ExitCode> {
+pub(super) fn run(context: &Context, mut outage: Outage) -> Result<ExitCode> {
     let Outage { release, state, .. } = &outage;
     let pods = &release.names.pods;
-    let reply = context.tools.run(&queue_states::question(&release.target, &pods[0]), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(&release.target, &pods[0]), &SecretStore::default())?;
     context.stop_if_interrupted()?;
-    let cluster = match queue_states::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
+    let cluster = match queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
         Ok(cluster) => cluster,
         Err(reason) => {
             let read = FailedRead::new("queues", reason).hint(format!("mqctl doctor {}", release.profile.name));
@@ -35,9 +33,5 @@ pub(super) fn run(args: &Recover, context: &Context, mut outage: Outage) -> Resu
     let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
     let lines: Vec<String> = queue_faults::describe_vhosts(&cluster).chain(queue_faults::describe(&faults)).collect();
     output::print_status(&format!("all brokers run, but queues need a repair\n  {}\n", lines.join("\n  ")));
-    if args.as_script {
-        output::print_verbatim(&script(&plan));
-        return Ok(ExitCode::Success);
-    }
     context.run_plan(&plan, &mut SecretStore::default())
 }

@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::plan::preconditions::require_running_set;
 use crate::plan::restart::{self, RestartInput};
 use crate::profile::{Profile, Release};
-use crate::tools::rabbitmq::queue_states::{self, ClusterQueues};
+use crate::tools::rabbitmq::queues::{self, ClusterQueues};
 use crate::tools::secret::SecretStore;
 
 pub(crate) fn run(args: &Restart, context: &Context) -> Result<ExitCode> {
@@ -38,9 +38,9 @@ pub(super) fn fetch_queues(
     pod: Option<&str>,
 ) -> Result<Result<ClusterQueues, String>> {
     let Some(pod) = pod else { return Ok(Err("no broker is ready".to_owned())) };
-    let reply = context.tools.run(&queue_states::question(&release.target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(&release.target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
-    Ok(queue_states::read(&reply).and_then(|cluster| match cluster.silent.first() {
+    Ok(queues::read(&reply).and_then(|cluster| match cluster.silent.first() {
         Some(broker) => Err(format!("`{broker}` did not answer")),
         None => Ok(cluster),
     }))

@@ -56,7 +56,7 @@ pub(crate) fn ask<'a>(
     secrets: &SecretStore,
 ) -> Result<Vec<BrokerAnswer>> {
     let pods: Vec<&str> = pods.collect();
-    let calls = rabbitmq::status_commands(target, pods.iter().copied(), user, secrets);
+    let calls = rabbitmq::StatusQuery::default().commands(target, pods.iter().copied(), user, secrets);
     let replies = context.tools.run_all(&calls, secrets);
     pods.into_iter().zip(replies).map(|(pod, reply)| Ok((pod.to_owned(), rabbitmq::read(&reply?)))).collect()
 }

@@ -18,7 +18,7 @@ use crate::tools::kubectl::objects;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::rabbitmq::broker_log::{self, LOG_LINES};
 use crate::tools::rabbitmq::character_codes;
-use crate::tools::secret::{SecretKind, SecretStore};
+use crate::tools::secret::SecretStore;
 use crate::tools::timestamp::Timestamp;
 use crate::tools::verdict::FailedRead;
 use crate::tools::{helm, kubectl};
@@ -121,8 +121,7 @@ fn read_release(
 fn first_calls(context: &Context, input: &DoctorInput<'_>, query: &StateQuery<'_>) -> Vec<CommandSpec> {
     let DoctorInput { release, secrets } = *input;
     let Release { profile, target, names } = release;
-    let with_login = secrets.get(SecretKind::Password).is_some();
-    let script = |pod: &String| doctor_script(pod, names, &profile.credentials.username, with_login);
+    let script = |pod: &String| doctor_script(pod, names, &profile.credentials.username, secrets);
     let probe = |pod: &String| kubectl::exec_script(target, pod, &names.container, script(pod));
     let helm = records_call(context, input).unwrap_or_else(|| helm::list(target));
     let reads = [helm, query.outage_query(), kubectl::logs(target, Some(LOG_LINES))];

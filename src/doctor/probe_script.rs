@@ -6,8 +6,10 @@ use crate::chart::ResourceNames;
 use crate::cluster::{Pod, PodState};
 use crate::recovery::node_reading::sections;
 use crate::tools::process::StdinPart;
-use crate::tools::rabbitmq::queue_states::{self, ClusterQueues};
-use crate::tools::rabbitmq::{self, BrokerStatus};
+use crate::tools::rabbitmq::broker::{self, Call, Function, Interpreter};
+use crate::tools::rabbitmq::queues::ClusterQueues;
+use crate::tools::rabbitmq::{BrokerStatus, Detail, StatusQuery};
+use crate::tools::secret::SecretStore;
 
 const PROBE: &str = include_str!("probe.sh");
 
@@ -61,8 +63,8 @@ impl ProbeResult {
         let mut vms: Vec<Process> = get("vms").lines().filter_map(process).collect();
         vms.sort_by_key(|vm| std::cmp::Reverse(vm.age));
         Self {
-            answer: answer.and_then(|json| rabbitmq::parse_answer(json).ok()),
-            queues: answer.and_then(|json| rabbitmq::parse_answer::<DoctorAnswer>(json).ok()?.impaired),
+            answer: answer.and_then(|json| serde_json::from_str(json).ok()),
+            queues: answer.and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.impaired),
             cookie_mode: get("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             unresolved_peers: get("names").lines().filter(|line| !line.is_empty()).map(str::to_owned).collect(),
@@ -70,29 +72,47 @@ impl ProbeResult {
     }
 }
 
-/// Returns the variables of the script that name the pod and its folders.
-fn pod_variables(pod: &str, names: &ResourceNames) -> String {
-    let quoted = |path| shell_words::quote(path);
-    format!("pod={pod}\nplace={}\nvolume={}\n", quoted(&names.data_dir), quoted(&names.volume))
+/// The definitions that `probe.sh` expects, without its functions.
+fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> String {
+    const PRINT_LOG: &str = "mqctl_mnesia_log:print";
+
+    let interpreter = Interpreter { functions: vec![PRINT_LOG] }.expression();
+    let place = shell_words::quote(&names.data_dir);
+    let volume = shell_words::quote(&names.volume);
+    let peers = peers.join(" ");
+    format!(
+        "pod={pod}\nplace={place}\nvolume={volume}\npods='{peers}'\nvm={vm}\n\
+         mnesia_log='{interpreter}'\", Call('{PRINT_LOG}', [Folder])\"\n"
+    )
 }
 
-/// Returns the script for a volume whose broker does not run.
+/// The script for a volume whose broker does not run.
 pub(super) fn script(pod: &str, names: &ResourceNames) -> String {
-    format!("{}pods=\nvm=no\nquestion=\n{PROBE}", pod_variables(pod, names))
+    variables(pod, names, "no", &[]) + PROBE
 }
 
-/// Returns the script for a broker's container. It also asks the broker for the evidence of an outage.
+/// The script for a broker's container. It also asks the broker for the evidence of an outage.
 pub(super) fn script_for_vm(pod: &Pod, names: &ResourceNames) -> Vec<StdinPart> {
     let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
-    vec![StdinPart::Text(format!("{}pods=\nvm={vm}\nquestion=\n{PROBE}", pod_variables(&pod.name, names)))]
+    with_calls(variables(&pod.name, names, vm, &[]), None)
 }
 
-/// Returns the script with all questions of the doctor, which need only one start of an Erlang VM. If the broker does
-/// not serve clients, the script also looks up the host names of all pods.
-pub(super) fn doctor_script(pod: &str, names: &ResourceNames, username: &str, with_login: bool) -> Vec<StdinPart> {
-    let all = names.pods.join(" ");
-    let mut parts = vec![StdinPart::Text(format!("{}pods='{all}'\nvm=yes\nquestion='", pod_variables(pod, names)))];
-    parts.extend(rabbitmq::status_script("asked", &queue_states::status_field(), username, with_login));
-    parts.push(StdinPart::Text(format!("'\n{PROBE}")));
-    parts
+/// The script that also asks for the status. If the broker does not serve clients, it looks up the names of all pods.
+pub(super) fn doctor_script(pod: &str, names: &ResourceNames, username: &str, secrets: &SecretStore) -> Vec<StdinPart> {
+    let status = StatusQuery::default().with([Detail::Impaired]).call(username, secrets);
+    with_calls(variables(pod, names, "yes", &names.pods), Some(status))
+}
+
+fn with_calls(variables: String, status: Option<Call>) -> Vec<StdinPart> {
+    let text = |text: &str| vec![StdinPart::Text(text.to_owned())];
+    [
+        vec![StdinPart::Text(variables + broker::SCRIPT)],
+        text("ask_evidence() {\n"),
+        Function::ReadEvidence.without_input().shell_line(),
+        text("}\nask_status() {\n"),
+        status.map_or_else(|| text("true\n"), |call| call.shell_line()),
+        text("}\n"),
+        text(PROBE),
+    ]
+    .concat()
 }

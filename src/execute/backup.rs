@@ -11,6 +11,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::definitions::Document;
 use crate::tools::atomic_file::{self, Readers};
+use crate::tools::process::CommandOutput;
 use crate::tools::rabbitmq;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
@@ -27,31 +28,41 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Document> {
     let mut reply = context.tools.run(&rabbitmq::definitions::export(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
-    if !reply.success() {
-        return Err(rabbitmq::definitions::call_failure("rabbitmqctl export_definitions", &reply).into());
-    }
-    let warnings = reply.stdout.len() - rabbitmq::definitions_json(&reply.stdout).len();
-    reply.stdout.drain(..warnings);
-    rabbitmq::definitions::require_no_crash(&reply.stdout)?;
+    let length = json(&reply)?.len();
+
+    // An export can have many megabytes, so it is not copied.
+    let prefix = reply.stdout.trim_end().len() - length;
+    reply.stdout.drain(..prefix);
     Document::parse(reply.stdout)
         .map_err(|_| Failure::new(ExitCode::Unreachable, format!("`{pod}` did not return its definitions")).into())
 }
 
-/// Writes the definitions in the broker's answer to the file, completely or not at all.
+/// Writes the broker's answer to an export to the file, completely or not at all.
 ///
 /// # Errors
-/// The answer is not JSON, or the file cannot be written.
-pub(crate) fn save(file: &Path, answer: &str) -> Result<()> {
-    let json = rabbitmq::definitions_json(answer);
-    rabbitmq::definitions::require_no_crash(json)?;
+/// The export has failed, or the file cannot be written.
+pub(crate) fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
+    let json = json(reply)?;
     serde_json::from_str::<serde::de::IgnoredAny>(json)
         .map_err(|_| anyhow!("the broker did not return its definitions"))?;
-    atomic_file::write(file, json, Readers::OwnerOnly)
+    save(file, &format!("{json}\n"))
+}
+
+pub(crate) fn save(file: &Path, definitions: &str) -> Result<()> {
+    atomic_file::write(file, definitions, Readers::OwnerOnly)
+}
+
+fn json(reply: &CommandOutput) -> Result<&str, Failure> {
+    if !reply.success() {
+        return Err(rabbitmq::definitions::export_failure(reply));
+    }
+    Ok(rabbitmq::broker::answer(reply).unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::kubectl::tests::reply;
     use std::os::unix::fs::PermissionsExt as _;
 
     #[test]
@@ -59,8 +70,8 @@ mod tests {
     fn saves_only_definitions_and_only_for_the_owner() {
         let state = tempfile::tempdir().unwrap();
         let file = state.path().join("prodmq/backup.json");
-        assert!(save(&file, "Error: unable to perform an operation").is_err() && !file.exists());
-        save(&file, "deprecated\n{\"users\": []}\n").unwrap();
+        assert!(save_answer(&file, &reply(0, "mqctl {\"users", "")).is_err() && !file.exists());
+        save_answer(&file, &reply(0, "mqctl {\"users\": []}\n", "")).unwrap();
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "{\"users\": []}\n");
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(file.parent().unwrap().read_dir().unwrap().count(), 1);

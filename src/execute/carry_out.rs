@@ -36,6 +36,10 @@ impl Context {
         let plan = &hooks::add_to(self, plan, secrets)?;
         if self.globals.dry_run || plan.steps.is_empty() {
             output::print_result(&if self.json() { output::to_json_text(&plan.to_json()) } else { plan.to_text() });
+            if self.globals.verbose > 0 && !self.json() && !plan.steps.is_empty() {
+                output::print_verbatim(&plan.commands_in_text());
+            }
+
             if !self.globals.dry_run {
                 lease::remove_abandoned(self, plan);
             } else if let Some(command) =

@@ -14,7 +14,7 @@ use crate::execute::execution::Execution;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
 use crate::tools::pause::interruptible_sleep;
 use crate::tools::process::CommandSpec;
-use crate::tools::rabbitmq::{self, definitions::Identity, queue_states};
+use crate::tools::rabbitmq::{self, definitions::Identity, queues};
 use crate::tools::units::named;
 
 /// The pause after the first attempt. Each further pause is twice as long.
@@ -70,7 +70,10 @@ fn send(run: &Execution<'_>, call: &CommandSpec, file: &DefinitionsFile, pod: &s
         return Err(error);
     }
     let reply = run.run(&rabbitmq::definitions::find_refused(&run.plan.target, pod, file.clone()))?;
-    Err(if rabbitmq::definitions::refused_entry(&reply).is_some() { file.refusal(&reply).into() } else { error })
+    match rabbitmq::broker::read(&reply) {
+        Ok(Some(entry)) => Err(file.refusal_of_entry(&entry).into()),
+        _ => Err(error),
+    }
 }
 
 /// Checks that the broker exports all definitions that were to be imported.
@@ -133,8 +136,8 @@ fn complete(
 
 /// Returns whether all brokers serve clients. The status is not enough: on Mnesia, it lists a booting broker as running.
 fn are_all_running(run: &Execution<'_>, pod: &str) -> Result<bool> {
-    let reply = run.run(&queue_states::question(&run.plan.target, pod))?;
-    Ok(queue_states::read(&reply).is_ok_and(|cluster| cluster.running == cluster.brokers))
+    let reply = run.run(&queues::list(&run.plan.target, pod))?;
+    Ok(queues::read(&reply).is_ok_and(|cluster| cluster.running == cluster.brokers))
 }
 
 /// Checks that the broker exports none of these entries.

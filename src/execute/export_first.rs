@@ -13,8 +13,8 @@ use crate::profile::definitions::content::{self, KINDS};
 use crate::terminal::output;
 use crate::tools::process::CommandOutput;
 use crate::tools::rabbitmq;
-use crate::tools::rabbitmq::definitions::require_no_crash;
-use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
+use crate::tools::rabbitmq::inventory::ClusterInventory;
+use crate::tools::rabbitmq::queues::Queue;
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 
@@ -31,9 +31,10 @@ impl Exporter {
         let calls: Vec<_> = pods.iter().map(|pod| rabbitmq::definitions::export(target, pod)).collect();
         let replies = context.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
-        let crash = |reply: &CommandOutput| require_no_crash(rabbitmq::definitions_json(&reply.stdout)).err();
-        if let Some(Failure { message, hints, .. }) = replies.iter().find_map(crash) {
-            output::print_status(&format!("warning: {message}\nhint: {}", hints.join("\nhint: ")));
+        if let Some(refused) = replies.iter().find(|reply| rabbitmq::broker::refusal(reply).is_some()) {
+            let Failure { message, hints, .. } = rabbitmq::definitions::export_failure(refused);
+            let hints = hints.iter().map(|hint| format!("\nhint: {hint}")).collect::<Vec<_>>().concat();
+            output::print_status(&format!("warning: {message}{hints}"));
         }
         let all = pods.iter().zip(replies).map(|(&pod, reply)| Self { pod: pod.to_owned(), reply });
         let counted = all.filter_map(|exporter| Some((exporter.count()?, exporter)));
@@ -41,12 +42,12 @@ impl Exporter {
     }
 
     pub(crate) fn json(&self) -> &str {
-        rabbitmq::definitions_json(&self.reply.stdout)
+        rabbitmq::broker::answer(&self.reply).unwrap_or_default()
     }
 
     /// Returns a warning if the export lacks queues of the inventory.
     pub(crate) fn unexported_queues(&self, inventory: &ClusterInventory) -> Option<String> {
-        let silent: Vec<_> = inventory.queues.iter().filter(|queue| queue.ready.is_none()).map(Queue::names).collect();
+        let silent: Vec<_> = inventory.queues.iter().filter(|queue| queue.counts.is_none()).map(Queue::names).collect();
         self.parse()?.unexported_queues(&silent)
     }
 

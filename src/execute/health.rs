@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// A broker still reports a problem or does not answer at the time limit. The exit code depends on the problem.
 pub(crate) fn until_healthy(run: &Execution<'_>, expected: &ExpectedHealth) -> Result<()> {
     let pods = expected.pods.iter().map(String::as_str);
-    let calls = rabbitmq::status_commands(&run.plan.target, pods, &expected.username, run.secrets);
+    let calls = rabbitmq::StatusQuery::default().commands(&run.plan.target, pods, &expected.username, run.secrets);
     let (mut problem, mut external) = (None, None);
     let is_healthy = wait::poll(run, LIMIT.min(run.plan.timeout), || {
         let replies = run.context.tools.run_all(&calls, run.secrets).into_iter().collect::<Result<Vec<_>>>()?;

@@ -10,8 +10,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{Execution, quoted, timed_out};
 use crate::plan::Impact;
-use crate::tools::rabbitmq::queue_states::{self, ClusterQueues};
-use crate::tools::rabbitmq::queues::{self, QueueOverview};
+use crate::tools::rabbitmq::queues::{self, ClusterQueues, QueueOverview};
 use crate::tools::units::{show_messages, show_queues};
 
 /// The time limit for leader elections. An election takes seconds, but asking many queues takes longer.
@@ -20,8 +19,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// Counts the queues and messages on a broker that serves clients. If the broker does not answer, the recovery
 /// continues without the numbers.
 pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
-    let reply = run.run(&queues::question(&run.plan.target, pod))?;
-    run.report.counted.before = queues::read(&reply);
+    let reply = run.run(&queues::list_with_counts(&run.plan.target, pod))?;
+    run.report.counted.before = queues::read(&reply).ok().map(QueueOverview::from);
     let text = match &run.report.counted.before {
         Some(queues) => format!("{}, {}", show_queues(queues.queues.len()), show_messages(queues.messages)),
         None => format!("{pod} did not report its queues"),
@@ -35,12 +34,12 @@ pub(super) fn count(run: &mut Execution<'_>, pod: &str) -> Result<()> {
 /// # Errors
 /// Queues still have no leader at the time limit. The error names them.
 pub(super) fn wait_for_leaders(run: &mut Execution<'_>, pod: &str) -> Result<()> {
-    let question = queues::question(&run.plan.target, pod);
+    let question = queues::list_with_counts(&run.plan.target, pod);
     let mut overview = QueueOverview::default();
     let has_leaders = wait::poll(run, LIMIT.min(run.plan.timeout), || {
         let reply = run.run(&question)?;
-        let Some(answer) = queues::read(&reply) else { return Ok(Some(false)) };
-        overview = answer;
+        let Ok(answer) = queues::read(&reply) else { return Ok(Some(false)) };
+        overview = answer.into();
         Ok(Some(overview.leaderless.is_empty()))
     })?;
     if !has_leaders {
@@ -65,10 +64,10 @@ pub(super) fn wait_for_majorities(
     pod: &str,
     find_obstacle: fn(&ClusterQueues, &str) -> Option<String>,
 ) -> Result<()> {
-    let question = queue_states::question(&run.plan.target, pod);
+    let question = queues::list(&run.plan.target, pod);
     let mut obstacle = None;
     wait::poll(run, LIMIT.min(run.plan.timeout), || {
-        obstacle = match queue_states::read(&run.run(&question)?) {
+        obstacle = match queues::read(&run.run(&question)?) {
             Ok(cluster) => find_obstacle(&cluster, pod),
             Err(reason) => Some(format!("`{pod}` did not report the queues: {reason}")),
         };

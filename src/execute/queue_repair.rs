@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{CONTINUE, Execution};
 use crate::plan::recover::repair_queues::QueueCheck;
 use crate::tools::process::CommandSpec;
-use crate::tools::rabbitmq::{queue_repair, queue_states};
+use crate::tools::rabbitmq::{queue_repair, queues};
 use crate::tools::units::named;
 
 /// The time limit for elections, and for the stream coordinator, which tries to start a member every ten seconds.
@@ -36,10 +36,10 @@ pub(super) fn repair(run: &mut Execution<'_>, call: &CommandSpec) -> Result<()> 
 /// Queues or members do not run, or their state is unknown.
 pub(super) fn verify(run: &Execution<'_>, check: &QueueCheck) -> Result<()> {
     let pods = &run.plan.names.pods;
-    let question = queue_states::question(&run.plan.target, &pods[0]);
+    let question = queues::list(&run.plan.target, &pods[0]);
     let mut answer = Err(String::new());
     wait::poll(run, LIMIT.min(run.plan.timeout), || {
-        answer = queue_states::read(&run.run(&question)?).and_then(|cluster| cluster.require_answers_of(pods));
+        answer = queues::read(&run.run(&question)?).and_then(|cluster| cluster.require_answers_of(pods));
         Ok(Some(answer.as_ref().is_ok_and(|cluster| !check.has_repairs(cluster))))
     })?;
     let failure =

@@ -76,8 +76,9 @@ fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatu
     let Release { profile, target, names } = release;
     // The login is tested already, so the question needs no password.
     let no_secrets = SecretStore::default();
-    let (pods, fields) = (names.pods.iter().map(String::as_str), profile.broker_settings().fields());
-    let calls = rabbitmq::status_commands_with(target, pods, &profile.credentials.username, &no_secrets, &fields);
+    let query = rabbitmq::StatusQuery::default().comparing(profile.broker_settings());
+    let calls =
+        query.commands(target, names.pods.iter().map(String::as_str), &profile.credentials.username, &no_secrets);
 
     let mut answers = Err(String::new());
     wait::poll(run, ANSWER_LIMIT.min(run.plan.timeout), || {

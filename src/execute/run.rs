@@ -15,6 +15,7 @@ use crate::error::exit_code::ExitCode;
 use crate::execute::execution::{CompletedStep, Execution, ExecutionReport};
 use crate::plan::{Action, Plan, Step, restart};
 use crate::tools::atomic_file::{self, Readers};
+use crate::tools::rabbitmq::users;
 use crate::tools::secret::Secret;
 use crate::tools::secrets_file;
 
@@ -107,10 +108,11 @@ fn run_action(run: &mut Execution<'_>, action: &Action) -> Result<()> {
         Action::DisownClaims => operator::disown_claims(run)?,
         Action::WaitForOperator => operator::until_reconciled(run)?,
         Action::Run(call) => drop(run.require(call)?),
-        Action::RunAndSave { call, file } => backup::save(file, &run.require(call)?.stdout)?,
+        Action::RunAndSave { call, file } => backup::save_answer(file, &run.run(call)?)?,
         Action::RunIgnoringErrors(call) => drop(run.run(call)?),
         Action::ReadVolumes { create, helpers } => read_volumes::read(run, create, helpers)?,
         Action::Wait(condition) => wait::wait_for(run, condition)?,
+        Action::WriteUsers(call) => users::require_written(&run.plan.target, &run.run(call)?)?,
         Action::RepairQueues(call) => queue_repair::repair(run, call)?,
         Action::VerifyQueues(check) => queue_repair::verify(run, check)?,
         Action::CountMessages(pod) => queue_check::count(run, pod)?,

@@ -14,7 +14,8 @@ use crate::profile::definitions::queue_types::QueueTypes;
 use crate::profile::helm::chart_change::LayoutComparison;
 use crate::tools::kubectl;
 use crate::tools::kubectl::annotations::Migration;
-use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
+use crate::tools::rabbitmq::inventory::ClusterInventory;
+use crate::tools::rabbitmq::queues::Queue;
 use crate::tools::rabbitmq::{self, shovels};
 use crate::tools::target::Target;
 use crate::tools::units::{format_brokers, format_duration, named, show_clients, show_messages, show_queues};
@@ -246,16 +247,15 @@ fn create_shovels(input: &MigrationInput<'_>) -> Option<Step> {
         return None;
     }
     let user = format!("they log in to {} as {}, who may only read queues", old.name, shovels::USER);
-    let create_user = kubectl::eval_erlang(&old.target, &old.pod, shovels::create_user(&all));
+    let create_user = shovels::create_user(&all).on(&old.target, &old.pod);
     if queues.is_empty() {
         let step = Step::changes("create the user of the shovels", user);
         return Some(step.run(create_user).done("user of the shovels created"));
     }
     let title = super::count(queues.len(), "shovel");
     let detail = format!("one for each queue; a message leaves {} when {} has confirmed it", old.name, new.name);
-    let code = shovels::create_shovels(&old.host, &queues);
     let step = Step::changes(format!("create {title}"), detail).notes(vec![user]).run(create_user);
-    let step = step.run(kubectl::eval_erlang_with_timeout(120, &new.target, &new.pod, code));
+    let step = step.run(shovels::create_shovels(&old.host, &queues).on(&new.target, &new.pod));
     Some(step.done(format!("{title} created")))
 }
 
@@ -271,8 +271,8 @@ fn wait_until_moved(input: &MigrationInput<'_>) -> Step {
 /// Adds the actions that delete the shovels and then their user. If mqctl is killed in between, the next run finds the
 /// user and continues.
 fn delete_shovels(step: Step, old: &ClusterEndpoint, new: &ClusterEndpoint) -> Step {
-    step.run(kubectl::eval_erlang(&new.target, &new.pod, shovels::delete_shovels()))
-        .run(kubectl::eval_erlang(&old.target, &old.pod, shovels::delete_user()))
+    step.run(shovels::delete_shovels().on(&new.target, &new.pod))
+        .run(shovels::delete_user().on(&old.target, &old.pod))
         .done("shovels deleted")
 }
 

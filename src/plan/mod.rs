@@ -57,7 +57,6 @@ mod rollout;
 pub mod rotate;
 pub(crate) mod save_evidence;
 pub(crate) mod scale;
-pub(crate) mod script;
 pub(crate) mod secret_values;
 pub mod step;
 pub(crate) mod stop;
@@ -162,7 +161,7 @@ impl Plan {
     pub fn to_json(&self) -> Value {
         let mut steps = Vec::new();
         for (n, step) in self.steps.iter().enumerate() {
-            let calls: Vec<String> = step.calls(&self.target, &self.names).iter().map(script::with_code).collect();
+            let calls: Vec<String> = step.calls(&self.target, &self.names).iter().map(CommandSpec::with_code).collect();
             let mut json = json!({
                 "step": n + 1, "title": step.title, "detail": localize(&step.detail),
                 "danger": step.word().to_lowercase(), "calls": calls,
@@ -223,6 +222,18 @@ impl Plan {
         lines.push(String::new());
         lines.extend(self.diffs().flat_map(|diff| diff.split('\n').chain([""])).map(str::to_owned));
         lines
+    }
+
+    /// Every command by which the plan changes something, below the title of its step.
+    pub(crate) fn commands_in_text(&self) -> String {
+        let mut lines = Vec::new();
+        for (position, step) in self.steps.iter().enumerate() {
+            lines.push(format!("# {} {}", position + 1, step.title));
+            for call in step.calls(&self.target, &self.names) {
+                lines.extend(call.with_code().lines().map(str::to_owned));
+            }
+        }
+        printable::page(lines)
     }
 
     pub fn diffs(&self) -> impl Iterator<Item = &str> {

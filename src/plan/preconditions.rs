@@ -267,8 +267,14 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
     let text = format!("the release `{}` already exists with chart `{chart}`", release.name());
     let failure = refusal(ErrorCode::ReleaseTaken, &text);
     if profile.uses_operator() || EmbeddedChart::from_title(chart).is_some() {
-        let migrate = shell::join(["mqctl", "migrate", &profile.name, "--to-chart", &profile.chart_reference()]);
-        return Some(failure.hint(profile_hint(chart)).hint(format!("{migrate}   # after that, to change the chart")));
+        let failure = failure.hint(profile_hint(chart));
+        if profile.chart.external().is_some() {
+            return Some(failure);
+        }
+
+        let new_chart = if profile.uses_operator() { "operator" } else { "builtin" };
+        let migrate = shell::join(["mqctl", "migrate", &profile.name, "--to-chart", new_chart]);
+        return Some(failure.hint(format!("{migrate}   # after that, to change the chart")));
     }
     let import = format!(
         "or import it: mqctl init NAME --from-release {} --namespace {} --chart PATH",

@@ -8,15 +8,16 @@ use super::{Action, Impact, Plan, Step, count, upgrade};
 use crate::profile::definitions::changes::Change;
 use crate::profile::definitions::content::summarize;
 use crate::tools::rabbitmq::connections::Connections;
-use crate::tools::rabbitmq::definitions::{self, Identity, QueueContent};
+use crate::tools::rabbitmq::definitions::{self, Identity};
+use crate::tools::rabbitmq::queues::{ClusterQueues, Queue};
 use crate::tools::target::Target;
 use crate::tools::units::show_messages;
 
 /// The definitions that only the brokers have, and the facts that decide whether mqctl may delete them.
 pub(crate) struct Surplus {
     pub(crate) entries: Vec<Identity>,
-    /// The queues of `entries`, and all queues in its virtual hosts.
-    pub(crate) queues: Vec<QueueContent>,
+    /// The queues of the cluster, with their counts.
+    pub(crate) cluster: ClusterQueues,
     pub(crate) connections: Connections,
     /// The descriptions of the policies without which messages are less safe, each with the reason.
     pub(crate) needed_policies: Vec<(String, String)>,
@@ -33,11 +34,11 @@ pub(crate) struct Pruning {
 }
 
 impl Pruning {
-    pub(crate) fn new(target: &Target, pod: &str, mut surplus: Surplus, backup: PathBuf) -> std::io::Result<Self> {
+    pub(crate) fn new(target: &Target, pod: &str, mut surplus: Surplus, backup: PathBuf) -> Self {
         let mut warnings = keep_protected_vhosts(&mut surplus.entries, &surplus.protected_vhosts);
-        warnings.extend(keep_used_vhosts(&mut surplus.entries, &surplus.queues));
-        let deletion = if surplus.entries.is_empty() { None } else { Some(deletion(target, pod, &surplus)?) };
-        Ok(Self { backup: upgrade::backup_step(target, pod, backup), deletion, warnings })
+        warnings.extend(keep_used_vhosts(&mut surplus.entries, &surplus.cluster));
+        let deletion = if surplus.entries.is_empty() { None } else { Some(deletion(target, pod, &surplus)) };
+        Self { backup: upgrade::backup_step(target, pod, backup), deletion, warnings }
     }
 
     /// Begins the plan with a backup, unless it has one, and ends it with the deletion.
@@ -68,17 +69,18 @@ fn keep_protected_vhosts(surplus: &mut Vec<Identity>, protected: &[String]) -> V
 }
 
 /// Takes out the virtual hosts that contain queues of clients, and returns a warning for each of them.
-fn keep_used_vhosts(surplus: &mut Vec<Identity>, queues: &[QueueContent]) -> Vec<String> {
+fn keep_used_vhosts(surplus: &mut Vec<Identity>, cluster: &ClusterQueues) -> Vec<String> {
     let deleted: HashSet<&[String]> =
         surplus.iter().filter(|entry| entry.kind == "queues").map(|entry| entry.names.as_slice()).collect();
-    let staying = queues.iter().filter(|queue| !deleted.contains(queue.names.as_slice()));
-    let used: HashSet<&String> = staying.map(|queue| &queue.names[0]).collect();
+    let staying = cluster.queues.iter().filter(|queue| !deleted.contains(queue.names().as_slice()));
+    let used: HashSet<&String> =
+        staying.map(|queue| &queue.vhost).chain(&cluster.vhosts_with_exclusive_queues).collect();
     let kept = surplus.extract_if(.., |entry| entry.kind == "vhosts" && used.contains(&entry.names[0]));
     kept.map(|entry| format!("{} stays, because it contains queues of clients", entry.description)).collect()
 }
 
 /// Returns the step that deletes the entries. It names all of them in its diff, which pipelines and JSON show too.
-fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> std::io::Result<Step> {
+fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let entries = &surplus.entries;
     let deleted_queues = surplus.queue_losses();
 
@@ -104,8 +106,8 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> std::io::Result<St
 
     let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
     let step = Step { diff: Some(lines.join("\n")), ..Step::new(impact, "delete definitions", detail.join("; ")) };
-    let step = step.run(definitions::delete(target, pod, entries, &in_use)?).done(format!("deleted {summary}"));
-    Ok(step.action(Action::VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() }))
+    let step = step.run(definitions::delete(target, pod, entries, &in_use)).done(format!("deleted {summary}"));
+    step.action(Action::VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
 }
 
 /// What is lost with each queue that is deleted, by virtual host and name.
@@ -113,10 +115,10 @@ type QueueLosses<'a> = HashMap<&'a [String], Option<String>>;
 
 impl Surplus {
     fn queue_losses(&self) -> QueueLosses<'_> {
-        let contents: HashMap<&[String], &QueueContent> =
-            self.queues.iter().map(|queue| (&queue.names[..], queue)).collect();
+        let queues: HashMap<Vec<String>, &Queue> =
+            self.cluster.queues.iter().map(|queue| (queue.names().into(), queue)).collect();
         let deleted = self.entries.iter().filter(|entry| entry.kind == "queues").map(|entry| entry.names.as_slice());
-        deleted.map(|names| (names, queue_loss(contents.get(names).copied()))).collect()
+        deleted.map(|names| (names, queue_loss(queues.get(names).copied()))).collect()
     }
 
     /// Returns what messages or clients can lose with the entry, or `None` if it is certainly unused.
@@ -145,8 +147,8 @@ impl Surplus {
 }
 
 /// Returns what is lost with a queue, or `None` if the queue is certainly empty and unused.
-fn queue_loss(content: Option<&QueueContent>) -> Option<String> {
-    match content.and_then(|queue| queue.counts) {
+fn queue_loss(queue: Option<&Queue>) -> Option<String> {
+    match queue.and_then(|queue| Some((queue.messages()?, queue.counts?.consumers))) {
         None => Some("unknown number of messages".to_owned()),
         Some((0, 0)) => None,
         Some((messages, 0)) => Some(show_messages(messages)),

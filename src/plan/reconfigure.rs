@@ -12,6 +12,7 @@ use crate::tools::helm::HelmRelease;
 use crate::tools::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::tools::kubectl::objects::pod::PodSpec;
 use crate::tools::kubectl::{self, restart};
+use crate::tools::rabbitmq::membership;
 
 /// Returns the pods that mqctl restarts itself, the highest ordinal first. `by_helm` says whether the plan runs Helm.
 pub(super) fn outdated_pods<'a>(change: &ReleaseChange<'a>, by_helm: bool) -> Vec<&'a Pod> {
@@ -112,7 +113,7 @@ pub(super) fn restart_pods(change: &ReleaseChange<'_>, pods: &[&Pod]) -> Vec<Ste
     let restart = |pod: &&Pod| {
         let pod = &pod.name;
         Step::new(impact, format!("restart {pod}"), format!("loads the configuration; {effect}"))
-            .wait(Condition::Succeeds(restart::wait_until_not_quorum_critical(target, pod, brokers)))
+            .wait(Condition::Succeeds(membership::await_dispensable(target, pod, brokers)))
             .action(Action::WaitForQueueMembers(pod.clone()))
             .run(restart::restart_pod(target, pod))
             .wait(Condition::Ready(all_pods.clone()))

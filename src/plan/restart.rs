@@ -11,8 +11,9 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::profile::Release;
 use crate::tools::kubectl::restart::{self, RESTARTING};
+use crate::tools::rabbitmq::membership;
 use crate::tools::rabbitmq::pod_of;
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueType};
+use crate::tools::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::tools::units::{format_brokers, named, show_queues};
 
 /// The input of the planner.
@@ -62,7 +63,7 @@ pub(crate) fn restart(input: &RestartInput<'_>) -> Result<Plan, Failure> {
 
 /// Returns why the broker in this pod must not stop now; `None` if it may.
 pub(crate) fn obstacle(cluster: &ClusterQueues, pod: &str) -> Option<String> {
-    let needs_pod = |queue: &&QueueMembers| {
+    let needs_pod = |queue: &&Queue| {
         queue.kind != QueueType::Classic
             && queue.members.iter().any(|broker| pod_of(broker) == pod)
             && !queue.has_majority_without(pod)
@@ -116,7 +117,7 @@ fn require_majorities(input: &RestartInput<'_>, pending: &[&Pod]) -> Result<(), 
         None if is_whole => return Ok(()),
         None => "the brokers are not all ready in one cluster".to_owned(),
     };
-    let has_all_members = |queue: &QueueMembers| queue.online.len() == queue.members.len();
+    let has_all_members = |queue: &Queue| queue.online.len() == queue.members.len();
     let failure = refusal(ErrorCode::NotWhole, &text);
     if !is_whole || !cluster.queues.iter().all(has_all_members) {
         return Err(failure.hint(format!("mqctl doctor {name}")));
@@ -143,7 +144,7 @@ fn restart_one(release: &Release, pod: &str) -> Step {
     let Release { profile, target, names } = release;
     Step::changes(format!("restart {pod}"), "once every queue has a majority without it")
         // This also waits for the metadata store and the stream coordinator, which are not queues.
-        .wait(Condition::Succeeds(restart::wait_until_not_quorum_critical(target, pod, profile.replicas)))
+        .wait(Condition::Succeeds(membership::await_dispensable(target, pod, profile.replicas)))
         .action(Action::WaitForMajorities(pod.to_owned()))
         .run(restart::restart_pod(target, pod))
         .wait(Condition::Ready(names.pods.clone()))

@@ -16,7 +16,7 @@ use crate::terminal::shell;
 use crate::tools::rabbitmq::inventory::ClusterInventory;
 use crate::tools::rabbitmq::membership::{self, Placement};
 use crate::tools::rabbitmq::pod_of;
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState, QueueType};
+use crate::tools::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::tools::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::tools::units::{format_brokers, named, show_messages, show_queues};
 
@@ -66,7 +66,7 @@ pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Resul
     }
 
     let cluster = input.queues.as_ref().map_err(|reason| unread_queues(profile, reason))?;
-    let is_stuck = |queue: &&QueueMembers| is_replicated(queue) && queue.state() != QueueState::Running;
+    let is_stuck = |queue: &&Queue| is_replicated(queue) && queue.state() != QueueState::Running;
     let stuck: Vec<String> = cluster.queues.iter().filter(is_stuck).map(|queue| format!("`{queue}`")).collect();
     let text = match names.pods.iter().find(|pod| !has(&cluster.running, pod)) {
         Some(pod) => format!("`{pod}` does not run in the cluster, so it cannot take over queues"),
@@ -186,7 +186,7 @@ fn has(brokers: &[String], pod: &str) -> bool {
     brokers.iter().any(|broker| pod_of(broker) == pod)
 }
 
-fn is_replicated(queue: &QueueMembers) -> bool {
+fn is_replicated(queue: &Queue) -> bool {
     queue.kind != QueueType::Classic
 }
 
@@ -201,7 +201,7 @@ impl ScaleInput<'_> {
         ordinals.map(|ordinal| (ordinal, format!("{}-{ordinal}", self.release.names.stateful_set)))
     }
 
-    fn all_queues(&self) -> impl Iterator<Item = &QueueMembers> {
+    fn all_queues(&self) -> impl Iterator<Item = &Queue> {
         self.queues.iter().flat_map(|cluster| &cluster.queues)
     }
 
@@ -262,7 +262,7 @@ impl ScaleInput<'_> {
         Some(step.run(membership::leave(target, pod, peer, &lost)).done(format!("{pod} forgotten")))
     }
 
-    fn classic_queues(&self, pod: &str) -> Vec<&QueueMembers> {
+    fn classic_queues(&self, pod: &str) -> Vec<&Queue> {
         self.all_queues().filter(|queue| !is_replicated(queue) && has(&queue.members, pod)).collect()
     }
 
@@ -271,10 +271,9 @@ impl ScaleInput<'_> {
     }
 
     /// Returns a text such as `` `orders` (12 messages) ``.
-    fn with_messages(&self, queue: &QueueMembers) -> String {
-        let name = format!("{} {}", queue.vhost, queue.name);
-        let counted = self.inventory.iter().flat_map(|all| &all.queues).find(|counted| counted.shown() == name);
-        let messages = counted.and_then(|counted| Some(counted.ready? + counted.unacked?));
+    fn with_messages(&self, queue: &Queue) -> String {
+        let mut all = self.inventory.iter().flat_map(|inventory| &inventory.queues);
+        let messages = all.find(|counted| counted.names() == queue.names()).and_then(Queue::messages);
         format!("`{queue}` ({})", messages.map_or_else(|| "messages unknown".to_owned(), show_messages))
     }
 

@@ -100,6 +100,8 @@ pub enum Action {
         helpers: Vec<String>,
     },
     Wait(Condition),
+    /// Writes the users of applications, and fails with the problem that the broker reports.
+    WriteUsers(CommandSpec),
     /// Runs a repair of queues, and prints the queues for which it fails.
     RepairQueues(CommandSpec),
     /// Checks that every queue runs with all its members.
@@ -154,6 +156,7 @@ impl Action {
             Self::Run(call)
             | Self::RunIgnoringErrors(call)
             | Self::RunAndSave { call, .. }
+            | Self::WriteUsers(call)
             | Self::RepairQueues(call)
             | Self::ImportDefinitions { call, .. }
             | Self::Wait(Condition::Succeeds(call) | Condition::AcceptedByBootingNode(call)) => vec![call.clone()],

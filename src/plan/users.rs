@@ -8,6 +8,7 @@ use super::{Impact, Step, count};
 use crate::cluster::users::UserState;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::plan::Action;
 use crate::tools::rabbitmq::connections::{ClientFilter, may_restrict};
 use crate::tools::rabbitmq::users::{self, ApplicationUser, ExistingUser, UserReport, VhostPermission};
 
@@ -41,7 +42,10 @@ pub(super) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure>
 
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
     let step = Step::new(impact, format!("write {}", count(names.len(), "user")), "needs no restart").effects(effects);
-    Ok(Some(step.run(users::write(&changed, passwords)).done(format!("users written: {}", names.join(", ")))))
+    Ok(Some(
+        step.action(Action::WriteUsers(users::write(&changed, passwords)))
+            .done(format!("users written: {}", names.join(", "))),
+    ))
 }
 
 /// Returns the step for the users that mqctl has created and that the profile no longer lists.

@@ -1,6 +1,5 @@
 //! Checks whether the profile's RabbitMQ version may use the existing volumes. Pure.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use serde_json::Value;
@@ -12,7 +11,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::plan::release_change::{Operation, ReleaseChange};
 use crate::tools::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError};
-use crate::tools::rabbitmq::{BrokerStatus, DEFINED, queues};
+use crate::tools::rabbitmq::{BrokerStatus, Detail};
 use crate::tools::units::named;
 
 /// Refuses a RabbitMQ version that may not use the existing volumes. For example, 4.3 destroys the metadata of a 4.0
@@ -115,10 +114,10 @@ const PERMIT: &str = "deprecated_features.permit.transient_nonexcl_queues = true
 /// The first series without mirrored classic queues. Source: RabbitMQ 4.0 release notes.
 const ENDS_MIRRORING: Series = Series(4, 0);
 
-/// Returns the additional queries for the brokers, which are needed before this upgrade.
-pub(crate) fn questions(change: &ReleaseChange<'_>) -> BTreeSet<&'static str> {
-    let queries = [(ENDS_MIRRORING, DEFINED), (DENIES_TRANSIENT, queues::TRANSIENT)];
-    queries.into_iter().filter(|(series, _)| reaches(change, *series)).map(|(_, query)| query).collect()
+/// What the brokers must tell before this upgrade.
+pub(crate) fn needed_details(change: &ReleaseChange<'_>) -> Vec<Detail> {
+    let details = [(ENDS_MIRRORING, Detail::Defined), (DENIES_TRANSIENT, Detail::Transient)];
+    details.into_iter().filter(|(series, _)| reaches(change, *series)).map(|(_, detail)| detail).collect()
 }
 
 /// Returns whether the upgrade begins before this series, and ends in it or later.

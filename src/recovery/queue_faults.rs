@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 
 use crate::terminal::printable::one_line;
 use crate::tools::rabbitmq::pod_of;
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState, QueueType};
+use crate::tools::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::tools::units::named;
 
 /// Why a classic queue, or a member of another queue, does not run on its broker.
@@ -37,7 +37,7 @@ impl Cause {
 /// A queue that lacks a leader or a member.
 #[derive(Debug)]
 pub struct QueueFault<'a> {
-    pub queue: &'a QueueMembers,
+    pub queue: &'a Queue,
     /// The brokers whose member does not run.
     pub absent: Vec<(&'a str, Cause)>,
     /// The running brokers on which the queue needs a member to reach its size.
@@ -75,7 +75,7 @@ impl QueueFault<'_> {
 
 impl Display for QueueFault<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let QueueMembers { kind, members, online, size, .. } = self.queue;
+        let Queue { kind, members, online, size, .. } = self.queue;
         let mut pods: BTreeMap<Cause, Vec<String>> = BTreeMap::new();
         for (broker, cause) in &self.absent {
             pods.entry(*cause).or_default().push(pod_of(broker));
@@ -95,13 +95,13 @@ impl Display for QueueFault<'_> {
 /// Returns the faults of the queues. `pods` are the pods that the release has or should have. Queues with a member on a
 /// broker that did not answer are left out, because their state is unknown.
 pub fn find<'a>(cluster: &'a ClusterQueues, pods: &[String]) -> Vec<QueueFault<'a>> {
-    let is_known = |queue: &&QueueMembers| !queue.members.iter().any(|broker| cluster.silent.contains(broker));
+    let is_known = |queue: &&Queue| !queue.members.iter().any(|broker| cluster.silent.contains(broker));
     let faults = cluster.queues.iter().filter(is_known).enumerate().map(|(n, queue)| fault(cluster, pods, queue, n));
     faults.filter(|fault| !fault.runs() || !fault.absent.is_empty() || !fault.vacant.is_empty()).collect()
 }
 
 /// `position` spreads the new members of many queues over the brokers.
-fn fault<'a>(cluster: &'a ClusterQueues, pods: &[String], queue: &'a QueueMembers, position: usize) -> QueueFault<'a> {
+fn fault<'a>(cluster: &'a ClusterQueues, pods: &[String], queue: &'a Queue, position: usize) -> QueueFault<'a> {
     let is_absent = |broker: &&String| !queue.online.contains(broker) && !queue.joining.contains(broker);
     let with_cause = |broker: &'a String| (broker.as_str(), cause(cluster, pods, queue, broker));
     let absent: Vec<(&str, Cause)> = queue.members.iter().filter(is_absent).map(with_cause).collect();
@@ -114,7 +114,7 @@ fn fault<'a>(cluster: &'a ClusterQueues, pods: &[String], queue: &'a QueueMember
     QueueFault { queue, absent, vacant }
 }
 
-fn cause(cluster: &ClusterQueues, pods: &[String], queue: &QueueMembers, broker: &String) -> Cause {
+fn cause(cluster: &ClusterQueues, pods: &[String], queue: &Queue, broker: &String) -> Cause {
     if !cluster.running.contains(broker) {
         let is_expected = cluster.brokers.contains(broker) && pods.contains(&pod_of(broker));
         return if is_expected { Cause::BrokerDown } else { Cause::BrokerLost };

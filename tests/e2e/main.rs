@@ -18,6 +18,7 @@
 
 #[path = "../../benches/cluster/mod.rs"]
 mod benches;
+mod broker;
 #[path = "../canaries.rs"]
 mod canaries;
 mod chart;
@@ -53,6 +54,7 @@ fn main() -> std::process::ExitCode {
         ("documentation", documentation::tests()),
         ("diagnosis", diagnosis::tests()),
         ("definitions", definitions::tests()),
+        ("broker", broker::tests()),
         ("pipelines", pipelines::tests()),
         ("soak", drill::soak::tests()),
         ("benches", benches::tests()),

@@ -148,7 +148,8 @@ fn require_booted_broker(context: &Context, release: &Release, state: &ClusterSt
     }
     let Release { profile, target, .. } = release;
     let no_secrets = SecretStore::default();
-    let calls = rabbitmq::status_commands(target, state.running(), &profile.credentials.username, &no_secrets);
+    let calls =
+        rabbitmq::StatusQuery::default().commands(target, state.running(), &profile.credentials.username, &no_secrets);
     for reply in context.tools.run_all(&calls, &no_secrets) {
         if rabbitmq::read(&reply?).is_ok_and(|status| status.running == Some(true)) {
             return Ok(());

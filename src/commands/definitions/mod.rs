@@ -24,7 +24,7 @@ use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::definitions::{Definitions, DefinitionsFile, Document};
 use crate::profile::{Profile, Release};
 use crate::terminal::output;
-use crate::tools::rabbitmq::queue_states::{self, QueueState};
+use crate::tools::rabbitmq::queues::{self, QueueState};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 use crate::tools::units::named;
@@ -66,9 +66,9 @@ pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<Exit
 
 /// Returns a warning if the export lacks queues, or may lack some.
 fn check_completeness(context: &Context, target: &Target, pod: &str, export: &Document) -> Result<Option<String>> {
-    let reply = context.tools.run(&queue_states::question(target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
-    Ok(match queue_states::read(&reply) {
+    Ok(match queues::read(&reply) {
         Ok(cluster) => {
             let stopped = cluster.queues.into_iter().filter(|queue| queue.state() == QueueState::Down);
             export.unexported_queues(&stopped.map(|queue| [queue.vhost, queue.name]).collect::<Vec<_>>())

@@ -3,6 +3,8 @@
 use anyhow::{Result, anyhow};
 
 use crate::context::Context;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
 use crate::execute::backup;
 use crate::plan::Plan;
 use crate::plan::preconditions::require_ready_pod;
@@ -12,7 +14,8 @@ use crate::profile::definitions::{
     CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document, Import,
 };
 use crate::tools::rabbitmq::connections::Connections;
-use crate::tools::rabbitmq::definitions::{self, Identity};
+use crate::tools::rabbitmq::definitions::Identity;
+use crate::tools::rabbitmq::queues::{self, ClusterQueues};
 use crate::tools::secret::SecretStore;
 use crate::tools::target::Target;
 
@@ -118,11 +121,13 @@ pub(super) fn fetch_pruning(
     if surplus.is_empty() {
         return Ok(None);
     }
-    let mut queues = Vec::new();
+    let mut cluster = ClusterQueues::default();
     if surplus.iter().any(|entry| matches!(entry.kind, "queues" | "vhosts")) {
-        let reply = context.tools.run(&definitions::count_messages(target, pod, &surplus)?, &SecretStore::default())?;
+        let reply = context.tools.run(&queues::list_with_counts(target, pod), &SecretStore::default())?;
         context.stop_if_interrupted()?;
-        queues = definitions::read_queues(&reply)?;
+        cluster = queues::read(&reply).map_err(|reason| {
+            Failure::before_changes(ExitCode::Unreachable, format!("`--prune`: cannot count the messages: {reason}"))
+        })?;
     }
 
     let affects_clients = surplus.iter().any(|entry| entry.clients().is_some());
@@ -132,10 +137,10 @@ pub(super) fn fetch_pruning(
     let backup = backup::file(context, target)?;
     let surplus = Surplus {
         entries: surplus,
-        queues,
+        cluster,
         connections,
         needed_policies,
         protected_vhosts: exported.protected_vhosts(),
     };
-    Ok(Some(Pruning::new(target, pod, surplus, backup)?))
+    Ok(Some(Pruning::new(target, pod, surplus, backup)))
 }

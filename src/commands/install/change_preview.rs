@@ -130,11 +130,10 @@ fn next_revision(
     let changes = install::might_change(change);
     let (secrets, user) = (&change.credentials.secrets, &change.release.profile.credentials.username);
     let asked: Vec<&str> = change.state.running().collect();
-    let for_drift = drift::questions(&change.release.profile, definitions);
-    let mut questions = version_check::questions(change);
-    questions.extend(for_drift.iter().map(String::as_str));
-    let more = String::from_iter(questions) + &rabbitmq::queue_report::fields();
-    let calls = rabbitmq::status_commands_with(&change.release.target, asked.iter().copied(), user, secrets, &more);
+    let calls = drift::status_query(&change.release.profile, definitions)
+        .with(version_check::needed_details(change))
+        .with(rabbitmq::queue_report::DETAILS)
+        .commands(&change.release.target, asked.iter().copied(), user, secrets);
     let (preview, replies) = compare_revisions(context, change, changes && install::comparable(change), calls)?;
     if let Some(preview) = &preview {
         network_policies::require_no_other(context, change, preview)?;

@@ -5,26 +5,23 @@ use serde_json::{Value, json};
 
 use super::OldRelease;
 use super::new_release::new_values;
-use crate::chart::{ChartLocation, ChartRef};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::profile::Profile;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::translate::Translation;
-use crate::profile::{Profile, relative_to_profile};
 use crate::terminal::{command_name, output};
 
-/// Prints the steps. `new` is the drafted profile, and `reference` its chart as the user named it.
+/// Prints the steps. `new` is the drafted profile, and `chart` is `builtin` or `operator`.
 pub(super) fn show(
     context: &Context,
     old: &OldRelease<'_>,
     new: &Profile,
-    reference: &str,
+    chart: &str,
     rows: &[LayoutComparison],
 ) -> ExitCode {
     let profile = chart_change::with_chart(&old.release.profile, new);
-    let chart = chart_entry(&old.release.profile, new, reference);
-    let Translation { mut values, warnings, .. } = new_values(old, &profile, false);
-    values.extend(profile.values.clone());
+    let Translation { values, warnings, .. } = new_values(old, &profile, false);
     for warning in warnings {
         output::print_status(&format!("warning: {warning}"));
     }
@@ -58,15 +55,4 @@ pub(super) fn show(
         output::print_result(&command_name::localize(&line));
     }
     ExitCode::Success
-}
-
-/// Returns the `chart:` entry for the old profile. A path in it is relative to the folder of that profile.
-fn chart_entry(old: &Profile, new: &Profile, reference: &str) -> Value {
-    let reference = relative_to_profile(&old.path, reference);
-    match &new.chart {
-        ChartRef::External(chart) if matches!(chart.location, ChartLocation::Remote(_)) => {
-            json!({"ref": reference, "version": chart.version})
-        }
-        _ => json!({"ref": reference}),
-    }
 }

@@ -18,7 +18,7 @@ use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraf
 use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
 use crate::profile::translate::{Translation, translate};
-use crate::profile::{self, LoadError, Profile, Release, relative_to_profile};
+use crate::profile::{self, LoadError, Profile, Release};
 use crate::terminal::prompt::Interactivity;
 use crate::tools::rabbitmq::shovels;
 use crate::tools::secret::SecretKind;
@@ -43,10 +43,10 @@ impl NewRelease {
     pub(super) fn find(args: &Migrate, context: &Context, old: &OldRelease<'_>) -> Result<Self> {
         let (name, own) = (new_name(args, old)?, &old.release.profile.name);
         let (mut draft, mut warnings) = (None, Vec::new());
-        let profile = if let Some(chart) = &args.to_chart {
-            // The names of the values depend on the chart, which only a first draft tells.
+        let profile = if args.to_chart.is_some() {
+            // The translation needs the names of the new release, which only a first draft tells.
             let new = draft_profile(args, context, old, &name, &Translation::default())?;
-            require_supported_change(&old.release.profile, &new.profile, chart)?;
+            require_another_chart(&old.release.profile, &new.profile)?;
             if let Some(profile) = load_existing(context, &old.release.profile, &name)? {
                 require_same_place(&profile, &new.profile)?;
                 require_tag(&profile, args.image_tag.as_deref())?;
@@ -149,8 +149,8 @@ fn draft_profile(
     let chart = args.to_chart.as_deref().unwrap_or_default();
     let release = ImportedRelease {
         release: name.to_owned(),
-        chart: relative_to_profile(&path, chart),
-        version: args.chart_version.clone(),
+        chart: chart.to_owned(),
+        version: None,
         dialect: None,
         values: translation.values.clone(),
     };
@@ -176,7 +176,7 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
         plugins.push(shovels::PLUGIN);
     }
     if !plugins.is_empty() {
-        translation.values.extend(chart_change::with_plugins(&new.chart, &plugins));
+        translation.values.extend(chart_change::with_plugins(&plugins));
     }
     if profile.chart == new.chart && !to_quorum {
         // Clients that declare queues without a type need the same default as before.
@@ -234,24 +234,17 @@ fn chart_lookup(context: &Context) -> ChartLookup<'_> {
 fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
     let lines: Vec<String> = error.mistakes.iter().map(|m| format!("\n  `{}`: {}", m.path, m.message)).collect();
     let text = format!("cannot create a profile for chart `{chart}`{}", lines.concat());
-    Failure::before_changes(ExitCode::Usage, text).hint("mqctl migrate --help   # lists the possible charts")
+    Failure::before_changes(ExitCode::Usage, text)
 }
 
-/// Refuses a chart of the same family, and a chart that is no target for a migration because it is not maintained.
-fn require_supported_change(old: &Profile, new: &Profile, chart: &str) -> Result<()> {
-    let name = &old.name;
-    if chart_change::same_family(&old.chart, &new.chart) && old.embedded == new.embedded {
-        let text = format!("`{name}` already uses a chart of this family: {}", old.chart_title());
-        let hint = format!("to change its version, edit `chart` in the profile, then: mqctl upgrade {name}");
-        return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
-    }
-    if chart_change::is_maintained(&new.chart) {
+fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
+    if old.chart != new.chart || old.embedded != new.embedded {
         return Ok(());
     }
-    let text = format!(
-        "`--to-chart {chart}`: expected builtin, operator, cloudpirates, groundhog2k, or the location of such a chart"
-    );
-    let hint = format!("mqctl migrate {name} --to-chart builtin");
+
+    let name = &old.name;
+    let text = format!("`{name}` already uses this chart: {}", old.chart_title());
+    let hint = format!("to change its settings, edit the profile, then: mqctl upgrade {name}");
     Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into())
 }
 
@@ -295,10 +288,13 @@ fn require_same_place(existing: &Profile, draft: &Profile) -> Result<()> {
 
 /// Checks that the brokers of an existing profile can run the shovels that move the messages.
 fn require_shovel_plugin(profile: &Profile) -> Result<()> {
-    let Some(key) = chart_change::lacks_plugin(profile, shovels::PLUGIN) else { return Ok(()) };
+    if profile.builtin_plugins().contains(&shovels::PLUGIN) {
+        return Ok(());
+    }
+
     let path = profile.path.display();
-    let text = format!("`{path}`: `values.{key}` lacks the plugin {}, which moves the messages", shovels::PLUGIN);
-    let values = Value::Object(chart_change::with_plugins(&profile.chart, &[shovels::PLUGIN]));
+    let text = format!("`{path}`: `values.plugins` lacks the plugin {}, which moves the messages", shovels::PLUGIN);
+    let values = Value::Object(chart_change::with_plugins(&[shovels::PLUGIN]));
     let hint = if profile.has_shortcut("plugins") {
         format!("add {} to `plugins` in the profile", shovels::PLUGIN)
     } else {

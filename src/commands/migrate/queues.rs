@@ -15,6 +15,7 @@ use crate::profile::Profile;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::definitions::queue_types::{self, QueueTypes, RELAXED_CHECKS};
 use crate::tools::rabbitmq::inventory::ClusterInventory;
+use crate::tools::rabbitmq::queues::QueueType;
 use crate::tools::rabbitmq::versions::Series;
 use crate::tools::units::named;
 
@@ -31,14 +32,14 @@ pub(super) fn wants_quorum(args: &Migrate, old: &OldRelease<'_>) -> bool {
 /// Adds the values with which clients can declare their queues as before.
 pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quorum: bool) {
     if to_quorum {
-        let shortcuts = new.chart.family().map_or(&BUILTIN_SHORTCUTS, |family| &family.table().shortcuts);
+        let shortcuts = &BUILTIN_SHORTCUTS;
         let lines = crate::chart::find_in(values, shortcuts.configuration).and_then(Value::as_str).unwrap_or_default();
         let mut more = Value::Null;
         crate::chart::set(&mut more, shortcuts.configuration, format!("{lines}{RELAXED_CHECKS}\n").into());
         values.extend(more.as_object().cloned().unwrap_or_default());
     }
 
-    if new.chart == ChartRef::Builtin && !mentions(values, "default_queue_type") {
+    if !mentions(values, "default_queue_type") {
         // The migration converts the virtual hosts in any case. Quorum as the default of the brokers too would refuse
         // some MQTT subscriptions, and does not work in all versions of RabbitMQ 3.
         let supports_quorum =
@@ -99,8 +100,8 @@ pub(super) fn convert(
     let converted = queue_types::convertible_queues(&definitions);
     let mut classic = Vec::new();
     for queue in existing.map_or(&[][..], |inventory| &inventory.queues) {
-        if queue.kind == "classic" && converted.contains(&queue.shown()) {
-            classic.push(queue.shown());
+        if queue.kind == QueueType::Classic && converted.contains(&queue.title()) {
+            classic.push(queue.title());
         }
     }
     if !classic.is_empty() {

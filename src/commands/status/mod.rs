@@ -69,12 +69,12 @@ fn fetch(
     context: &Context,
     query: &StateQuery<'_>,
     secrets: &SecretStore,
-    extra_query: &str,
+    status: &rabbitmq::StatusQuery,
 ) -> Result<Vec<CommandOutput>> {
     let Release { profile, target, names } = query.release;
     let (pods, user) = (names.pods.iter().map(String::as_str), &profile.credentials.username);
     let mut calls = query.calls();
-    calls.extend(rabbitmq::status_commands_with(target, pods, user, secrets, extra_query));
+    calls.extend(status.commands(target, pods, user, secrets));
     calls.extend(helm_records::call(query.release));
     context.tools.run_all(&calls, secrets).into_iter().collect()
 }
@@ -84,8 +84,8 @@ fn read_page<'a>(context: &Context, release: &'a Release, secrets: &'a SecretSto
     let Release { profile, target, names } = release;
     let query = StateQuery::new(release, &[]);
     let definitions = DefinitionsFile::readable(profile);
-    let questions = rabbitmq::queue_report::fields() + &drift::questions(profile, definitions.as_ref()).concat();
-    let replies = fetch(context, &query, secrets, &questions)?;
+    let status = drift::status_query(profile, definitions.as_ref()).with(rabbitmq::queue_report::DETAILS);
+    let replies = fetch(context, &query, secrets, &status)?;
     let [list, objects, others @ ..] = &replies[..] else { bail!("an answer is missing") };
     let (brokers, records) = others.split_at(names.pods.len());
 

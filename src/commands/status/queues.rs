@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::doctor::snapshot::USUAL_START;
 use crate::recovery::queue_faults;
 use crate::tools::rabbitmq::queue_report::{LARGEST, QueueSize};
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueMembers, QueueState};
+use crate::tools::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::tools::rabbitmq::{BrokerStatus, pod_of};
 use crate::tools::verdict::FailedRead;
 
@@ -55,7 +55,7 @@ impl Queues {
         match (report.total, &report.impaired) {
             (Some(total), Some(impaired)) if impaired.silent.is_empty() => {
                 queues.total = Some(total);
-                queues.states = Some(count(total, impaired.queues.iter().map(QueueMembers::state)));
+                queues.states = Some(count(total, impaired.queues.iter().map(Queue::state)));
                 queues.missing_copies = MissingCopies::find(impaired, answers, pods);
             }
             _ => {

@@ -38,7 +38,7 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
     let attachment = |((file, call), reply): (_, Result<CommandOutput>)| {
         let mut reply = reply?;
         if file == DEFINITIONS {
-            reply.stdout = rabbitmq::definitions_json(&reply.stdout).to_owned().into();
+            reply.stdout = rabbitmq::broker::answer(&reply).unwrap_or_default().to_owned().into();
         }
         Ok(Attachment { file, call, reply })
     };

@@ -4,10 +4,10 @@ use regex_lite::{Captures, Regex};
 use serde_json::{Value, json};
 
 use super::snapshot::{BrokerSnapshot, Snapshot};
-use crate::chart::refusal;
 use crate::chart::settings::{self, Place, Setting, lines};
 use crate::terminal::shell;
 use crate::tools::pattern::LogPattern;
+use crate::tools::units::parse_thousandths;
 
 pub(super) use rows::{ADMISSION, CLAIM, IMAGE, SCHEDULER, START};
 
@@ -134,10 +134,19 @@ impl RemedyMatch<'_> {
     /// Returns how the pod fits on a node: with a smaller request, or on another node. A broker needs a minimum of
     /// resources, so a pod that requests no more than that needs another node.
     fn less(&self) -> String {
-        let more = format!("add a node with more free {}", &self.found["resource"]);
-        match refusal::less(&self.found["resource"], &self.broker.container.resources) {
-            Some(setting) => format!("{}{{after}}; or {more}", lines(self.snapshot.profile.keys(), &[setting])),
-            None => more,
+        let resource = &self.found["resource"];
+        let more = format!("add a node with more free {resource}");
+        let least = match resource {
+            "cpu" => "100m",
+            "memory" => "256Mi",
+            _ => return more,
+        };
+
+        let resources = &self.broker.container.resources;
+        let requested = resources.request(resource).or_else(|| resources.limit(resource));
+        if requested.and_then(parse_thousandths) <= parse_thousandths(least) {
+            return more;
         }
+        format!("{}{{after}}; or {more}", self.value(Place::Resources, &["requests", resource], least))
     }
 }

@@ -8,7 +8,7 @@ use crate::doctor::snapshot::{Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
 use crate::recovery::queue_faults::{self, Cause, QueueFault, queues_have};
 use crate::tools::rabbitmq::pod_of;
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueType};
+use crate::tools::rabbitmq::queues::{ClusterQueues, QueueType};
 
 /// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by supervisor` or
 /// `vhost is down`, although pods and logs may look fine.

@@ -1,7 +1,6 @@
 //! Rules for pods that Kubernetes does not create or schedule, and for their volumes.
 
-use crate::chart::refusal::{self, Pods};
-use crate::chart::settings::lines;
+use crate::chart::refusal;
 use crate::cluster::PodState;
 use crate::doctor::finding::Finding;
 use crate::doctor::remedy;
@@ -33,22 +32,11 @@ pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
     )
 }
 
-/// Returns the change with which the cluster accepts the pod: a value in the profile, or a larger quota.
 fn accepted_settings(snapshot: &Snapshot, message: &str) -> String {
-    let pods = Pods {
-        desired: snapshot.ordinals().len(),
-        existing: snapshot.brokers.iter().filter(|broker| broker.pod.exists()).count(),
-        resources: &snapshot.template_container().cloned().unwrap_or_default().resources,
-    };
-    let wanted = refusal::wanted(message, &pods);
-    if let Some(room) = wanted.room {
-        return room.patch(&snapshot.target);
+    match refusal::values_to_change(message, snapshot.profile.keys()) {
+        Some(advice) => format!("{advice}, then: mqctl upgrade {}", snapshot.profile.name),
+        None => "change the profile, or ask an administrator for a larger quota or an exception".to_owned(),
     }
-    if wanted.settings.is_empty() {
-        return "change the profile until the cluster accepts the pod, or ask an administrator for an exception"
-            .to_owned();
-    }
-    snapshot.upgrade_with(&lines(snapshot.profile.keys(), &wanted.settings))
 }
 
 /// Returns why the scheduler finds no node for the pod.

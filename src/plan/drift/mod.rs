@@ -23,11 +23,10 @@ fn upgrade(profile: &Profile) -> Remedy {
     Remedy::Upgrade(format!("mqctl upgrade {}", profile.name))
 }
 
-/// Returns the additional queries for the brokers, which are needed to compare them with the profile and its
-/// definitions.
-pub(crate) fn questions(profile: &Profile, definitions: Option<&Definitions>) -> [String; 2] {
-    let defined = if definitions.is_some() { rabbitmq::DEFINED } else { "" };
-    [profile.broker_settings().fields(), defined.to_owned()]
+/// Asks the brokers what is needed to compare them with the profile and its definitions.
+pub(crate) fn status_query(profile: &Profile, definitions: Option<&Definitions>) -> rabbitmq::StatusQuery {
+    let defined = definitions.map(|_| rabbitmq::Detail::Defined);
+    rabbitmq::StatusQuery::default().comparing(profile.broker_settings()).with(defined)
 }
 
 /// Returns whether an upgrade would remove a difference that the comparison of the values does not show.

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use serde::Serialize;
 
-use crate::tools::rabbitmq::inventory::{ClusterInventory, Queue};
+use crate::tools::rabbitmq::inventory::ClusterInventory;
+use crate::tools::rabbitmq::queues::Queue;
 use crate::tools::units::{show_messages, show_queues};
 
 /// More queues than this are counted, not listed. The JSON output contains all of them.
@@ -30,8 +31,7 @@ struct QueueLoss {
 
 impl QueueLoss {
     fn of(queue: &Queue) -> Self {
-        let messages = queue.ready.zip(queue.unacked).map(|(ready, unacked)| ready + unacked);
-        Self { queue: queue.shown(), messages: messages.filter(|_| !queue.is_stream()), stream: queue.is_stream() }
+        Self { queue: queue.title(), messages: queue.messages(), stream: queue.is_stream() }
     }
 
     fn line(&self) -> String {

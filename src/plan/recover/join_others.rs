@@ -60,7 +60,7 @@ impl Recovery<'_> {
         let (target, through, node) = (self.target, self.serving_pod(), self.input.evidence.name_of(pod));
         Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
             .try_run(recovery::forget(target, through, &node))
-            .wait(Condition::Succeeds(recovery::is_forgotten(target, through, &node)))
+            .wait(Condition::Succeeds(membership::require_forgotten(target, through, &node)))
             .done(format!("{pod} forgotten"))
     }
 
@@ -87,7 +87,7 @@ impl Recovery<'_> {
         let pod = &input.way.first[0];
         let queues =
             Step::destroys("shrink quorum queues", format!("to their member on {pod}, the only one with data"))
-                .try_run(recovery::shrink_queues(self.target, pod))
+                .try_run(membership::shrink_quorum_queues(self.target, pod))
                 .done("quorum queues shrunk");
 
         let lost: Vec<String> = input.way.lost.iter().map(|pod| input.evidence.name_of(pod)).collect();

@@ -14,7 +14,7 @@ use crate::profile::Release;
 use crate::recovery::queue_faults::{self, Cause, QueueFault};
 use crate::tools::rabbitmq::pod_of;
 use crate::tools::rabbitmq::queue_repair::Repair;
-use crate::tools::rabbitmq::queue_states::{ClusterQueues, QueueState, QueueType};
+use crate::tools::rabbitmq::queues::{ClusterQueues, QueueState, QueueType};
 use crate::tools::units::named;
 
 /// What is needed to tell whether the queues of a release run, and what to do if they do not.

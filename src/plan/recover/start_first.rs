@@ -11,6 +11,7 @@ use crate::plan::{Condition, Impact, Step};
 use crate::recovery::strategy::Strategy;
 use crate::tools::helm;
 use crate::tools::kubectl::{self, recovery};
+use crate::tools::rabbitmq::broker::Function;
 
 /// How a broker is made to load its own copy of the metadata instead of waiting for its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,7 +64,7 @@ impl Recovery<'_> {
         let detail = "without a restart, when it waits for its peers: it loads its own copy";
         Step::new(impact, format!("release {pod}"), detail)
             .wait(Condition::WaitingForPeers(first.clone()))
-            .run(recovery::force_load_running(self.target, pod))
+            .run(Function::ForceLoad.without_input().on(self.target, pod))
             .done(format!("{pod} released"))
     }
 

@@ -155,7 +155,7 @@ fn write_secret(input: &RotationInput<'_>, detail: &str, with_next: bool, ahead:
 pub(super) fn change_password_call(target: &Target, state: &ClusterState, user: &str) -> (CommandSpec, Step) {
     let pod =
         state.ready().chain(state.running()).next().map_or_else(|| format!("{}-0", target.stateful_set), str::to_owned);
-    let call = kubectl::eval_erlang(target, &pod, rabbitmq::change_password(user));
+    let call = rabbitmq::change_password(user).on(target, &pod);
     let detail = format!("changed through {pod}; open connections stay open");
     let step = Step::changes(format!("password of {user}"), detail);
     (call, step.done(format!("the brokers have the new password of {user}")))
@@ -168,7 +168,7 @@ pub(crate) fn set_password_before_ready(steps: &mut [Step], release: &Release, p
     let waits = |action: &Action| matches!(action, Action::Wait(Condition::Ready(_) | Condition::AllReady));
     for step in steps {
         let Some(place) = step.actions.iter().position(waits) else { continue };
-        let call = kubectl::eval_erlang(&release.target, pod, rabbitmq::change_password(user));
+        let call = rabbitmq::change_password(user).on(&release.target, pod);
         step.actions.insert(place, Action::Wait(Condition::AcceptedByBootingNode(call)));
         step.impact = step.impact.max(Impact::Modifying);
         step.notes.push(format!("first sets the new password of {user}, which the pods have already"));

@@ -27,6 +27,7 @@ use crate::plan::install::log_in;
 use crate::plan::{Condition, Step, recover};
 use crate::tools::kubectl::{self, restart};
 use crate::tools::process::{CommandSpec, StdinPart};
+use crate::tools::rabbitmq::membership;
 use crate::tools::secret::SecretKind;
 
 pub(super) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDelivery) -> Vec<Step> {
@@ -87,7 +88,7 @@ fn change_password(input: &RotationInput<'_>, ready: &[String]) -> Step {
 /// Returns the step that restarts a pod. It first waits until all members run, and until no queue needs this broker for
 /// its majority.
 fn restart(input: &RotationInput<'_>, pod: &str, condition: Condition) -> Step {
-    let call = restart::wait_until_not_quorum_critical(&input.release.target, pod, input.release.profile.replicas);
+    let call = membership::await_dispensable(&input.release.target, pod, input.release.profile.replicas);
     Step::changes(format!("restart {pod}"), "its probes still use the old password")
         .wait(Condition::Succeeds(call))
         .run(restart::restart_pod(&input.release.target, pod))

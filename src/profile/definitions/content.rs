@@ -15,9 +15,9 @@ use crate::profile::Profile;
 use crate::profile::definitions::queue_types::QueueTypes;
 use crate::profile::definitions::{DefinitionsDiff, Document, LeftOut, diff, left_out};
 use crate::terminal::output;
+use crate::tools::input_file;
 use crate::tools::process::{CommandOutput, StdinSource};
 use crate::tools::units::named;
-use crate::tools::{input_file, rabbitmq};
 
 /// The definitions file that a profile names, and which of its entries mqctl imports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl fmt::Display for DefinitionsFile {
 /// Provides the definitions for `rabbitmq::import`.
 impl StdinSource for DefinitionsFile {
     fn read(&self) -> anyhow::Result<Zeroizing<String>> {
-        Ok(rabbitmq::definitions::pack(&self.read()?.document)?)
+        Ok(Zeroizing::new(serde_json::to_string(&self.read()?.document)?))
     }
 
     fn explain(&self, reply: &CommandOutput) -> Option<Failure> {

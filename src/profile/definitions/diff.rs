@@ -40,7 +40,7 @@ const LISTED: usize = 20;
 
 impl DefinitionsDiff {
     /// Compares the kinds of definitions that `exported` contains. An export contains all kinds, but the answer to
-    /// `rabbitmq::DEFINED` contains only some.
+    /// The status of a broker contains only some.
     pub(crate) fn for_restore(content: &Definitions, exported: &Document) -> Self {
         let mut diff = Self::default();
         // An import into 3.10 does not change the default queue type of an existing virtual host.

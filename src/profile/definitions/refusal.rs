@@ -1,5 +1,5 @@
-//! Explains in a sentence why RabbitMQ refuses an import. The RabbitMQ CLI prints the reason as text, or as an Erlang,
-//! Elixir or JSON term in which some texts are lists of numbers. `kubectl exec` adds a line with the exit code. Pure.
+//! Explains in a sentence why RabbitMQ refuses an import. Its reason is a text, or a term in which some texts are lists
+//! of numbers.
 
 use std::sync::LazyLock;
 
@@ -9,10 +9,10 @@ use super::DefinitionsFile;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::printable::one_line;
-use crate::tools::kubectl;
 use crate::tools::pattern::pattern;
 use crate::tools::process::CommandOutput;
-use crate::tools::rabbitmq::{character_codes, definitions};
+use crate::tools::rabbitmq::definitions::RefusedEntry;
+use crate::tools::rabbitmq::{broker, character_codes};
 use crate::tools::secret::detector::contains_secret;
 
 /// Matches the texts and the words of a term.
@@ -56,10 +56,18 @@ const LONGEST: usize = 500;
 impl DefinitionsFile {
     /// Returns the error for a failed import.
     pub(crate) fn refusal(&self, reply: &CommandOutput) -> Failure {
-        let reason = kubectl::container_error(&reply.stderr).filter(|_| !definitions::was_ended(reply));
-        let Some(reason) = reason.filter(|reason| !reason.is_empty()) else {
-            return definitions::call_failure("kubectl exec", reply);
-        };
+        match broker::refusal(reply) {
+            Some(reason) => self.explain_refusal(reason, None),
+            None => broker::failure("kubectl exec", reply),
+        }
+    }
+
+    pub(crate) fn refusal_of_entry(&self, entry: &RefusedEntry) -> Failure {
+        let description = self.read().ok().and_then(|file| file.describe(&entry.kind, entry.position));
+        self.explain_refusal(&entry.reason, description)
+    }
+
+    fn explain_refusal(&self, reason: &str, entry: Option<String>) -> Failure {
         let (why, file) = (readable(reason), self.file.display());
         let is_temporary = why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words));
         if is_temporary {
@@ -73,7 +81,6 @@ impl DefinitionsFile {
             why => why,
         };
         let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
-        let entry = definitions::refused_entry(reply).and_then(|(key, n)| self.read().ok()?.describe(&key, n));
         let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
         Failure::new(ExitCode::Failed, one_line(&format!("RabbitMQ refuses to import {entry}`{file}`: {why}")))
             .hint(format!("correct this {place}, then run the same command again"))
@@ -144,7 +151,7 @@ mod tests {
             only: None,
             queue_types: super::super::queue_types::QueueTypes::AsExported,
         };
-        definitions.refusal(&reply(69, "", &format!("Error:\n{reason}\ncommand terminated with exit code 69\n")))
+        definitions.refusal(&reply(70, "", &format!("Error: {reason}\ncommand terminated with exit code 70\n")))
     }
 
     /// The reasons are those that RabbitMQ 3.8 to 4.3 printed.

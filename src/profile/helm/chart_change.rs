@@ -2,7 +2,6 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::chart::{ChartFamily, ChartRef};
 use crate::profile::Profile;
 
 /// A property that a broker needs to find its data, in the old chart and in the new one.
@@ -36,61 +35,26 @@ pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
     pairs.zip(labels).map(|((old, new), what)| LayoutComparison { what, old, new }).collect()
 }
 
-/// Returns the profile of the same release with the chart of `new`. An external chart gets `fullnameOverride`, so that its
-/// objects keep their present names.
+/// Returns the profile of the same release with the chart of `new`.
 pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
-    let values = match new.chart {
-        ChartRef::Builtin => Map::new(),
-        ChartRef::External(_) => Map::from_iter([("fullnameOverride".to_owned(), json!(old.names().stateful_set))]),
-    };
     Profile {
         chart: new.chart.clone(),
         embedded: new.embedded,
         exported: None,
-        values,
+        values: Map::new(),
         shortcuts: Vec::new(),
         ..old.clone()
     }
 }
 
-/// Returns whether a release may migrate to this chart: it is still maintained and uses the official image.
-pub fn is_maintained(chart: &ChartRef) -> bool {
-    *chart == ChartRef::Builtin || matches!(chart.family(), Some(ChartFamily::CloudPirates | ChartFamily::Groundhog2k))
-}
-
-/// Returns whether both are the built-in chart, or charts of the same family.
-pub fn same_family(one: &ChartRef, other: &ChartRef) -> bool {
-    one.external().map(|chart| &chart.dialect) == other.external().map(|chart| &chart.dialect)
-}
-
 /// The plugins that the built-in chart enables by default.
 pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_prometheus"];
 
-/// Returns the key under which the chart lists plugins, and the plugins that this key contains by default.
-fn plugins(chart: &ChartRef) -> (&'static str, &'static [&'static str]) {
-    match chart.family() {
-        Some(ChartFamily::CloudPirates) => ("additionalPlugins", &[]),
-        None if *chart == ChartRef::Builtin => ("plugins", &BUILTIN_PLUGINS),
-        _ => ("plugins", &[]),
-    }
-}
-
-/// Returns the values that enable these plugins in addition to the chart's default plugins.
-pub fn with_plugins(chart: &ChartRef, wanted: &[&str]) -> Map<String, Value> {
-    let (key, own) = plugins(chart);
-    let mut all: Vec<&str> = own.to_vec();
-    all.extend(wanted.iter().filter(|plugin| !own.contains(plugin)));
-    Map::from_iter([(key.to_owned(), json!(all))])
-}
-
-/// Returns the key that should list this plugin, if the profile's values do not list it.
-pub fn lacks_plugin(profile: &Profile, plugin: &str) -> Option<&'static str> {
-    let (key, _) = plugins(&profile.chart);
-    if profile.chart == ChartRef::Builtin {
-        return (!profile.builtin_plugins().contains(&plugin)).then_some(key);
-    }
-    let listed = profile.values.get(key).and_then(Value::as_array);
-    (!listed.is_some_and(|all| all.iter().any(|one| one == plugin))).then_some(key)
+/// The values that enable these plugins in addition to the default ones.
+pub fn with_plugins(wanted: &[&str]) -> Map<String, Value> {
+    let more = wanted.iter().filter(|plugin| !BUILTIN_PLUGINS.contains(plugin));
+    let all: Vec<&&str> = BUILTIN_PLUGINS.iter().chain(more).collect();
+    Map::from_iter([("plugins".to_owned(), json!(all))])
 }
 
 /// Returns repository and tag of the image for the new chart. Images of Bitnami have another layout, so the official
@@ -165,7 +129,7 @@ pub fn keeps_community_plugins(old: &Profile, new: &Profile) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chart::{ChartLocation, Contents, ExternalChart, ValuesLayout};
+    use crate::chart::{ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart, ValuesLayout};
     use crate::profile;
     use std::path::Path;
 
@@ -209,39 +173,13 @@ mod tests {
         assert_eq!(misfits(&cloudpirates, &ChartRef::Builtin), [""; 0]);
         let unnamed = profile("prodmq", local(ChartFamily::CloudPirates, "0.21.18"), &Value::Null);
         assert_eq!(misfits(&unnamed, &ChartRef::Builtin), ["node", "volume claim"]);
-        let builtin = profile("prodmq", ChartRef::Builtin, &Value::Null);
-        assert_eq!(misfits(&builtin, &local(ChartFamily::CloudPirates, "0.21.18")), [""; 0]);
-        assert_eq!(misfits(&builtin, &local(ChartFamily::Groundhog2k, "2.3.6")), ["node", "volume claim"]);
     }
 
     #[test]
-    fn migrates_only_to_maintained_charts() {
-        assert!(is_maintained(&ChartRef::Builtin) && is_maintained(&local(ChartFamily::Groundhog2k, "2.3.6")));
-        assert!(
-            !is_maintained(&local(ChartFamily::Bitnami, "16.0.16"))
-                && !is_maintained(&local(ChartFamily::Stable, "6.18.2"))
-        );
-        assert!(same_family(&local(ChartFamily::CloudPirates, "0.3.0"), &local(ChartFamily::CloudPirates, "0.21.18")));
-        assert!(!same_family(&ChartRef::Builtin, &local(ChartFamily::CloudPirates, "0.3.0")));
-    }
-
-    #[test]
-    fn sets_plugins_under_the_key_of_each_chart() {
-        let values = |chart: &ChartRef| Value::Object(with_plugins(chart, &["rabbitmq_shovel"]));
-        let all = ["rabbitmq_management", "rabbitmq_prometheus", "rabbitmq_shovel"];
-        assert_eq!(values(&ChartRef::Builtin), json!({"plugins": all}));
-        assert_eq!(
-            values(&local(ChartFamily::CloudPirates, "0.21.18")),
-            json!({"additionalPlugins": ["rabbitmq_shovel"]})
-        );
-        assert_eq!(values(&local(ChartFamily::Groundhog2k, "2.3.6")), json!({"plugins": ["rabbitmq_shovel"]}));
-        let with = profile("prodmq", ChartRef::Builtin, &values(&ChartRef::Builtin));
-        assert_eq!(lacks_plugin(&with, "rabbitmq_shovel"), None);
-        assert_eq!(
-            lacks_plugin(&profile("prodmq", ChartRef::Builtin, &Value::Null), "rabbitmq_shovel"),
-            Some("plugins")
-        );
-        assert_eq!(needed(&["rabbitmq_mqtt".to_owned(), "rabbitmq_peer_discovery_k8s".to_owned()]), ["rabbitmq_mqtt"]);
+    fn adds_the_needed_plugins_to_the_default_ones() {
+        let active = ["rabbitmq_mqtt".to_owned(), "rabbitmq_peer_discovery_k8s".to_owned()];
+        let all = ["rabbitmq_management", "rabbitmq_prometheus", "rabbitmq_mqtt"];
+        assert_eq!(Value::Object(with_plugins(&needed(&active))), json!({"plugins": all}));
     }
 
     #[test]

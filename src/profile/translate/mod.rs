@@ -1,4 +1,4 @@
-//! Translates the values of a profile for another chart, and names each setting that is left behind. Pure.
+//! Translates the values of a profile for the built-in chart or the operator, and names each setting that is left behind. Pure.
 
 mod configuration;
 mod embedded;
@@ -49,9 +49,9 @@ pub fn translate(old: &Profile, new: &Profile) -> Translation {
     }
     translator.selectors();
     translator.admit_shovels();
-    if new.chart == ChartRef::Builtin && old.chart == ChartRef::Builtin {
+    if old.chart == ChartRef::Builtin {
         translator.shared_values();
-    } else if new.chart == ChartRef::Builtin {
+    } else {
         if let Some(family) = old.chart.family() {
             translator.family_values(family);
         }

@@ -26,7 +26,7 @@ pub(super) enum Rule {
 
 type Rows = &'static [(&'static str, Rule)];
 
-/// Values with the same path and meaning in all charts that a release can migrate to.
+/// Values with the same path and meaning in all charts.
 pub(super) const PORTABLE: &str = "affinity clusterDomain nodeSelector podAnnotations podLabels priorityClassName \
     resources serviceAccount.annotations tolerations topologySpreadConstraints";
 

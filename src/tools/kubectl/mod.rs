@@ -163,38 +163,14 @@ pub fn set_ports(target: &Target, service: &str, ports: &Value) -> CommandSpec {
     call(target, &["patch", "service", service, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch])
 }
 
-/// Evaluates an Erlang expression in a broker, with a time limit of 25 seconds. The expression is passed on standard
-/// input.
-///
-/// `timeout` runs inside the container, because a hung `rabbitmqctl` outlives kubectl, and a few of them have caused
-/// brokers to be OOM-killed. There is no option before `eval`: the wrapper script of RabbitMQ 4.x connects standard
-/// input only if there is exactly one argument.
-pub fn eval_erlang(target: &Target, pod: &str, code: Vec<StdinPart>) -> CommandSpec {
-    eval_erlang_with_timeout(25, target, pod, code)
+/// Runs a program in a broker's container, and passes it this input. The program must limit its own time.
+pub(crate) fn exec_with_input(target: &Target, pod: &str, words: &[&str], input: Vec<StdinPart>) -> CommandSpec {
+    let args = ["exec", "--stdin", pod, "--container", &target.container, "--"];
+    call(target, &[&args, words].concat()).with_stdin(input)
 }
 
-/// Evaluates an Erlang expression like `eval_erlang`, but with this time limit in seconds.
-pub fn eval_erlang_with_timeout(seconds: u32, target: &Target, pod: &str, code: Vec<StdinPart>) -> CommandSpec {
-    let limit = seconds.to_string();
-    let within = ["--", "timeout", "-k", "2", &limit, "rabbitmqctl", "eval"];
-    let args = [&["exec", "--stdin", pod, "--container", &target.container], &within[..]].concat();
-    call(target, &args).with_stdin(code).with_timeout(Duration::from_secs(u64::from(seconds) + 5))
-}
-
-/// Evaluates Erlang code in a broker with `erl_call`, which starts in milliseconds. `rabbitmqctl` needs about a second.
-///
-/// If `erl_call` cannot connect, as over IPv6 or TLS, or if the code does not return `ok`, the command `fallback` runs
-/// with the code on its standard input. So the code must be safe to run twice. It must contain no single quote.
-pub fn erl_call(seconds: u32, target: &Target, pod: &str, code: Vec<StdinPart>, fallback: &[&str]) -> CommandSpec {
-    let limit = seconds.to_string();
-    let args = ["exec", "--stdin", pod, "--container", &target.container, "--", "sh", "-s", &limit];
-    let lines = include_str!("erl_call.sh").lines().filter(|line| !line.trim_start().starts_with('#'));
-    let script = StdinPart::Text(format!("'\n{}\n", lines.collect::<Vec<_>>().join("\n")));
-    let parts = [vec![StdinPart::Text("code='".to_owned())], code, vec![script]].concat();
-    call(target, &[&args, fallback].concat()).with_stdin(parts).with_timeout(Duration::from_secs((seconds + 10).into()))
-}
-
-/// Runs a program in a broker's container. `timeout` ends it there if it hangs, as in `eval_erlang`.
+/// Runs a program in a broker's container. `timeout` ends it there, because a CLI that hangs outlives kubectl, and a
+/// few of them have caused brokers to be OOM-killed.
 pub fn exec(target: &Target, pod: &str, words: &[&str]) -> CommandSpec {
     exec_within(target, pod, words, Duration::from_secs(60))
 }
@@ -225,7 +201,7 @@ pub fn forwarded_port(line: &str) -> Option<u16> {
     line.strip_prefix("Forwarding from 127.0.0.1:")?.split(' ').next()?.parse().ok()
 }
 
-/// Runs a shell script in a container. `timeout` ends it there if it hangs, as in `eval_erlang`.
+/// Runs a shell script in a container. `timeout` ends it there if it hangs, as in [`exec`].
 pub fn exec_script(target: &Target, pod: &str, container: &str, script: Vec<StdinPart>) -> CommandSpec {
     let args = ["exec", "--stdin", pod, "--container", container, "--", "timeout", "-k", "2", "50", "sh", "-s"];
     call(target, &args).with_stdin(script).with_timeout(Duration::from_secs(60))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::annotations::RECOVERY_ANNOTATION;
-use super::{call, eval_erlang, exec, exec_script};
+use super::{call, exec, exec_script};
 use crate::tools::process::{CommandSpec, StdinPart};
 use crate::tools::target::Target;
 
@@ -70,14 +70,6 @@ pub fn update_on_delete(target: &Target, set: &str) -> CommandSpec {
     call(target, &["patch", "statefulset", set, "--type", "merge", "--patch", patch])
 }
 
-/// Makes a Mnesia broker that waits for other brokers load its own copy of the metadata, without a restart. A running
-/// broker stays unchanged. On Khepri, the command fails.
-pub fn force_load_running(target: &Target, pod: &str) -> CommandSpec {
-    let code = "case rabbit:is_running() of true -> runs; false -> \
-        case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.";
-    eval_erlang(target, pod, vec![StdinPart::Text(code.to_owned())])
-}
-
 /// Returns a script that does the same as `rabbitmqctl force_boot` on a stopped broker. It starts no Erlang VM, which
 /// would look for other brokers.
 pub fn force_load_script(base: &str, node: &str) -> String {
@@ -134,24 +126,9 @@ pub fn boot_standalone(target: &Target, pod: &str) -> CommandSpec {
     exec(target, pod, &["rabbitmqctl", "force_standalone_khepri_boot"])
 }
 
-/// Reduces all quorum queues to their member on this broker, so that they work without the lost members.
-pub fn shrink_queues(target: &Target, pod: &str) -> CommandSpec {
-    let code = "rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().";
-    eval_erlang(target, pod, vec![StdinPart::Text(code.to_owned())])
-}
-
 /// Removes a member from the cluster. The exit code proves nothing: 69 may mean that the member is removed.
 pub fn forget(target: &Target, through: &str, node: &str) -> CommandSpec {
     exec(target, through, &["rabbitmqctl", "forget_cluster_node", node])
-}
-
-/// Succeeds if the broker is no member of the cluster, or if it is a member and runs. The latter happens if an earlier
-/// recovery was killed after the forgotten broker had joined again.
-pub fn is_forgotten(target: &Target, through: &str, node: &str) -> CommandSpec {
-    let members = "(try rabbit_nodes:list_members() catch _:_ -> rabbit_nodes:all() end)";
-    let running = "(try rabbit_nodes:list_running() catch _:_ -> rabbit_nodes:all_running() end)";
-    let code = format!("false = lists:member('{node}', {members} -- {running}).");
-    eval_erlang(target, through, vec![StdinPart::Text(code)])
 }
 
 /// Makes a broker that has joined again a member of every quorum queue.

@@ -2,6 +2,7 @@
 //! runs it.
 
 use std::fmt;
+use std::io::Read as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +12,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use duct::Expression;
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
 use zeroize::Zeroizing;
 
 use super::atomic_file::TemporaryFile;
@@ -80,6 +83,8 @@ pub enum StdinPart {
     Source(Arc<dyn StdinSource>),
     /// JSON whose strings contain references to secrets.
     JsonWithReferences(String),
+    /// Other parts, as [`compress`] returns them.
+    Compressed(Stdin),
 }
 
 impl StdinPart {
@@ -147,6 +152,23 @@ impl CommandSpec {
         self.limit = limit;
         self
     }
+
+    /// The command line. If the command runs something in a pod, the line alone does not tell what it does, so the input
+    /// follows, with the names of secrets in their place. Manifests and values stay out, because they may contain secrets of
+    /// a chart.
+    pub(crate) fn with_code(&self) -> String {
+        let function_input = self.stdin.0.iter().find_map(|part| match part {
+            StdinPart::Compressed(input) => Some(input),
+            _ => None,
+        });
+        let runs_code = self.args.windows(2).any(|words| words == ["exec", "--stdin"]);
+
+        match function_input {
+            Some(input) => format!("{self}\n< {input}"),
+            None if runs_code => format!("{self}\n< {}", self.stdin.to_string().trim_end().replace('\n', "\n< ")),
+            None => self.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for CommandSpec {
@@ -166,6 +188,7 @@ impl fmt::Display for Stdin {
                 StdinPart::Text(text) | StdinPart::JsonWithReferences(text) => f.write_str(text)?,
                 StdinPart::Secret(secret) | StdinPart::JsonSecret(secret) => write!(f, "({secret})")?,
                 StdinPart::Source(source) => write!(f, "({source})")?,
+                StdinPart::Compressed(inner) => inner.fmt(f)?,
             }
         }
         Ok(())
@@ -175,7 +198,11 @@ impl fmt::Display for Stdin {
 impl Stdin {
     /// Explains why the child process failed, if one of its sources recognizes the error.
     pub(crate) fn explain(&self, reply: &CommandOutput) -> Option<Failure> {
-        self.0.iter().find_map(|part| if let StdinPart::Source(source) = part { source.explain(reply) } else { None })
+        self.0.iter().find_map(|part| match part {
+            StdinPart::Source(source) => source.explain(reply),
+            StdinPart::Compressed(inner) => inner.explain(reply),
+            _ => None,
+        })
     }
 
     /// Returns the text for `-vv`. It leaves out the objects of a Helm release, because a chart may render a secret
@@ -185,7 +212,11 @@ impl Stdin {
         if text.contains("meta.helm.sh/release-name") { "(objects of the Helm release)".to_owned() } else { text }
     }
 
-    fn fill(&self, secrets: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
+    /// The bytes for the child process.
+    ///
+    /// # Errors
+    /// A secret is unknown, or a source cannot be read.
+    pub fn fill(&self, secrets: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
         let mut bytes = Zeroizing::new(Vec::new());
         for part in &self.0 {
             let text = match part {
@@ -194,11 +225,25 @@ impl Stdin {
                 StdinPart::JsonSecret(kind) => secrets.resolve(*kind)?.to_json(),
                 StdinPart::Source(source) => source.read()?,
                 StdinPart::JsonWithReferences(json) => secrets.fill_json(json)?,
+                StdinPart::Compressed(inner) => compress(&inner.fill(secrets)?),
             };
             bytes.extend_from_slice(text.as_bytes());
         }
         Ok(bytes)
     }
+}
+
+/// Returns the bytes as gzip, in the segments of an Erlang binary, such as `16#1f8b:16,16#08:8`.
+///
+/// With numbers, a broker needs about 100 bytes of memory for each compressed byte. With a string in base64, it needed 340
+/// through `erl_call` and 700 through `rabbitmqctl` (measured on 4.3.6).
+pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
+    let mut packed = Zeroizing::new(Vec::new());
+    // Reading from memory into memory cannot fail.
+    GzEncoder::new(bytes, Compression::fast()).read_to_end(&mut packed).ok();
+
+    let segments = packed.chunks(250).map(|chunk| format!("16#{}:{}", hex::encode(chunk), chunk.len() * 8));
+    Zeroizing::new(Zeroizing::new(segments.collect::<Vec<_>>()).join(","))
 }
 
 /// The output of a child process. It does not implement `Debug`, because it may contain a Kubernetes Secret.

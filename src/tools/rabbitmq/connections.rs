@@ -1,18 +1,10 @@
 //! Which users are connected to which virtual hosts. A change that affects such a client needs the release's name.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::{marked_line, without_comments};
-use crate::tools::kubectl;
-use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
+use super::broker::{self, Function};
+use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
-
-/// Returns the script after the definition of the Erlang function `Connections`.
-pub(super) fn with_connections(script: &str) -> String {
-    without_comments(&[include_str!("connections.erl"), script].concat())
-}
 
 /// Selects connections. `None` selects every user, or every virtual host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -33,12 +25,11 @@ pub(crate) struct Connections(Option<Vec<Connection>>);
 
 impl Connections {
     pub(crate) fn command(target: &Target, pod: &str) -> CommandSpec {
-        let code = with_connections(include_str!("connections_report.erl"));
-        kubectl::eval_erlang(target, pod, vec![StdinPart::Text(code)])
+        Function::ListClients.without_input().on(target, pod)
     }
 
     pub(crate) fn parse(reply: &CommandOutput) -> Self {
-        Self(marked_line(reply).and_then(|line| serde_json::from_slice(&STANDARD.decode(line).ok()?).ok()))
+        broker::read(reply).unwrap_or_default()
     }
 
     /// Returns why these clients count as connected, or `None` if certainly none of them is.

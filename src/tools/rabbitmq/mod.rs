@@ -1,12 +1,12 @@
 //! Builds the commands that ask brokers, and reads their answers and logs. Nothing here runs a command.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use std::collections::BTreeSet;
 
-use super::kubectl;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::broker::{Call, Function};
+use self::settings::BrokerSettings;
 use super::process::{CommandOutput, CommandSpec, StdinPart};
 use super::secret::{SecretKind, SecretStore};
 use crate::tools::target::Target;
@@ -17,6 +17,7 @@ pub use login::{change_password, not_tested, read_secrets};
 
 pub mod alarm;
 mod boot_phase;
+pub mod broker;
 pub mod broker_log;
 pub(crate) mod character_codes;
 pub(crate) mod connections;
@@ -28,7 +29,6 @@ pub(crate) mod membership;
 pub(crate) mod open_users;
 pub mod queue_repair;
 pub mod queue_report;
-pub mod queue_states;
 pub mod queues;
 pub mod settings;
 pub mod shovels;
@@ -37,120 +37,75 @@ pub mod users;
 pub mod versions;
 pub(crate) mod well_known_passwords;
 
-/// The functions that the status expression uses. One expression returns all fields as one line of JSON, so that the
-/// CLI starts one Erlang VM instead of eight. Each field is guarded: 3.10 has no Khepri, and a broker that waits for
-/// others has no queues. `all` and `all_running` are the function names of 3.10.
-const PREPARE: &str = r"
-    T = fun(F) -> try F() catch _:_ -> null end end,
-    N = fun(L) -> case L of null -> null; _ -> lists:sort([atom_to_binary(X, utf8) || X <- L]) end end,
-    E = fun(F, G) -> case T(F) of null -> T(G); V -> V end end,
-    I = fun(F) -> case T(F) of V when is_integer(V) -> V; _ -> null end end,
-    R = T(fun() -> rabbit:is_running() end),
-    Q = case R of true -> T(fun() -> rabbit_amqqueue:list() end); _ -> null end,
-    Backends = T(fun() -> {ok, L} = application:get_env(rabbit, auth_backends), M = fun({A, _}) -> A; (A) -> A end,
-    lists:flatten([case M(X) of rabbit_auth_backend_cache ->
-    M(application:get_env(rabbitmq_auth_backend_cache, cached_backend, rabbit_auth_backend_internal)); A -> A end || X <- L]) end),
-    C = T(fun() -> [{A, B} || {_, A, B, _, _} <- ets:tab2list(queue_coarse_metrics)] end),
-";
-
-/// The fields that every broker reports.
-const FIELDS: &str = r#"
-    node => atom_to_binary(node(), utf8), running => R,
-    version => T(fun() -> list_to_binary(rabbit_misc:version()) end),
-    khepri => T(fun() -> rabbit_khepri:is_enabled() end),
-    members => N(E(fun() -> rabbit_nodes:list_members() end, fun() -> rabbit_nodes:all() end)),
-    up => N(E(fun() -> rabbit_nodes:list_running() end, fun() -> rabbit_nodes:all_running() end)),
-    alarms => T(fun() -> [list_to_binary(io_lib:format("~0p", [A])) || A <- rabbit:alarms()] end),
-    memory => I(fun() -> vm_memory_monitor:get_process_memory() end),
-    memoryLimit => I(fun() -> vm_memory_monitor:get_total_memory() end),
-    diskFree => I(fun() -> rabbit_disk_monitor:get_disk_free() end),
-    uptime => T(fun() -> element(1, erlang:statistics(wall_clock)) div 1000 end),
-    queues => case Q of null -> null; _ -> length(Q) end,
-    leaders => case Q of null -> null; _ -> length([1 || X <- Q, T(fun() -> amqqueue:qnode(X) end) =:= node()]) end,
-    authBackends => N(Backends),
-    counted => case C of null -> null; _ -> length(C) end,
-    countable => case Q of null -> null; _ -> length([1 || X <- Q, lists:member(amqqueue:get_type(X),
-    [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue])]) end,
-    ready => case C of null -> null; _ -> lists:sum([A || {A, _} <- C]) end,
-    unacked => case C of null -> null; _ -> lists:sum([B || {_, B} <- C]) end,
-    flagsOff => case R of true -> N(T(fun() -> maps:keys(rabbit_feature_flags:list(disabled, stable)) end)); _ -> null end,
-    cookie => T(fun() -> binary:encode_hex(crypto:hash(sha256, atom_to_list(erlang:get_cookie()))) end),
-    cookieFile => T(fun() -> "" = os:getenv("RABBITMQ_ERLANG_COOKIE", ""), {ok, [[H]]} = init:get_argument(home), {ok, F} = file:read_file(filename:join(H, ".erlang.cookie")),
-    binary:encode_hex(crypto:hash(sha256, re:replace(F, "[\r\n]+$", "", [{return, binary}]))) end),
-"#;
-
-/// The field `users`. A cluster may have many users, so it contains only the profile's administrator, `guest`, and the
-/// users that mqctl has created.
-const USERS: &str = r#"
-    users => case R of true -> T(fun() -> lists:append([case rabbit_auth_backend_internal:lookup_user(X) of
-    {ok, U} -> [#{name => X, tags => N(internal_user:get_tags(U))}]; _ -> [] end || X <- [base64:decode("USERNAME"), <<"guest">>]
-    ++ lists:usort([proplists:get_value(user, Row) || Row <- rabbit_auth_backend_internal:list_users(),
-    Tag <- proplists:get_value(tags, Row), lists:prefix("mqctl:", rabbit_data_coercion:to_list(Tag))])]) end); _ -> null end,
-"#;
-
-/// An optional field of the status: names of virtual hosts and users, and all policies, in the format of an export.
-pub const DEFINED: &str = r"
-    defined => case R of true -> T(fun() -> #{vhosts => [#{name => V} || V <- rabbit_vhost:list_names()],
-    users => [#{name => proplists:get_value(user, U)} || U <- rabbit_auth_backend_internal:list_users()],
-    policies => [begin Policy = maps:from_list(P), D = maps:get(definition, Policy),
-    Policy#{definition := case is_map(D) of true -> D; _ -> maps:from_list(D) end} end || P <- rabbit_policy:list()]} end);
-    _ -> null end,
-";
-
-/// Returns the code without its line breaks. Some versions of `rabbitmqctl eval` read only the first line of their input.
-fn one_line(code: &str) -> StdinPart {
-    StdinPart::Text(code.trim().lines().map(str::trim).collect::<Vec<_>>().join(" "))
+/// A part of the status that a broker reports only on request, and only while it serves clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Detail {
+    Defined,
+    Transient,
+    Applications,
+    DifferingSettings,
+    Largest,
+    QueueReport,
+    /// The queues that lack a leader or a member, from each broker that is asked.
+    Impaired,
 }
 
-/// Returns the script after the definition of `AllQueues`, in one line and without comments.
-fn with_all_queues(script: &str) -> String {
-    without_comments(&[include_str!("all_queues.erl"), script].concat())
+/// What a broker is asked besides its usual status.
+#[derive(Clone, Debug, Default)]
+pub struct StatusQuery {
+    details: BTreeSet<Detail>,
+    settings: BrokerSettings,
 }
 
-/// Returns the script in one line. A comment would swallow the rest of that line.
-fn without_comments(script: &str) -> String {
-    let lines = script.lines().map(str::trim);
-    lines.filter(|line| !line.starts_with('%')).collect::<Vec<_>>().join(" ")
-}
+impl StatusQuery {
+    #[must_use]
+    pub fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
+        self.details.extend(details);
+        self
+    }
 
-/// Returns the expression that asks a broker for its status. The answer follows the word `mark`. `more` contains
-/// optional fields, such as `DEFINED`. `with_login` also tests the password, which must be known.
-pub fn status_script(mark: &str, more: &str, username: &str, with_login: bool) -> Vec<StdinPart> {
-    let user = STANDARD.encode(username);
-    let users = USERS.replace("USERNAME", &user);
-    let mut parts = vec![one_line(&format!(
-        r#"{PREPARE} io:format("{mark} ~s~n", [rabbit_json:encode(#{{{FIELDS} {users} {more}"#
-    ))];
-    parts.extend(if with_login { login::check(&user) } else { vec![StdinPart::Text("login => null".to_owned())] });
-    parts.push(StdinPart::Text("})])".to_owned()));
-    parts
-}
+    /// Asks which plugins the broker runs, and which of these settings it does not run with.
+    #[must_use]
+    pub fn comparing(mut self, settings: BrokerSettings) -> Self {
+        self.details.insert(Detail::Applications);
+        self.details.extend(settings.has_settings().then_some(Detail::DifferingSettings));
+        self.settings = settings;
+        self
+    }
 
-/// Returns the commands that ask these pods for their status. They also test the password if `secrets` contains it.
-pub fn status_commands<'a>(
-    target: &Target,
-    pods: impl IntoIterator<Item = &'a str>,
-    username: &str,
-    secrets: &SecretStore,
-) -> Vec<CommandSpec> {
-    status_commands_with(target, pods, username, secrets, "")
-}
+    /// The call also tests the password if `secrets` has it.
+    pub fn call(&self, username: &str, secrets: &SecretStore) -> Call {
+        let mut input = json!({"username": username, "details": self.details});
+        if self.details.contains(&Detail::Largest) {
+            input["largest"] = queue_report::LARGEST.into();
+        }
 
-/// Returns the same commands as `status_commands`, but with optional fields such as `DEFINED`.
-pub fn status_commands_with<'a>(
-    target: &Target,
-    pods: impl IntoIterator<Item = &'a str>,
-    username: &str,
-    secrets: &SecretStore,
-    more: &str,
-) -> Vec<CommandSpec> {
-    let with_login = secrets.get(SecretKind::Password).is_some();
-    let question = |pod| {
-        let mut parts = status_script("mqctl", more, username, with_login);
-        parts.push(StdinPart::Text(".".to_owned()));
-        kubectl::eval_erlang(target, pod, parts)
-    };
-    pods.into_iter().map(question).collect()
+        let mut call = Function::ReadStatus.with(input);
+        if self.details.contains(&Detail::DifferingSettings) {
+            // Settings can contain secrets.
+            let advanced = self.settings.advanced.as_deref().unwrap_or_default();
+            call = call
+                .hiding("conf", StdinPart::hidden("rabbitmq.conf", json!(self.settings.conf()).to_string()))
+                .hiding("advanced", StdinPart::hidden("advanced.config", json!(advanced).to_string()));
+        }
+        if secrets.get(SecretKind::Password).is_some() {
+            call = call.hiding("password", StdinPart::JsonSecret(SecretKind::Password));
+        }
+        call
+    }
+
+    /// One command for each pod. [`read`] parses their output.
+    pub fn commands<'a>(
+        &self,
+        target: &Target,
+        pods: impl IntoIterator<Item = &'a str>,
+        username: &str,
+        secrets: &SecretStore,
+    ) -> Vec<CommandSpec> {
+        let call = self.call(username, secrets);
+        pods.into_iter().map(|pod| call.on(target, pod)).collect()
+    }
 }
 
 /// Returns the pod of a broker, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.
@@ -207,19 +162,19 @@ pub struct BrokerStatus {
     /// The profile's administrator and `guest`, if they exist, and the users that mqctl has created.
     #[serde(skip_serializing)]
     pub users: Option<Vec<BrokerUser>>,
-    /// The definitions of the cluster in the format of an export; only if the question contained `DEFINED`.
+    /// The definitions of the cluster in the format of an export; only with [`Detail::Defined`].
     #[serde(skip_serializing)]
     pub defined: Option<Value>,
+    /// The queues that are neither durable nor exclusive, as `VHOST NAME`; only with [`Detail::Transient`].
     #[serde(skip_serializing)]
     pub transient: Option<Vec<String>>,
-    /// The Erlang applications that run, among them the plugins; only if the question contained
-    /// `BrokerSettings::fields`.
+    /// The Erlang applications that run, among them the plugins; only with [`StatusQuery::comparing`].
     #[serde(skip_serializing)]
     pub applications: Option<Vec<String>>,
-    /// The settings of that question that the broker does not run with.
+    /// The settings of that query that the broker does not run with.
     #[serde(skip_serializing)]
     pub differing_settings: Option<Vec<settings::DifferingSetting>>,
-    /// The largest queues whose leader is on this broker; only if the question contained `queue_report::fields`.
+    /// The largest queues whose leader is on this broker; only with [`Detail::Largest`].
     #[serde(skip_serializing)]
     pub largest: Option<Vec<queue_report::QueueSize>>,
     #[serde(skip_serializing)]
@@ -244,81 +199,10 @@ impl BrokerStatus {
     }
 }
 
-/// Returns the status in the output of the CLI, or the reason why there is none.
+/// Parses the answer to a [`StatusQuery`].
 ///
 /// # Errors
-/// The output has no line with the marker word, because the Erlang VM did not answer, or the line is not valid JSON.
+/// The reason why the broker gave none.
 pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
-    read_json(reply)
-}
-
-fn read_json<T: DeserializeOwned>(reply: &CommandOutput) -> Result<T, String> {
-    match marked_line(reply) {
-        Some(json) => parse_answer(json).map_err(|e| format!("the broker's answer is not JSON: {e}")),
-        None if reply.timed_out || reply.code == Some(124) => Err("the broker did not answer in 25 s".to_owned()),
-        None => Err(first_words(&reply.stderr)),
-    }
-}
-
-/// Parses the JSON that a broker has printed. Newer versions of the CLI take each byte for a character and encode it
-/// again, so that `café` arrives as `cafÃ©`. This function undoes that.
-pub(crate) fn parse_answer<T: DeserializeOwned>(json: &str) -> serde_json::Result<T> {
-    let bytes: Option<Vec<u8>> = json.chars().map(|c| u8::try_from(c).ok()).collect();
-    serde_json::from_str(bytes.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or(json))
-}
-
-/// Returns what follows the marker word. The CLI may print other lines, too.
-pub(crate) fn marked_line(reply: &CommandOutput) -> Option<&str> {
-    reply.stdout.lines().find_map(|line| line.trim().strip_prefix("mqctl "))
-}
-
-fn first_words(stderr: &str) -> String {
-    let line = stderr.lines().find(|l| !matches!(l.trim(), "" | "Error:")).unwrap_or("the broker did not answer");
-    line.trim().trim_start_matches("Error: ").to_owned()
-}
-
-/// Returns the JSON of exported definitions, or an empty text. The CLI of 3.10 prints a warning before the JSON.
-pub fn definitions_json(answer: &str) -> &str {
-    answer.find('{').map_or("", |at| &answer[at..])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tools::kubectl::tests::reply;
-
-    #[test]
-    fn finds_the_answer_between_warnings() {
-        let stdout = "RABBITMQ_ERLANG_COOKIE env variable support is deprecated\nmqctl {\"node\":\"rabbit@q-0\",\"running\":true,\"login\":true}\nok\n";
-        let answer = read(&reply(0, stdout, "")).unwrap();
-        assert_eq!(
-            (answer.node.as_str(), answer.running, answer.login, answer.queues),
-            ("rabbit@q-0", Some(true), Some(true), None)
-        );
-    }
-
-    #[test]
-    fn reads_names_that_are_encoded_once_or_twice() {
-        for (printed, name) in [("cafÃ©", "café"), ("café", "café"), ("ä¸\u{ad}", "中"), ("中", "中")] {
-            assert_eq!(parse_answer::<String>(&format!("\"{printed}\"")).unwrap(), name);
-        }
-    }
-
-    #[test]
-    fn skips_warnings_before_definitions() {
-        let warning =
-            "RABBITMQ_ERLANG_COOKIE env variable support is deprecated and will be REMOVED in a future version.\n";
-        assert_eq!(definitions_json(&format!("{warning}{{\"users\":[]}}\n")), "{\"users\":[]}\n");
-        assert_eq!((definitions_json("{}"), definitions_json(warning)), ("{}", ""));
-    }
-
-    #[test]
-    fn quotes_the_error_of_rabbitmqctl() {
-        assert_eq!(
-            read(&reply(69, "", "\nError: unable to perform an operation on node\nmore")).unwrap_err(),
-            "unable to perform an operation on node"
-        );
-        assert_eq!(read(&reply(69, "", "Error:\nnot running\n")).unwrap_err(), "not running");
-        assert!(read(&reply(124, "", "")).unwrap_err().contains("25 s"));
-    }
+    broker::read(reply)
 }

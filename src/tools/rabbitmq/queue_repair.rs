@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::queue_states::with_records;
-use crate::tools::kubectl;
-use crate::tools::process::{CommandOutput, CommandSpec, StdinPart};
+use super::broker::{self, Function};
+use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
 
 /// A repair on one broker. The variants are in the order in which a plan needs them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Repair {
     StartVhosts,
     /// Starts classic queues and members from their data.
@@ -29,29 +27,10 @@ pub enum Repair {
 }
 
 impl Repair {
-    fn atom(self) -> &'static str {
-        match self {
-            Self::StartVhosts => "start_vhosts",
-            Self::Start => "start",
-            Self::RestartBroker => "restart",
-            Self::Elect => "elect",
-            Self::Replace => "replace",
-            Self::Delete => "delete",
-            Self::Add => "add",
-        }
-    }
-
-    /// Returns the command that runs in `pod`. `names` contains virtual hosts, or pairs of virtual host and queue. They
-    /// travel as base64, because clients choose them.
+    /// Returns the command that runs in `pod`. `names` contains virtual hosts, or pairs of virtual host and queue.
     pub fn command(self, target: &Target, pod: &str, broker: &str, names: &[Value], limit: Duration) -> CommandSpec {
-        let (repair, input) = (self.atom(), STANDARD.encode(json!([broker, names]).to_string()));
-        let code = format!(
-            "Repair = {repair}, [BrokerName, Names] = rabbit_json:decode(base64:decode(\"{input}\")), \
-             Broker = binary_to_atom(BrokerName), {}.",
-            with_records(include_str!("queue_repair.erl"))
-        );
-        let seconds = u32::try_from(limit.as_secs()).unwrap_or(u32::MAX);
-        kubectl::eval_erlang_with_timeout(seconds, target, pod, vec![StdinPart::Text(code)])
+        let input = json!({"repair": self, "broker": broker, "names": names});
+        Function::RepairQueues.with(input).within(limit).on(target, pod)
     }
 }
 
@@ -62,16 +41,10 @@ pub struct FailedRepair {
     pub reason: String,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Answer {
-    failed_repairs: Vec<FailedRepair>,
-}
-
 /// Returns the repairs that have failed.
 ///
 /// # Errors
 /// The reason why the broker did not report them.
 pub fn read(reply: &CommandOutput) -> Result<Vec<FailedRepair>, String> {
-    super::read_json(reply).map(|answer: Answer| answer.failed_repairs)
+    broker::read(reply)
 }

@@ -1,71 +1,209 @@
-//! Asks the leader of every queue whether the queue runs and what it contains. A list of queues proves neither.
+//! The queues of a cluster: type, state, leader, members and messages.
 
-use serde::Deserialize;
+use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
 
-use super::{one_line, with_all_queues};
-use crate::tools::kubectl;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::broker::{self, Function};
+use super::pod_of;
+use crate::terminal::printable;
 use crate::tools::process::{CommandOutput, CommandSpec};
 use crate::tools::target::Target;
 
-/// Asks one broker about all queues of its cluster. A classic queue or a stream has a leader if its process is alive. A
-/// quorum queue has a leader if one of its members names it. The queues of stopped brokers are not asked, because each
-/// call would wait for its time limit.
-const SCRIPT: &str = r#"
-    Nodes = fun(Q) -> case maps:get(nodes, amqqueue:get_type_state(Q), []) of M when is_map(M) -> maps:keys(M); L -> L end end,
-    IsConnected = fun(Q) -> Pid = amqqueue:get_pid(Q), not is_pid(Pid) orelse lists:member(node(Pid), [node() | nodes()]) end,
-    Led = fun(Q) -> try IsConnected(Q) andalso case amqqueue:get_pid(Q) of
-    P when is_pid(P) -> rpc:call(node(P), erlang, is_process_alive, [P], 5000) =:= true;
-    {S, N} -> lists:any(fun(M) -> case ra:members({S, M}, 2000) of {ok, _, {_, _}} -> true; _ -> false end end, [N | Nodes(Q)]);
-    _ -> false end catch _:_ -> false end end,
-    Name = fun(Q) -> {resource, V, queue, Q1} = amqqueue:get_name(Q), N = <<V/binary, " ", Q1/binary>>,
-    case unicode:characters_to_list(N) of L when is_list(L) -> N; _ -> base64:encode(N) end end,
-    Stays = fun(Q) -> try amqqueue:is_durable(Q) andalso not amqqueue:is_auto_delete(Q)
-    andalso amqqueue:get_exclusive_owner(Q) =:= none catch _:_ -> true end end,
-    All = AllQueues(),
-    Count = fun(Q) -> case IsConnected(Q) andalso (catch rabbit_amqqueue:stat(Q)) of {ok, N, _} -> N; _ -> 0 end end,
-    io:format("mqctl ~s~n", [rabbit_json:encode(#{queues => [Name(Q) || Q <- All, Stays(Q)], leaderless => [Name(Q) || Q <- All, not Led(Q)],
-    messages => lists:sum([Count(Q) || Q <- All])})]).
-"#;
+/// Ten thousand quorum queues take a minute to tell their counts.
+pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
 
-/// An optional field of the status: queues that are neither durable nor exclusive, as `VHOST NAME`.
-pub const TRANSIENT: &str = r#"
-    transient => case Q of null -> null; _ -> T(fun() -> [begin {resource, Vhost, queue, Queue} = amqqueue:get_name(X),
-    Both = <<Vhost/binary, " ", Queue/binary>>,
-    case unicode:characters_to_list(Both) of Text when is_list(Text) -> Both; _ -> base64:encode(Both) end end
-    || X <- Q, not amqqueue:is_durable(X), amqqueue:get_exclusive_owner(X) =:= none] end) end,
-"#;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum QueueType {
+    Classic,
+    Quorum,
+    Stream,
+}
 
-/// All queues of the cluster, as one broker reports them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+/// Whether clients can use a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum QueueState {
+    Running,
+    /// Half of the members or more do not run.
+    Minority,
+    /// A majority of the members runs, but has elected no leader.
+    Leaderless,
+    /// The process of a classic queue does not run.
+    Down,
+}
+
+/// A queue and its members. Brokers are given by their full names, such as `rabbit@q-0.q-headless.n.svc…`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Queue {
+    pub vhost: String,
+    /// Bytes that are not UTF-8 appear as private characters, which the broker turns back.
+    pub name: String,
+    #[serde(rename = "type")]
+    pub kind: QueueType,
+    /// The broker on which the leader runs now. A leader that has lost its majority may not have noticed that yet.
+    pub leader: Option<String>,
+    /// The brokers that should have a member. A classic queue has one.
+    pub members: Vec<String>,
+    /// The brokers whose member runs and counts for the majority.
+    pub online: Vec<String>,
+    /// The brokers whose member is new, and has no vote until it has copied the messages.
+    pub joining: Vec<String>,
+    /// The number of members that the queue was declared with, or the default.
+    #[serde(default)]
+    pub size: usize,
+    #[serde(default, skip_serializing)]
+    pub durable: bool,
+    #[serde(default, skip_serializing, rename = "autoDelete")]
+    pub auto_delete: bool,
+    /// `None` unless the counts were asked for, and the queue has answered.
+    #[serde(default, skip_serializing)]
+    pub counts: Option<QueueCounts>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct QueueCounts {
+    /// Messages that are ready for delivery. For a stream, all messages as of some seconds ago.
+    pub ready: u64,
+    /// Messages that are delivered, but not acknowledged yet.
+    pub unacked: u64,
+    pub consumers: usize,
+}
+
+impl Queue {
+    /// `VHOST NAME`, safe to print.
+    pub fn title(&self) -> String {
+        printable::one_line(&format!("{} {}", self.vhost, self.name))
+    }
+
+    /// The virtual host and the name, which identify the queue.
+    pub fn names(&self) -> [String; 2] {
+        [self.vhost.clone(), self.name.clone()]
+    }
+
+    pub fn is_stream(&self) -> bool {
+        self.kind == QueueType::Stream
+    }
+
+    /// Ready and unacknowledged messages. `None` without counts, and for a stream, whose count is not current.
+    pub fn messages(&self) -> Option<u64> {
+        self.counts.filter(|_| !self.is_stream()).map(|counts| counts.ready + counts.unacked)
+    }
+
+    pub fn state(&self) -> QueueState {
+        match self.kind {
+            QueueType::Classic if self.online.is_empty() => QueueState::Down,
+            _ if !self.is_majority(self.online.len()) => QueueState::Minority,
+            _ if self.leader.is_none() => QueueState::Leaderless,
+            _ => QueueState::Running,
+        }
+    }
+
+    /// Returns whether a majority of the members still runs if the broker in this pod stops.
+    pub fn has_majority_without(&self, pod: &str) -> bool {
+        self.is_majority(self.online.iter().filter(|broker| pod_of(broker) != pod).count())
+    }
+
+    pub fn is_majority(&self, members: usize) -> bool {
+        members * 2 > self.voters()
+    }
+
+    /// Returns the number of members that count for the majority, even if they do not run.
+    pub fn voters(&self) -> usize {
+        self.members.len().saturating_sub(self.joining.len())
+    }
+}
+
+impl Display for Queue {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let name = printable::one_line(&self.name);
+        if self.vhost == "/" { f.write_str(&name) } else { write!(f, "{name} in {}", printable::one_line(&self.vhost)) }
+    }
+}
+
+/// What a recovery compares before and after.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueOverview {
     /// The queues that outlive their clients and a restart, as `VHOST NAME`.
     pub queues: Vec<String>,
-    /// The queues without a leader, as `VHOST NAME`. Queues of every kind are included.
+    /// The queues that clients cannot use, as `VHOST NAME`.
     pub leaderless: Vec<String>,
     /// The number of ready messages in all queues that answered.
     pub messages: u64,
 }
 
-/// Asks one broker, which then asks each queue.
-pub fn question(target: &Target, pod: &str) -> CommandSpec {
-    kubectl::eval_erlang(target, pod, vec![one_line(&with_all_queues(SCRIPT))])
-}
-
-/// Returns the overview in the output, or `None` if the broker did not answer.
-pub fn read(reply: &CommandOutput) -> Option<QueueOverview> {
-    super::parse_answer(super::marked_line(reply)?).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tools::kubectl::tests::reply;
-
-    #[test]
-    fn names_queues_without_a_leader() {
-        let text = "mqctl {\"queues\":[\"/ bills\",\"/ orders\"],\"leaderless\":[\"/ orders\"],\"messages\":7}\nok\n";
-        let queues = read(&reply(0, text, "")).unwrap();
-        assert_eq!((queues.queues.len(), queues.leaderless, queues.messages), (2, vec!["/ orders".to_owned()], 7));
-        assert_eq!(read(&reply(69, "", "Error")), None);
+impl From<ClusterQueues> for QueueOverview {
+    fn from(ClusterQueues { queues, .. }: ClusterQueues) -> Self {
+        let lasting = queues.iter().filter(|queue| queue.durable && !queue.auto_delete);
+        let leaderless = queues.iter().filter(|queue| queue.state() != QueueState::Running);
+        Self {
+            queues: lasting.map(Queue::title).collect(),
+            leaderless: leaderless.map(Queue::title).collect(),
+            messages: queues.iter().filter_map(|queue| queue.counts).map(|counts| counts.ready).sum(),
+        }
     }
+}
+
+/// A virtual host that does not run on a broker that serves clients.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct StoppedVhost {
+    pub vhost: String,
+    pub broker: String,
+}
+
+/// The queues of a cluster, as one broker reports them after it has asked all others.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterQueues {
+    /// The members of the cluster.
+    pub brokers: Vec<String>,
+    /// The brokers that serve clients and have answered.
+    pub running: Vec<String>,
+    /// The brokers that seem to run, but did not answer. Their members are not counted as online.
+    pub silent: Vec<String>,
+    /// The running brokers whose Raft system has stopped. No quorum queue can have a member on them.
+    #[serde(default)]
+    pub raft_stopped: Vec<String>,
+    pub stopped_vhosts: Vec<StoppedVhost>,
+    /// The classic queues, quorum queues and streams, without exclusive queues.
+    pub queues: Vec<Queue>,
+    /// Only in the answer to [`list`] and [`list_with_counts`].
+    #[serde(default, skip_serializing)]
+    pub vhosts_with_exclusive_queues: Vec<String>,
+}
+
+impl ClusterQueues {
+    /// Returns the queues if the brokers in all these pods have answered.
+    ///
+    /// # Errors
+    /// The first broker that has not.
+    pub fn require_answers_of(self, pods: &[String]) -> Result<Self, String> {
+        let has_answered = |pod: &String| self.running.iter().any(|broker| pod_of(broker) == *pod);
+        let silent = self.silent.first().map(|broker| pod_of(broker));
+        match silent.or_else(|| pods.iter().find(|pod| !has_answered(pod)).cloned()) {
+            Some(pod) => Err(format!("`{pod}` did not answer the other brokers")),
+            None => Ok(self),
+        }
+    }
+}
+
+/// Asks the broker in this pod for all queues of its cluster.
+pub fn list(target: &Target, pod: &str) -> CommandSpec {
+    Function::ListQueues.with(json!({"withCounts": false})).on(target, pod)
+}
+
+/// Also asks each queue for its counts.
+pub fn list_with_counts(target: &Target, pod: &str) -> CommandSpec {
+    Function::ListQueues.with(json!({"withCounts": true})).within(COUNT_LIMIT).on(target, pod)
+}
+
+/// Parses the answer to [`list`] or [`list_with_counts`].
+///
+/// # Errors
+/// The reason why the broker did not report them.
+pub fn read(reply: &CommandOutput) -> Result<ClusterQueues, String> {
+    broker::read(reply)
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
 /// The settings and plugins that a profile names.
@@ -31,18 +29,8 @@ impl BrokerSettings {
         !self.lines.is_empty() || self.advanced.is_some()
     }
 
-    /// Returns the optional fields of the status with which a broker is compared with these settings.
-    pub fn fields(&self) -> String {
-        let mut code = include_str!("applications.erl").to_owned();
-
-        if self.has_settings() {
-            let lines: Vec<String> = self.lines.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
-            code += &include_str!("differing_settings.erl")
-                .replace("CONF_TEXT", &STANDARD.encode(lines.concat()))
-                .replace("ADVANCED_TEXT", &STANDARD.encode(self.advanced.as_deref().unwrap_or_default()));
-        }
-
-        // The question becomes one line, in which a comment would never end.
-        code.lines().filter(|line| !line.trim_start().starts_with('%')).flat_map(|line| [line, "\n"]).collect()
+    /// The lines as the text of rabbitmq.conf.
+    pub(super) fn conf(&self) -> String {
+        self.lines.iter().map(|(key, value)| [key, " = ", value, "\n"].concat()).collect()
     }
 }

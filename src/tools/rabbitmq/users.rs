@@ -1,4 +1,4 @@
-//! Erlang code that reads, creates, changes and deletes the users of applications.
+//! Reads, creates, changes and deletes the users of applications.
 //!
 //! A tag marks each user that mqctl has created. The broker stores user and tag in one write, so no interruption can
 //! separate them, and the mark stays on the volumes when the release is deleted.
@@ -6,15 +6,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::connections::{Connections, with_connections};
-use super::{first_words, marked_line, one_line};
+use super::broker::{self, Call, Function};
+use super::connections::Connections;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::terminal::printable;
@@ -23,8 +22,8 @@ use crate::tools::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
 use crate::tools::secret::Secret;
 use crate::tools::target::Target;
 
-/// The time limit for a change, in seconds. Each new virtual host starts its message stores on every broker.
-const CHANGE_LIMIT: u32 = 300;
+/// Each new virtual host starts its message stores on every broker.
+const CHANGE_LIMIT: Duration = Duration::from_secs(300);
 
 /// Returns the tag of the users of this release. It names the release, because an import of definitions copies tags to
 /// other releases, whose profiles do not list these users.
@@ -119,20 +118,6 @@ pub(crate) struct Passwords {
     pub(crate) by_user: BTreeMap<String, Secret>,
 }
 
-impl Passwords {
-    /// Returns why a command that received the passwords gave no report. It leaves out the rest of the error, in which
-    /// `rabbitmqctl` may quote its input.
-    pub(crate) fn failure_reason(&self, reply: &CommandOutput) -> String {
-        let mut line = first_words(&reply.stderr);
-        for password in self.by_user.values() {
-            for form in [password.to_base64().trim_end_matches('='), password.reveal()] {
-                line = line.replace(form, "(password)");
-            }
-        }
-        line
-    }
-}
-
 impl fmt::Display for Passwords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("passwords of the users")
@@ -140,110 +125,43 @@ impl fmt::Display for Passwords {
 }
 
 impl StdinSource for Passwords {
-    /// Returns the entries of an Erlang map. User names in a profile need no quoting.
     fn read(&self) -> anyhow::Result<Zeroizing<String>> {
-        let mut entries = Zeroizing::new(Vec::new());
-        for (name, password) in &self.by_user {
-            entries.push(format!(r#"<<"{name}">> => "{}""#, *password.to_base64()));
-        }
-        Ok(Zeroizing::new(entries.join(", ")))
-    }
-
-    fn explain(&self, reply: &CommandOutput) -> Option<Failure> {
-        Some(match read_report(reply).and_then(|report| report.problem) {
-            Some(problem) => Failure::new(ExitCode::Mismatch, problem.message()).hint(problem.hint(&self.target)),
-            None => Failure::new(kubectl::outcome_of(&reply.stderr), self.failure_reason(reply))
-                .hint("run the same command again to continue"),
-        })
+        let revealed: BTreeMap<&String, &str> =
+            self.by_user.iter().map(|(name, password)| (name, password.reveal())).collect();
+        Ok(Zeroizing::new(serde_json::to_string(&revealed)?))
     }
 }
 
-/// Defines the functions that `REPORT` and `WRITE` share, and finds the problems of all users before the first change.
-/// The answer is base64, because versions of the CLI differ in how they print text beyond ASCII.
-const CHECK: &str = r#"
-    Auth = rabbit_auth_backend_internal,
-    Print = fun(Report) -> io:format("mqctl ~s~n", [base64:encode(iolist_to_binary(rabbit_json:encode(Report)))]) end,
-    Password = fun(Name) -> base64:decode(maps:get(Name, Passwords)) end,
-    Exists = fun(Name) -> Auth:lookup_user(Name) =/= {error, not_found} end,
-    Login = fun(Name) -> element(1, Auth:user_login_authentication(Name, [{password, Password(Name)}])) =:= ok end,
-    Tags = fun(Name) -> {ok, User} = Auth:lookup_user(Name),
-        [rabbit_data_coercion:to_binary(Tag) || Tag <- internal_user:get_tags(User)] end,
-    Permissions = fun(Name) -> [maps:from_list(Row) || Row <- Auth:list_user_permissions(Name)] end,
-    Problem = fun(Name, Kind, Detail) -> #{user => Name, kind => Kind, detail => iolist_to_binary(Detail)} end,
-    Names = [Name || #{<<"name">> := Name} <- Desired],
-    Problems = [Problem(Name, foreign, lists:join("\n", Tags(Name))) || Name <- Names,
-            Exists(Name), [] =:= [Tag || <<"mqctl:", _/binary>> = Tag <- Tags(Name)]]
-        ++ [Problem(Name, pattern, Pattern) || #{<<"name">> := Name, <<"permissions">> := Rows} <- Desired, Row <- Rows,
-            Pattern <- maps:values(maps:remove(<<"vhost">>, Row)), element(1, re:compile(Pattern)) =/= ok]
-        ++ [Problem(Name, password, "") || Name <- Names,
-            not Login(Name), rabbit_credential_validation:validate(Name, Password(Name)) =/= ok],
-"#;
-
-const REPORT: &str = r"
-    Print(#{problem => hd(Problems ++ [null]), vhosts => rabbit_vhost:list_names(),
-        connections => lists:usort(Connections()), existing => [
-        #{name => Name, tags => Tags(Name), permissions => Permissions(Name), login => Login(Name)}
-        || Name <- Names, Exists(Name)]})
-";
-
-/// Can run any number of times. Of an error it reports only the first atom, because other terms may contain a password.
-const WRITE: &str = r#"
-    By = <<"mqctl">>,
-    Fail = fun(First) -> Print(#{problem => First}), exit(refused) end,
-    Cause = fun Atom({Wrapper, Inner}) when Wrapper =:= error; Wrapper =:= badmatch -> Atom(Inner);
-        Atom(Term) when is_tuple(Term) -> Atom(element(1, Term));
-        Atom(Term) when is_atom(Term) -> atom_to_list(Term); Atom(_) -> "unknown reason" end,
-    Write = fun(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows}) -> try
-        Atoms = [binary_to_atom(Word, utf8) || Word <- Words ++ [Owner]],
-        Vhosts = [Vhost || #{<<"vhost">> := Vhost} <- Rows],
-        [ok = rabbit_vhost:add(Vhost, By) || Vhost <- Vhosts, not rabbit_vhost:exists(Vhost)],
-        Exists(Name) orelse (ok = Auth:add_user(Name, Password(Name), By, Atoms)),
-        Login(Name) orelse (ok = Auth:change_password(Name, Password(Name), By)),
-        ok = Auth:set_tags(Name, Atoms, By),
-        [ok = Auth:clear_permissions(Name, Vhost, By) || #{vhost := Vhost} <- Permissions(Name), not lists:member(Vhost, Vhosts)],
-        [ok = Auth:set_permissions(Name, Vhost, C, W, R, By)
-            || #{<<"vhost">> := Vhost, <<"configure">> := C, <<"write">> := W, <<"read">> := R} <- Rows],
-        Login(Name) orelse exit(login_refused)
-        catch _:Reason -> Fail(Problem(Name, failed, Cause(Reason))) end end,
-    lists:foreach(Fail, Problems),
-    lists:foreach(Write, Desired)
-"#;
-
-/// Asks the broker in this pod about these users, and changes nothing.
+/// Asks the broker in this pod about these users, and changes nothing. The answer is a [`UserReport`].
 pub(crate) fn question(pod: &str, users: &[ApplicationUser], passwords: &Arc<Passwords>) -> CommandSpec {
-    kubectl::eval_erlang(&passwords.target, pod, script(&with_connections(REPORT), users, passwords))
+    with_users(Function::ReadUsers, users, passwords).on(&passwords.target, pod)
 }
 
-/// Creates or changes these users, and creates their virtual hosts.
+/// Creates or changes these users, and creates their virtual hosts. [`require_written`] tells whether that has worked.
 pub(crate) fn write(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> CommandSpec {
     let target = &passwords.target;
-    kubectl::eval_erlang_with_timeout(CHANGE_LIMIT, target, &first_pod(target), script(WRITE, users, passwords))
+    with_users(Function::WriteUsers, users, passwords).within(CHANGE_LIMIT).on(target, &first_pod(target))
 }
 
-/// Catches every error, because a stack trace would contain the passwords.
-fn script(body: &str, users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Vec<StdinPart> {
-    let (desired, owner) = (STANDARD.encode(json!(users).to_string()), owner_tag(&passwords.target));
-    let rest = format!(
-        r#"}}, Owner = <<"{owner}">>, Desired = rabbit_json:decode(base64:decode("{desired}")),
-        {CHECK} {body} catch _:_ -> exit(users_not_accessible) end."#
-    );
-    vec![one_line("try Passwords = #{"), StdinPart::Source(passwords.clone()), one_line(&rest)]
+pub(crate) fn require_written(target: &Target, reply: &CommandOutput) -> Result<(), Failure> {
+    match broker::read::<UserReport>(reply).map(|report| report.problem) {
+        Ok(None) => Ok(()),
+        Ok(Some(problem)) => Err(Failure::new(ExitCode::Mismatch, problem.message()).hint(problem.hint(target))),
+        Err(reason) => {
+            Err(Failure::new(kubectl::outcome_of(&reply.stderr), reason).hint("run the same command again to continue"))
+        }
+    }
+}
+
+fn with_users(function: Function, users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call {
+    let call = function.with(json!({"users": users, "owner": owner_tag(&passwords.target)}));
+    call.hiding("passwords", StdinPart::Source(passwords.clone()))
 }
 
 /// Deletes those of these users that still have the tag of the release.
 pub(crate) fn delete(target: &Target, names: &[&str]) -> CommandSpec {
-    let (names, owner) = (STANDARD.encode(json!(names).to_string()), owner_tag(target));
-    let code = format!(
-        r#"Auth = rabbit_auth_backend_internal,
-        [ok = Auth:delete_user(Name, <<"mqctl">>) || Name <- rabbit_json:decode(base64:decode("{names}")),
-        {{ok, User}} <- [Auth:lookup_user(Name)], lists:member('{owner}', internal_user:get_tags(User))]."#
-    );
-    kubectl::eval_erlang_with_timeout(CHANGE_LIMIT, target, &first_pod(target), vec![one_line(&code)])
-}
-
-pub(crate) fn read_report(reply: &CommandOutput) -> Option<UserReport> {
-    let json = STANDARD.decode(marked_line(reply)?).ok()?;
-    serde_json::from_str(std::str::from_utf8(&json).ok()?).ok()
+    let call = Function::DeleteUsers.with(json!({"names": names, "owner": owner_tag(target)}));
+    call.within(CHANGE_LIMIT).on(target, &first_pod(target))
 }
 
 fn first_pod(target: &Target) -> String {

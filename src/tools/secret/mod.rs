@@ -362,7 +362,7 @@ mod tests {
     #[test]
     fn reads_secrets_from_broker_output() {
         let parse = |stdout| from_broker_output(&crate::tools::kubectl::tests::reply(0, stdout, ""));
-        let secrets = parse("deprecated\nmqctl Y29va2ll -\nok\n").unwrap();
+        let secrets = parse(r#"mqctl {"cookie":"Y29va2ll","password":null}"#).unwrap();
         assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
         assert!(secrets.get(SecretKind::Password).is_none() && parse("Error: no\n").is_none());
     }

@@ -48,10 +48,10 @@ fn under_all_rules() {
 fn follow_hints_of_check(world: &mut World) {
     let repository = format!("{REGISTRY}/rabbitmq");
     for (hint, field, value) in [
-        (repository.as_str(), "/image/repository", json!(repository)),
-        ("pullPolicy: Always", "/values/image", json!({"pullPolicy": "Always", "pullSecrets": ["registry"]})),
-        ("livenessProbe: {enabled: true}", "/values/livenessProbe", json!({"enabled": true})),
-        ("limits: {cpu: ", "/values/resources/limits/cpu", json!(1)),
+        ("`image.repository`", "/image/repository", json!(repository)),
+        ("`values.image.pullPolicy`", "/values/image", json!({"pullPolicy": "Always", "pullSecrets": ["registry"]})),
+        ("`values.livenessProbe`", "/values/livenessProbe", json!({"enabled": true})),
+        ("`values.resources`", "/values/resources/limits/cpu", json!(1)),
     ] {
         let ran = world.mqctl(&["check", NAME]).expect(1);
         assert!(ran.everything().contains(hint), "no hint `{hint}`: {}", ran.summary());

@@ -22,11 +22,6 @@ fn run(release: &mut Release, command: &str) {
     ran.expect(0);
 }
 
-/// Runs only the generated commands, like a person who may not run mqctl against the cluster.
-pub(super) fn script(release: &mut Release) {
-    run(release, &format!("{RECOVER} --as-script >recover.sh && sh recover.sh"));
-}
-
 /// Boots `mq-2` with its own data. mqctl cannot choose between it and `mq-1`, so it keeps a copy of each folder.
 pub(super) fn force_boot(release: &mut Release, via: &str) {
     let node = release.world.pod(2);

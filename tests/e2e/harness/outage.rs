@@ -24,9 +24,15 @@ pub(crate) fn eval(world: &World, pod: &str, code: &str) -> String {
     world.namespace.kubectl(&["exec", pod, "--", "timeout", "-k", "2", "60", "rabbitmqctl", "-q", "eval", code])
 }
 
+/// Turns a module whose only function is `run` into an expression that calls it.
+pub(crate) fn call_of_run(module: &str, argument: &str) -> String {
+    let (_, function) = module.split_once("\nrun(").expect("a function `run`");
+    format!("(fun({} end)({argument}).", function.trim_end().trim_end_matches('.'))
+}
+
 /// Kills the Erlang VMs at the same moment, and deletes the pods before their containers restart.
 pub(crate) fn halt(world: &World, pods: &[&str]) {
-    let code = format!("Pods = {pods:?},\n{}", include_str!("halt.erl"));
+    let code = call_of_run(include_str!("halt.erl"), &format!("{pods:?}"));
     let mut exec = world.namespace.command(&["exec", pods[0], "--", "timeout", "-k", "2", "40"]);
     exec.args(["rabbitmqctl", "-q", "eval", &code]);
     // The CLI fails with the broker that it asked.

@@ -1,4 +1,4 @@
-//! Migrates between external charts, and changes the chart in place if it can use the existing data.
+//! Migrates from the other public charts, and changes the chart in place if it can use the existing data.
 
 use std::time::Duration;
 
@@ -6,41 +6,36 @@ use serde_json::{Value, json};
 
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::Helm;
-use crate::harness::environment::{MNESIA, image};
 use crate::harness::family::Family;
 use crate::harness::messages::drain;
 use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
-use crate::migrate::load::{Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load};
-use crate::migrate::to_builtin::{
-    NEW, RETIRE, assert_empty, assert_healthy, assert_nothing_of_a_move, drained, install_and_fill,
-};
+use crate::migrate::load::{SETTING, accepts_tls, assert_configured, create_certificate};
+use crate::migrate::to_builtin::{NEW, RETIRE, assert_empty, assert_nothing_of_a_move, drained, install_and_fill};
 
 /// The number of messages in each of two queues.
 const COUNT: usize = 500;
-/// Moves the new release on to the built-in chart.
-const MOVE_ON: [&str; 7] = ["migrate", NEW, "--to-chart", "builtin", "--as", "last", "--yes"];
 const BOOT: Duration = Duration::from_secs(300);
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("bitnami to groundhog2k", to_groundhog2k).long(),
-        Test::new("cloudpirates in place and back", in_place).long(),
+        Test::new("groundhog2k to the built-in chart", from_groundhog2k).long(),
+        Test::new("cloudpirates in place", in_place).long(),
     ]
 }
 
-/// Checks that the new release has the new chart and matches its profile.
+/// Checks that the new release has the built-in chart and matches its profile.
 #[track_caller]
-fn assert_settled(world: &World, name: &str, chart: &str) {
+fn assert_settled(world: &World, name: &str) {
     let status = world.mqctl(&["status", name, "-o", "json"]).expect(0).json();
     assert_eq!((&status["verdict"], &status["credentialsAgree"]), (&json!("healthy"), &json!(true)), "{status:#}");
     world.mqctl(&["plan", name, "--detailed-exitcode"]).expect(0);
     let listed = world.helm(&["list", "--output", "json"]).expect(0).json();
     let release = listed.as_array().and_then(|all| all.iter().find(|release| release["name"] == name)).cloned();
     let made_of = release.as_ref().and_then(|release| release["chart"].as_str()).unwrap_or_default();
-    assert!(made_of.starts_with(chart), "{listed:#}");
+    assert!(made_of.starts_with("mqctl-rabbitmq-"), "{listed:#}");
 }
 
 /// Declares a queue in a virtual host that the user of the profile cannot access.
@@ -51,46 +46,38 @@ fn foreign(world: &World, password: &str) {
     world.namespace.shell("mq-0", "rabbitmqctl clear_permissions -p shop user");
 }
 
-/// Writes a small profile for the new cluster in advance.
-fn written(world: &World) {
-    let mut profile = world.profile.clone();
-    profile["chart"] = json!({"ref": Family::Groundhog2k.chart(world)});
-    profile["image"] = json!({"repository": image(), "tag": MNESIA});
-    profile["values"] = Family::Groundhog2k.values();
-    profile["values"]["fullnameOverride"] = json!(NEW);
-    profile["values"]["plugins"] = json!(["rabbitmq_shovel", "rabbitmq_stomp"]);
-    create_certificate(world, "last");
-    profile["values"]["options"] = json!({"ssl": {"enabled": true}});
-    profile["values"]["extraSecrets"] = json!([{"name": "mq-tls", "mountPath": "/ssl"}]);
-    profile["values"]["customConfig"] =
-        json!(format!("{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key"));
-    std::fs::write(world.work().join(format!("profiles/{NEW}.yaml")), profile.to_string()).expect("the profile");
+fn add_settings(world: &mut World) {
+    create_certificate(world, NEW);
+    let configuration = format!("{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key");
+    world.set_field("/values/plugins", json!(["rabbitmq_stomp"]));
+    world.set_field("/values/options", json!({"ssl": {"enabled": true}}));
+    world.set_field("/values/extraSecrets", json!([{"name": "mq-tls", "mountPath": "/ssl"}]));
+    world.set_field("/values/customConfig", json!(configuration));
 }
 
-fn to_groundhog2k() {
-    let world = Setup::family(Family::Bitnami, Helm::Four, 1).world("migrate: to groundhog2k");
+fn from_groundhog2k() {
+    let mut world = Setup::family(Family::Groundhog2k, Helm::Four, 1).world("migrate: from groundhog2k");
+    add_settings(&mut world);
     let password = install_and_fill(&world, COUNT);
     foreign(&world, &password);
-    written(&world);
-    let migrate = ["migrate", NAME, "--to-chart", &Family::Groundhog2k.chart(&world), "--yes", "-v"];
-    let report = world.mqctl(&[&migrate[..], &["-o", "json"]].concat()).expect(0).json();
+
+    let migrate = ["migrate", NAME, "--to-chart", "builtin", "--queues", "quorum", "--yes", "-o", "json"];
+    let report = world.mqctl(&migrate).expect(0).json();
     let side = |messages: usize| json!({"queues": 3, "messages": messages});
     assert_eq!(report["moved"]["after"], json!({"old": side(0), "new": side(3 * COUNT)}), "{report:#}");
     assert_nothing_of_a_move(&world, "mq-next-0");
     assert_empty(&world);
-    assert_settled(&world, NEW, "rabbitmq-2.");
+    assert_settled(&world, NEW);
     uncounted(&world);
-    assert_healthy(&world);
-    let command = &[&MOVE_ON[..], &["--queues", "quorum"]].concat();
-    under_load(&world, &password, &Move { command, old_pod: "mq-next-0", new_pod: "last-0", kind: Kind::Quorum });
-    assert_configured(&world, "last-0");
-    assert!(accepts_tls(&world, "last", ""));
-    let listeners = world.namespace.shell("last-0", "rabbitmq-diagnostics -q listeners");
-    assert!(listeners.contains("61613"), "{listeners}");
-    drained(&world, "last-0", &password, COUNT);
 
-    world.namespace.shell("last-0", "rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'");
-    let broker = Broker::of(&world.namespace, "last-0", &password).at("shop");
+    assert_configured(&world, "mq-next-0");
+    assert!(accepts_tls(&world, NEW, ""));
+    let listeners = world.namespace.shell("mq-next-0", "rabbitmq-diagnostics -q listeners");
+    assert!(listeners.contains("61613"), "{listeners}");
+
+    drained(&world, "mq-next-0", &password, COUNT);
+    world.namespace.shell("mq-next-0", "rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'");
+    let broker = Broker::of(&world.namespace, "mq-next-0", &password).at("shop");
     assert_eq!(broker.empty("e2e.foreign"), messages(Kind::Quorum, COUNT));
 }
 
@@ -112,14 +99,12 @@ fn uncounted(world: &World) {
     assert!(!world.namespace.object("persistentvolumeclaim", "data-mq-0").is_null());
 }
 
-/// Follows the documentation: delete, two changes in the profile, install. Then returns to the built-in chart.
+/// Follows the documentation: delete, two changes in the profile, install.
 fn in_place() {
     let mut world = Setup::family(Family::CloudPirates, Helm::Three, 1).world("migrate: in place");
     let password = with_messages(&world);
     let volumes = volumes(&world);
-    over(&mut world, "builtin", "mqctl-rabbitmq-1");
-    let chart = Family::CloudPirates.chart(&world);
-    over(&mut world, &chart, "rabbitmq-0.21");
+    follow_the_steps(&mut world);
     assert_eq!(self::volumes(&world), volumes, "the same volumes");
     drain(&world, &password);
 }
@@ -129,8 +114,8 @@ fn volumes(world: &World) -> Vec<(Value, Value)> {
     claims.iter().map(|claim| (claim["metadata"]["name"].clone(), claim["metadata"]["uid"].clone())).collect()
 }
 
-fn over(world: &mut World, to: &str, chart: &str) {
-    let args = ["migrate", NAME, "--to-chart", to, "--yes"];
+fn follow_the_steps(world: &mut World) {
+    let args = ["migrate", NAME, "--to-chart", "builtin", "--yes"];
     let fit = world.mqctl(&[&args[..], &["-o", "json"]].concat()).expect(0).json();
     assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)), "{fit:#}");
     let page = world.mqctl(&args).expect(0);
@@ -140,7 +125,7 @@ fn over(world: &mut World, to: &str, chart: &str) {
         line.unwrap_or_else(|| panic!("no `{head}` on the page")).to_owned()
     };
     let (delete, install) = (after("1  mqctl "), after("3  mqctl "));
-    let fields = ["chart: ", "values: "].map(|head| serde_json::from_str::<Value>(&after(head)).expect("a mapping"));
+    let fields = ["chart: ", "values: "].map(|head| serde_yaml::from_str::<Value>(&after(head)).expect("YAML"));
     let command =
         |line: &str| line.split_once('#').expect("a comment").0.split_whitespace().map(str::to_owned).collect();
     for (line, then) in [(delete, Some(fields)), (install, None)] {
@@ -152,7 +137,7 @@ fn over(world: &mut World, to: &str, chart: &str) {
             world.set_field("/values", values);
         }
     }
-    assert_settled(world, NAME, chart);
+    assert_settled(world, NAME);
     let counted = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues messages --no-table-headers");
     assert_eq!(counted.split_whitespace().collect::<Vec<_>>(), [MESSAGES.to_string(), MESSAGES.to_string()]);
 }

@@ -182,7 +182,7 @@ fn writes_nothing_without_a_cluster() {
 #[test]
 fn leaves_no_file_if_it_is_killed() {
     let world = without_image();
-    world.run_killed("kill/after", "kubectl * export_definitions *", &BUNDLE).assert_unchanged();
+    world.run_killed("kill/after", "*definitions:export", &BUNDLE).assert_unchanged();
     world.run(&BUNDLE).assert_exit(0);
 }
 

@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 
 use crate::doctor::findings::killed;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
-use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::recover::force_boot_by_chart::FORCE;
+use stand_in::Call;
 
 const CHARTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
 
@@ -53,8 +54,8 @@ fn renders(world: &World, policy: &str, container: &str) {
 }
 
 /// Returns the install command of Helm. The earlier preview has no secrets.
-fn install(run: &Transcript) -> &Recorded {
-    let has = |call: &Recorded, word: &str| call.args.iter().any(|arg| arg.starts_with(word));
+fn install(run: &Transcript) -> &Call {
+    let has = |call: &Call, word: &str| call.args.iter().any(|arg| arg.starts_with(word));
     run.calls.iter().find(|call| has(call, "--install") && !has(call, "--dry-run")).unwrap()
 }
 
@@ -97,8 +98,8 @@ fn the_broker_s_container_is_the_one_that_the_chart_renders() {
     speak(&world, BY_SECRET);
     renders(&world, "OrderedReady", "broker");
     let run = world.run(&["status", "prodmq"]);
-    let asked: Vec<&Recorded> = run.calls.iter().filter(|call| call.verb() == "exec").collect();
-    let container = |call: &&Recorded| call.args.windows(2).any(|pair| pair == ["--container", "broker"]);
+    let asked: Vec<&Call> = run.calls.iter().filter(|call| call.verb() == "exec").collect();
+    let container = |call: &&Call| call.args.windows(2).any(|pair| pair == ["--container", "broker"]);
     assert!(asked.len() == 3 && asked.iter().all(container), "{run}");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).json();
     let objects = page["objects"].to_string();
@@ -175,7 +176,7 @@ fn masks_objects_that_contain_a_secret() {
     assert!(run.stdout.contains("data.login: (masked) -> (masked)") && !run.stdout.contains("of-before"), "{run}");
     assert!(run.stdout.contains("data.list: a -> b"), "{run}");
     assert_hidden(&run);
-    let dry: Vec<&Recorded> = run.calls.iter().filter(|call| call.verb() == "apply").collect();
+    let dry: Vec<&Call> = run.calls.iter().filter(|call| call.verb() == "apply").collect();
     assert!(dry.is_empty(), "what is rendered with secrets goes no further: {run}");
 }
 

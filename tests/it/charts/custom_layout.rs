@@ -5,8 +5,8 @@ use serde_json::json;
 
 use crate::charts::external::CHARTS;
 use crate::harness::objects::{self, PASSWORD};
-use crate::harness::transcript::Recorded;
 use crate::harness::world::World;
+use stand_in::Call;
 
 fn speak(world: &World, keys: &str) {
     std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
@@ -37,9 +37,9 @@ fn accepts_a_cookie_that_the_chart_leaves_to_the_volume() {
     speak(&world, ", password: boss.password");
     world.object("runs-with", &objects::broker_credentials(Some("COOKIEOFTHEVOLUME"), PASSWORD, PASSWORD));
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let is_wait = |call: &&Recorded| call.args.iter().any(|arg| arg == "statefulsets,pods");
-    let waits: Vec<&Recorded> = run.calls.iter().filter(is_wait).collect();
-    let selects = |call: &&Recorded| call.args.iter().any(|arg| arg == "--selector");
+    let is_wait = |call: &&Call| call.args.iter().any(|arg| arg == "statefulsets,pods");
+    let waits: Vec<&Call> = run.calls.iter().filter(is_wait).collect();
+    let selects = |call: &&Call| call.args.iter().any(|arg| arg == "--selector");
     assert!(!waits.is_empty() && !waits.iter().any(selects), "the pods do not have the release's label: {run}");
     let status = world.run(&["status", "prodmq", "-o", "json"]).json();
     assert_ne!(status["credentials"], json!("differ"), "{status:#}");

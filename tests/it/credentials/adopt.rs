@@ -135,17 +135,17 @@ fn adopts_credentials_from_running_brokers() {
 }
 
 #[test]
-fn resumes_an_adoption_killed_at_any_call() {
-    for pattern in ["kubectl * exec *", "kubectl * apply *", "kubectl * annotate *"] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = forgotten(PASSWORD);
-            world.run_killed(moment, pattern, &ADOPT);
+fn resumes_after_a_kill_at_any_change() {
+    World::after_each_kill(
+        || forgotten(PASSWORD),
+        &ADOPT,
+        |world| {
             let run = world.run(&ADOPT).assert_exit(0);
             // What has booted is noted with the Secret, or by the next install.
             world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-            assert_adopted(&world, &run, COOKIE, PASSWORD);
-        }
-    }
+            assert_adopted(world, &run, COOKIE, PASSWORD);
+        },
+    );
 }
 
 /// The brokers and the secrets file agree.

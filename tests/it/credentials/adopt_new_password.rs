@@ -142,39 +142,34 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
 
 #[test]
 fn resumes_after_a_kill_with_running_brokers() {
-    for pattern in ["kubectl * apply *", "kubectl * exec *"] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = forgotten(FORMER);
-            world.run_killed(moment, pattern, &ANEW);
+    World::after_each_kill(
+        || forgotten(FORMER),
+        &ANEW,
+        |world| {
             let run = world.run(&ANEW).assert_exit(0);
-            assert_done(&world, &run);
-        }
-    }
+            // What has booted is noted with the Secret, or by the next install.
+            world.run(&INSTALL).assert_exit(0);
+            assert_done(world, &run);
+        },
+    );
 }
 
 /// Repeats both commands from the beginning.
 #[test]
 fn resumes_after_a_kill_without_running_brokers() {
-    for (args, pattern) in [
-        (&ANEW[..], "kubectl * apply *"),
-        (&INSTALL, "helm upgrade *"),
-        (&INSTALL, "kubectl * annotate *"),
-        (&INSTALL, "kubectl * exec *"),
-        (&INSTALL, "kubectl * apply *"),
-    ] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = volumes_only();
-            if args == INSTALL {
-                world.run(&ANEW).assert_exit(0);
-            }
-            world.run_killed(moment, pattern, args);
-            if args == ANEW {
-                world.run(&ANEW).assert_exit(0);
-            }
-            let run = world.run(&INSTALL).assert_exit(0);
-            assert_done(&world, &run);
-        }
-    }
+    World::after_each_kill(volumes_only, &ANEW, |world| {
+        world.run(&ANEW).assert_exit(0);
+        assert_done(world, &world.run(&INSTALL).assert_exit(0));
+    });
+
+    let adopted = || {
+        let world = volumes_only();
+        world.run(&ANEW).assert_exit(0);
+        world
+    };
+    World::after_each_kill(adopted, &INSTALL, |world| {
+        assert_done(world, &world.run(&INSTALL).assert_exit(0));
+    });
 }
 
 #[test]

@@ -102,16 +102,16 @@ fn refuses_certificates_that_brokers_would_refuse() {
 #[test]
 fn install_needs_a_login_with_the_certificate_of_the_secret() {
     for (answer, exit, words) in [
-        ("accepted FINGERPRINT", 0, "logged in as user over TLS"),
-        ("accepted 00", 1, "does not show the certificate"),
-        ("failed econnrefused", 1, "`prodmq-0`: econnrefused"),
-        ("untested proxy_protocol", 0, "no login over TLS was tested"),
+        (r#"{"accepted":"FINGERPRINT"}"#, 0, "logged in as user over TLS"),
+        (r#"{"accepted":"00"}"#, 1, "does not show the certificate"),
+        (r#"{"failed":"econnrefused"}"#, 1, "`prodmq-0`: econnrefused"),
+        (r#"{"untested":"proxy_protocol"}"#, 0, "no login over TLS was tested"),
     ] {
         let world = with_tls(World::with_secrets(), "secret: mq-tls");
         store(&world, "mq-tls", VALID);
         let page = world.run(&["credentials", "show", "prodmq", "-o", "json"]).json();
         let fingerprint = page["tls"]["certificate"]["fingerprint"].as_str().unwrap().replace("sha256:", "");
-        world.respond("*ssl:connect*", 0, &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)), "");
+        world.respond("*tls:log_in", 0, &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)), "");
         let run = world.run(&INSTALL).assert_exit(exit);
         assert!(run.stderr.contains(words) && !run.to_string().contains("CANARY"), "{run}");
         assert_eq!(run.stdout.contains("amqps://user@prodmq.rabbitmq.svc:5671"), exit == 0, "{run}");
@@ -120,11 +120,11 @@ fn install_needs_a_login_with_the_certificate_of_the_secret() {
 
 #[test]
 fn unchanged_release_still_needs_the_login_over_tls() {
-    for (answer, exit) in [("untested proxy_protocol", 0), ("failed econnrefused", 1)] {
+    for (answer, exit) in [(r#"{"untested":"proxy_protocol"}"#, 0), (r#"{"failed":"econnrefused"}"#, 1)] {
         let world = with_tls(World::installed(), "secret: mq-tls");
         store(&world, "mq-tls", VALID);
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
-        world.respond("*ssl:connect*", 0, &format!("mqctl {answer}\n"), "");
+        world.respond("*tls:log_in", 0, &format!("mqctl {answer}\n"), "");
         let run = world.run(&INSTALL).assert_exit(exit);
         assert!(!run.changing_verbs().contains(&"upgrade"), "{run}");
         assert_eq!(run.stdout.contains("nothing to change"), exit == 0, "{run}");
@@ -221,7 +221,7 @@ fn tls_between_brokers_needs_a_full_shutdown() {
 
     let upgrade = ["upgrade", "prodmq", "--yes"];
     world.run_killed("kill/after", "kubectl * scale * --replicas 1", &upgrade);
-    world.respond("*ssl:connect*", 0, "mqctl untested proxy_protocol\n", "");
+    world.answer("*tls:log_in", &json!({"untested": "proxy_protocol"}));
     let resumed = world.run(&upgrade).assert_exit(0);
     assert!(resumed.stderr.contains("prodmq-0 stopped") && !resumed.to_string().contains("--replicas 3"), "{resumed}");
 }

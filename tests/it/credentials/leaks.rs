@@ -71,7 +71,8 @@ pub fn nowhere(secret: &str, run: &Transcript) {
         }
         let meant = ["create", "apply", "exec"].contains(&call.verb());
         assert!(meant || !shows(&call.stdin, secret), "fed to {call}");
-        assert!(!call.stdin.contains(secret), "fed in plain to {call}");
+        // The stand-in has unpacked the input of a function.
+        assert!(call.function().is_some() || !call.stdin.contains(secret), "fed in plain to {call}");
     }
 }
 

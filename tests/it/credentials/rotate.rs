@@ -200,31 +200,15 @@ fn uses_the_new_secret_of_the_secrets_file() {
 
 #[test]
 fn resumes_with_the_same_secret_after_a_kill() {
-    for (args, patterns) in [
-        (&ROTATE[..], &["kubectl * apply *", "kubectl * apply *next-*", "kubectl * exec *"][..]),
-        (
-            &ROTATE_COOKIE,
-            &[
-                "kubectl * apply *",
-                "kubectl * apply *next-*",
-                "kubectl * --replicas 2",
-                "kubectl * --replicas 0",
-                "kubectl * --replicas 3",
-            ],
-        ),
-    ] {
-        for pattern in patterns {
-            for moment in ["kill/before", "kill/after"] {
-                let world = World::installed();
-                world.run_killed(moment, pattern, args);
-                if secret_in_cluster(&world).contains("next-") {
-                    let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-                    assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
-                }
-                let run = world.run(args).assert_exit(0);
-                assert_everywhere(&world, &run);
+    for args in [&ROTATE[..], &ROTATE_COOKIE] {
+        World::after_each_kill(World::installed, args, |world| {
+            if secret_in_cluster(world).contains("next-") {
+                let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
+                assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
             }
-        }
+
+            assert_everywhere(world, &world.run(args).assert_exit(0));
+        });
     }
 }
 
@@ -271,19 +255,6 @@ fn recovers_during_an_interrupted_rotation() {
     assert!(run.stdout.contains("finish the rotation of the password: mqctl credentials rotate prodmq"), "{run}");
     assert!(!run.stderr.contains("logged in"), "{run}");
     assert_eq!(secret_in_cluster(&world), secret_in_cluster(&rotating), "both passwords stay");
-}
-
-#[test]
-fn recovery_script_does_not_set_a_placeholder_as_password() {
-    let world = World::installed();
-    world.write("kill/before", "kubectl * exec *change_password*\n");
-    world.run_with_children(&ROTATE);
-    PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
-    world.run(&ROTATE).assert_exit(0);
-    let down = crate::recover::trap();
-    down.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&world));
-    let run = down.run(&[&crate::recover::AUTO[..], &["--as-script"]].concat()).assert_exit(0);
-    assert!(run.stdout.contains("run this by hand") && !run.stdout.contains("change_password"), "{run}");
 }
 
 #[test]

@@ -213,31 +213,18 @@ fn checks_the_actual_probes_of_the_statefulset() {
 
 /// The next run restarts the remaining pods with the same password.
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    let patterns = [
-        "kubectl * apply *next-*",
-        "kubectl * patch service *",
-        "kubectl * delete *pod/prodmq-2",
-        "kubectl * delete *pod/prodmq-1",
-        "kubectl * exec *change_password*",
-        "kubectl * delete *pod/prodmq-0",
-        "kubectl * apply *",
-    ];
-    for pattern in patterns {
-        for moment in ["kill/before", "kill/after"] {
-            let world = stable();
-            world.run_killed(moment, pattern, &ROTATE);
-            if kept(&world).contains("next-") {
-                for verb in ["install", "upgrade"] {
-                    let refused = world.run(&[verb, "prodmq", "--yes"]).assert_exit(78);
-                    assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
-                }
+fn resumes_after_a_kill_at_any_change() {
+    World::after_each_kill(stable, &ROTATE, |world| {
+        if kept(world).contains("next-") {
+            for verb in ["install", "upgrade"] {
+                let refused = world.run(&[verb, "prodmq", "--yes"]).assert_exit(78);
+                assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
             }
-            let run = world.run(&ROTATE).assert_exit(0);
-            assert_rotated(&world, &run);
-            assert_all_anew(&world);
         }
-    }
+
+        assert_rotated(world, &world.run(&ROTATE).assert_exit(0));
+        assert_all_anew(world);
+    });
 }
 
 #[test]

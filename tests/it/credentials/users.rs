@@ -16,8 +16,8 @@ const USERS: &str = "users:
   tags: [administrator]
   permissions: [{vhost: shop, read: '^((a|b))'}]
 ";
-const QUESTION: &str = "*try Passwords*existing =>*";
-const WRITE: &str = "*try Passwords*Auth:add_user*";
+const QUESTION: &str = "*users:read";
+const WRITE: &str = "*users:write";
 
 fn with_users(world: World) -> World {
     world.profile("prodmq", &format!("{PROFILE}{USERS}"));
@@ -31,7 +31,7 @@ fn store(world: &World, key: &str, password: &str) {
 }
 
 fn answer(report: &Value) -> String {
-    format!("mqctl {}", base64(&report.to_string()))
+    format!("mqctl {report}")
 }
 
 fn set_broker_users(world: &World, users: &Value) {
@@ -106,7 +106,7 @@ fn deletes_only_its_own_users_and_only_with_consent() {
     assert!(world.run(&["status", "prodmq"]).stdout.contains("user `orders` is no longer in `users`"));
     assert!(refused(&world.run(&UPGRADE), 64).contains("--confirm prodmq"));
     let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
-    assert!(run.plan_changes()[0].stdin.contains(&base64(r#"["orders"]"#)), "{run}");
+    assert!(run.plan_changes()[0].stdin.contains(r#"["orders"]"#), "{run}");
 
     let definitions = json!({"users": [{"name": "orders", "tags": [OWNER], "password_hash": ""}]});
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
@@ -131,9 +131,9 @@ fn status_reports_a_missing_user() {
 }
 
 #[test]
-fn reports_a_failing_broker_without_the_password() {
+fn reports_a_failing_broker() {
     let world = with_users(World::installed());
-    world.respond("*try Passwords*", 70, "", &format!("Error: bad input {PASSWORD} {}", base64(PASSWORD)));
+    world.refuse("*mqctl_users:*", "bad input");
     let output = world.run(&UPGRADE).assert_exit(1).output();
     assert!(output.contains("`users` was not compared with the brokers: bad input"), "{output}");
     assert!(output.contains("write 1 user: bad input") && !has_password(&output), "{output}");
@@ -151,7 +151,7 @@ fn rejects_a_user_of_another_owner() {
     ");
 
     let world = with_users(World::with_secrets());
-    world.respond(WRITE, 70, &problem, "");
+    world.respond(WRITE, 0, &problem, "");
     assert!(world.run(&["install", "prodmq", "--yes"]).assert_exit(78).stderr.contains("mqctl did not create"));
 }
 

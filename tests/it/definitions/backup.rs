@@ -62,7 +62,7 @@ fn export_is_private_sorted_and_complete_or_absent() {
     assert!(world.run(&EXPORT[..3]).assert_exit(0).stdout.contains("state/mqctl/prodmq/DATE.json"));
     world.run(&[&EXPORT[..4], &["-"]].concat()).assert_exit(64);
 
-    world.truncate_output("*export_definitions*");
+    world.truncate_output("*definitions:export*");
     assert!(world.run(&EXPORT).assert_exit(69).wrote.is_empty());
     assert_eq!(saved(), first);
 }
@@ -82,7 +82,7 @@ fn export_names_the_queues_that_it_lacks() {
 #[test]
 fn import_tries_again_if_a_broker_has_started_meanwhile() {
     let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
-    world.respond("kubectl * exec * <*import_raw*", 0, "ok", "");
+    world.respond("kubectl * exec *definitions:import", 0, "ok", "");
     world.respond_once(QUEUES, &answer(&[0], &[]));
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(run.stderr.contains("trying again") && run.stderr.contains("not all brokers are running"), "{run}");
@@ -91,8 +91,8 @@ fn import_tries_again_if_a_broker_has_started_meanwhile() {
 #[test]
 fn does_not_repeat_an_export_that_crashes() {
     let world = with_brokers(&backup());
-    let crash = "{:badrpc, {:EXIT, {:badarg, [{:rabbit_definitions, :runtime_parameter_definition, 1, []}]}}}";
-    world.respond("kubectl * exec * export_definitions *", 0, crash, "");
+    let crash = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
+    world.refuse("*definitions:export", crash);
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("trying again"), "{run}");
 }
@@ -102,7 +102,7 @@ fn import_hides_a_malformed_uri() {
     let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
     let reason =
         "Error:\nValidation failed \"amqp://u:1234 CANARY@far\" not a valid URI\ncommand terminated with exit code 70";
-    world.respond("kubectl * exec * <*import_raw*", 70, "", reason);
+    world.respond("kubectl * exec *definitions:import", 70, "", reason);
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(run.stderr.contains("a URI is not valid") && !run.stderr.contains("CANARY"), "{run}");
 }
@@ -132,7 +132,7 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     "#);
 
     world.object("definitions.json", &backup());
-    world.respond_once("*export_definitions*", &before.to_string());
+    world.answer_once("*definitions:export*", &before);
     let run = world.run(&IMPORT).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl definitions import prodmq --file b.json --yes   [exit 0]
@@ -190,7 +190,7 @@ fn lists_of_pairs_become_objects() {
     assert_eq!(fs::read_to_string(world.path("work/b.json")).unwrap(), format!("{objects:#}\n"));
 
     world.write("work/b.json", &pairs.to_string());
-    world.respond_once("*export_definitions*", r#"{"parameters": [], "global_parameters": []}"#);
+    world.answer_once("*definitions:export*", &json!({"parameters": [], "global_parameters": []}));
     assert_eq!(imported(&world.run(&IMPORT).assert_exit(0)), [objects.to_string()]);
 }
 
@@ -240,7 +240,7 @@ fn import_keeps_the_users_of_the_profile() {
     let user = |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
     let managed = user("shop", &["mqctl:rabbitmq/prodmq"]);
     let world = with_brokers(&json!({"users": [managed, user("clerk", &[])]}));
-    world.respond_once("*export_definitions*", &json!({"users": [managed]}).to_string());
+    world.answer_once("*definitions:export*", &json!({"users": [managed]}));
     let users = "users: [{name: shop, password: {secret: {name: s, key: p}}, permissions: [{vhost: /, read: a}]}]";
     world.profile("prodmq", &format!("{PROFILE}{users}\n"));
     world.write("work/b.json", &json!({"users": [user("shop", &[]), user("clerk", &[])]}).to_string());
@@ -269,28 +269,28 @@ fn import_compares_a_plain_password_with_the_hash() {
 /// Returns brokers that lack the queues once, and have them afterwards.
 fn lacking_queues() -> World {
     let world = with_brokers(&backup());
-    world.respond_once("*export_definitions*", r#"{"queues": []}"#);
+    world.answer_once("*definitions:export*", &json!({"queues": []}));
     world
-}
-
-fn refusal(reason: &str) -> String {
-    format!("Error:\n{reason}\ncommand terminated with exit code 69")
 }
 
 #[test]
 fn import_repeats_transient_refusals_until_the_timeout() {
     let unavailable = "Error from server (ServiceUnavailable): the server is currently unable to handle the request";
     let no_container = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
-    for stderr in
-        [&refusal("{:error, :cluster_not_formed}"), &refusal(":broker_not_running"), unavailable, no_container]
-    {
+    for (is_refusal, reason) in [
+        (true, "{error,cluster_not_formed}"),
+        (true, "the broker is not running"),
+        (false, unavailable),
+        (false, no_container),
+    ] {
         let world = lacking_queues();
-        world.fail_times("*import_raw*", 2, stderr);
+        let fail = if is_refusal { World::refuse_times } else { World::fail_times };
+        fail(&world, "*definitions:import", 2, reason);
         let run = world.run(&IMPORT).assert_exit(0);
         assert_eq!((imported(&run).len(), run.stderr.matches("trying again").count()), (3, 1), "{run}");
     }
     let world = lacking_queues();
-    world.respond("*import_raw*", 69, "", &refusal("timeout"));
+    world.refuse("*definitions:import", "timeout");
     let run = world.run(&[&IMPORT[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert!(run.stderr.contains("RabbitMQ did not import `b.json`: timeout"), "{run}");
 }
@@ -298,17 +298,17 @@ fn import_repeats_transient_refusals_until_the_timeout() {
 #[test]
 fn import_waits_for_a_booting_broker() {
     let world = with_brokers(&backup());
-    world.fail_times("*export_definitions*", 1, "Error: this command requires the 'rabbit' app to be running");
+    world.refuse_times("*definitions:export", 1, "the broker is not running");
     assert!(world.run(&IMPORT).assert_exit(0).stderr.contains("trying again"));
 }
 
 #[test]
 fn import_sends_skipped_entries_again() {
     let world = lacking_queues();
-    let without_orders = json!({"queues": [backup()["queues"][1]]}).to_string();
+    let without_orders = json!({"queues": [backup()["queues"][1]]});
     // The backup and the first comparison.
     for _ in 0..2 {
-        world.respond_once("*export_definitions*", &without_orders);
+        world.answer_once("*definitions:export", &without_orders);
     }
     let sent = imported(&world.run(&IMPORT).assert_exit(0));
     assert!(sent.len() == 2 && sent[1].contains("orders") && !sent[1].contains("idle"), "{sent:?}");
@@ -317,8 +317,8 @@ fn import_sends_skipped_entries_again() {
 #[test]
 fn a_final_refusal_names_the_entry() {
     let world = lacking_queues();
-    world.respond("*Halve*", 69, "mqctl queues 1", &refusal(":function_clause"));
-    world.respond("*import_raw*", 69, "", &refusal(":function_clause"));
+    world.answer("*find_refused", &json!({"kind": "queues", "position": 1, "reason": "function_clause"}));
+    world.refuse("*definitions:import", "function_clause");
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(run.stderr.contains("refuses to import queue `/ idle` of `b.json`: function clause"), "{run}");
 }

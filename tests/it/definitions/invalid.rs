@@ -163,9 +163,7 @@ fn skips_guest_with_the_default_password() {
 
 /// Sets the users with default passwords that the broker reports.
 fn opened(world: &World, names: &[&str]) {
-    let words: Vec<String> =
-        names.iter().map(|name| format!("\"{}\"", crate::harness::objects::base64(name))).collect();
-    world.write("cluster/open-users", &words.join(","));
+    world.object("open-users", &json!(names));
 }
 
 #[test]

@@ -3,7 +3,6 @@
 mod backup;
 mod changed;
 mod diff;
-mod erl_call;
 mod invalid;
 pub mod sync;
 
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::errors::invalid_input::refused;
 use crate::harness::abbreviations::abbreviate;
-use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 use crate::migrate::{MOVE, leaving};
 
@@ -43,16 +42,8 @@ fn exports(world: &World, queues: &str) {
 
 /// Returns the definitions that the broker received.
 pub fn imported(run: &Transcript) -> Vec<String> {
-    let import = |call: &Recorded| {
-        let (_, rest) = call.stdin.split_once("zlib:gunzip(<<")?;
-        let digits: String =
-            rest.split_once(">>")?.0.split(',').filter_map(|part| part.split(['#', ':']).nth(1)).collect();
-        let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-        let bytes: Vec<u8> = (0..digits.len()).step_by(2).map(byte).collect();
-        let text = std::io::read_to_string(flate2::read::GzDecoder::new(&bytes[..])).unwrap();
-        call.stdin.contains("import_raw").then_some(text)
-    };
-    run.calls.iter().filter_map(import).collect()
+    let imports = run.calls.iter().filter(|call| call.fits("*definitions:import"));
+    imports.map(|call| call.input()["definitions"].to_string()).collect()
 }
 
 #[test]
@@ -133,12 +124,7 @@ fn profile_check_summarizes_the_definitions() {
 fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     let world = world();
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
-    let said = r#"{"error":"bad_request","reason":"{no_such_exchange,<<\"shop\">>}"}"#;
-    world.fail_times(
-        "kubectl * exec * <*import_raw*",
-        1,
-        &format!("Error:\n{said}\ncommand terminated with exit code 69"),
-    );
+    world.refuse_times("*definitions:import", 1, r#"{no_such_exchange,<<"shop">>}"#);
     let run = world.run(&INSTALL).assert_exit(1);
     let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
     assert_snapshot!(error.join("\n"), @"

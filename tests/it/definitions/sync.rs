@@ -1,12 +1,11 @@
 //! `mqctl definitions sync`, and `--prune` of `plan` and `upgrade`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{HASH, imported};
 use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::restart::{COUNTS, answer, counted};
 
 const SYNC: [&str; 4] = ["definitions", "sync", "prodmq", "--yes"];
 const PRUNE: [&str; 5] = ["definitions", "sync", "prodmq", "--yes", "--prune"];
@@ -52,22 +51,33 @@ fn with_file(file: &Value, existing: &Value) -> World {
 /// `counts` are the messages and the consumers of the queue that the file lacks.
 fn with_surplus(counts: &Value) -> World {
     let world = with_file(&declared(), &existing());
-    let queues =
-        json!([{"names": ["old", "mails"], "counts": counts}, {"names": ["busy", "exclusive"], "counts": [0, 1]}]);
-    answer_counts(&world, &queues);
-    world.respond("*Delete = fun*", 0, "ok", "");
+    let queues = [counted_in("old", "mails", counts)];
+    let cluster = json!({"brokers": [], "running": [], "silent": [], "stoppedVhosts": [], "queues": queues,
+        "vhostsWithExclusiveQueues": ["busy"]});
+    world.answer(COUNTS, &cluster);
     world
 }
 
 /// The brokers have a queue with messages that the file lacks.
 pub fn with_removed_queue() -> World {
     let world = with_file(&declared(), &json!({"queues": [queue("/", "orders"), queue("/", "mails")]}));
-    answer_counts(&world, &json!([{"names": ["/", "mails"], "counts": [3, 0]}]));
+    answer_counts(&world, 3);
     world
 }
 
-pub fn answer_counts(world: &World, queues: &Value) {
-    world.respond("*Contents = *", 0, &format!("mqctl {}", STANDARD.encode(queues.to_string())), "");
+/// `counts` are the messages and the consumers, or null.
+fn counted_in(vhost: &str, name: &str, counts: &Value) -> Value {
+    let mut queue = counted(name, "classic", counts[0].as_u64());
+    queue["vhost"] = vhost.into();
+    if let Some(consumers) = counts.get(1) {
+        queue["counts"]["consumers"] = consumers.clone();
+    }
+    queue
+}
+
+/// The queue `mails` has this many messages.
+pub fn answer_counts(world: &World, messages: u64) {
+    world.respond(COUNTS, 0, &answer(&[0, 1, 2], &[counted("mails", "classic", Some(messages))]), "");
 }
 
 #[test]
@@ -99,7 +109,7 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     let run = world.run(&confirmed).assert_exit(1);
     assert!(run.stderr.contains("the brokers still have virtual host `old`, user `clerk`"), "{run}");
     world.object("definitions.json", &declared());
-    world.respond_once("*export_definitions*", &existing().to_string());
+    world.answer_once("*definitions:export", &existing());
     assert!(world.run(&confirmed).assert_exit(0).stderr.contains("deleted 1 virtual host, 1 user"));
 }
 
@@ -113,7 +123,7 @@ fn prune_keeps_a_protected_virtual_host_with_its_entries() {
         "queues": [queue("archive", "mails"), queue("shop", "mails")],
     });
     let world = with_file(&json!({"vhosts": [vhost("shop")]}), &existing);
-    answer_counts(&world, &json!([{"names": ["shop", "mails"], "counts": [0, 0]}]));
+    world.respond(COUNTS, 0, &answer(&[0], &[counted_in("shop", "mails", &json!([0, 0]))]), "");
     let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
     assert!(plan.contains("virtual host `archive` stays with its content, because it is protected"), "{plan}");
     let deleted: Vec<&str> = plan.lines().filter(|line| line.starts_with("- ")).collect();
@@ -139,14 +149,14 @@ fn prune_needs_the_name_of_the_release_unless_a_queue_is_certainly_empty() {
     ] {
         let run = with_surplus(&counts).run(&PRUNE).assert_exit(64);
         assert!(run.stderr.contains(&format!("- queue `old mails`: {loss}\n")), "{run}");
-        assert!(run.calls.iter().all(|call| !call.stdin.contains("Delete = fun")), "{run}");
+        assert!(run.calls.iter().all(|call| !call.fits("*definitions:delete")), "{run}");
     }
 }
 
 #[test]
 fn unread_definitions_are_a_warning_and_stop_prune() {
     let world = with_file(&declared(), &existing());
-    world.truncate_output("*export_definitions*");
+    world.truncate_output("*definitions:export*");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("warning: `definitions` was not compared with the brokers"), "{run}");
     world.run(&["upgrade", "prodmq", "--prune", "--yes"]).assert_exit(69).assert_unchanged();
@@ -164,7 +174,7 @@ fn never_restricts_the_user_of_the_profile() {
     let mut before = with([".*", ".*", ""]);
     before["permissions"].as_array_mut().unwrap().pop();
     let world = with_file(&with(["", "", "^a"]), &with([".*", ".*", "^a"]));
-    world.respond_once("*export_definitions*", &before.to_string());
+    world.answer_once("*definitions:export*", &before);
     let run = world.run(&SYNC).assert_exit(0);
     let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
     assert_eq!(sent["permissions"], json!([permission("new", "user", "^a")]));
@@ -195,15 +205,14 @@ fn declared_with(entries: &Value) -> Value {
 }
 
 fn connect(world: &World, user: &str) {
-    let connections = json!([{"user": user, "vhost": "/"}]).to_string();
-    world.respond("*Connected = *", 0, &format!("mqctl {}", STANDARD.encode(connections)), "");
+    world.answer("*clients:list", &json!([{"user": user, "vhost": "/"}]));
 }
 
 #[track_caller]
 fn assert_needs_name(world: &World, args: &[&str], reason: &str) {
     let run = world.run(args).assert_exit(64);
     assert!(run.stderr.contains(reason) && run.stderr.contains("--confirm prodmq"), "{run}");
-    assert!(run.calls.iter().all(|call| !call.stdin.contains("Delete = fun") && !call.stdin.contains("import_raw")));
+    assert!(run.calls.iter().all(|call| !call.fits("*definitions:delete") && !call.fits("*definitions:import")));
 }
 
 #[test]
@@ -234,7 +243,7 @@ fn a_user_counts_as_unused_only_if_the_broker_says_so() {
     assert!(plan.contains("changes   delete definitions"), "{plan}");
 
     let world = with_file(&declared(), &existing);
-    world.respond("*Connected = *", 1, "", "timeout");
+    world.respond("*clients:list", 1, "", "timeout");
     assert_needs_name(&world, &PRUNE, "- user `clerk`: clients may be connected");
 }
 
@@ -312,4 +321,15 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
             );
         }
     }
+}
+
+#[test]
+fn resumes_after_a_kill_at_any_change() {
+    let sync = ["definitions", "sync", "prodmq", "--yes"];
+    let lacking = || {
+        let world = with_file(&declared(), &declared());
+        world.answer_once("*definitions:export", &json!({"queues": []}));
+        world
+    };
+    World::after_each_kill(lacking, &sync, |world| world.assert_completes(&sync));
 }

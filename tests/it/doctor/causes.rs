@@ -151,80 +151,74 @@ fn refused(words: &str) -> String {
     assert_eq!(scenario.codes(), [ErrorCode::Admission], "{}", scenario.page());
     let page = scenario.page();
     let fix = page.lines().find_map(|line| line.trim().strip_prefix("fix:   ")).unwrap();
-    fix.split("     in the profile").next().unwrap().to_owned()
+    fix.to_owned()
 }
 
 const REFUSALS: [(&str, &str); 22] = [
     (
         "unable to validate against any security context constraint: [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: []int64{999}: 999 is not an allowed group, provider restricted-v2: .containers[0].runAsUser: Invalid value: 999: must be in the ranges: [1000500000, 1000509999]]",
-        "values: {podSecurityContext: {fsGroup: null, runAsGroup: null, runAsUser: null}}",
+        "`values.podSecurityContext`",
     ),
-    (
-        "exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5",
-        "values: {resources: {limits: {cpu: 1666m}}}",
-    ),
-    (
-        "exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2",
-        r#"kubectl --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"pods":"3"}}}'"#,
-    ),
-    ("failed quota: small: must specify limits.cpu for: rabbitmq", r#"values: {resources: {limits: {cpu: "1"}}}"#),
-    ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "values: {resources: {limits: {memory: 768Mi}}}"),
+    ("exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5", "`values.resources`"),
+    ("exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2", "a larger quota"),
+    ("failed quota: small: must specify limits.cpu for: rabbitmq", "`values.resources`"),
+    ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "`values.resources`"),
     (
         r#"violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false (containers "start-gate", "rabbitmq" must set securityContext.allowPrivilegeEscalation=false), unrestricted capabilities (container "rabbitmq" must set securityContext.capabilities.drop=["ALL"]), runAsNonRoot != true (pod or container "rabbitmq" must set securityContext.runAsNonRoot=true), seccompProfile (pod or container "rabbitmq" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")"#,
-        "values: {podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}, securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}",
+        "`values.podSecurityContext`",
     ),
     (
         r#"admission webhook "validation.gatekeeper.sh" denied the request: [labels] you must provide labels: {"team", "cost-center"}"#,
-        "values: {podLabels: {cost-center: VALUE, team: VALUE}}",
+        "`values.podLabels`",
     ),
     (
         "admission webhook \"validate.kyverno.svc-fail\" denied the request: require-labels: validation error: the label `team` is required. rule check-team failed at path /metadata/labels/team/",
-        "values: {podLabels: {team: VALUE}}",
+        "`values.podLabels`",
     ),
     (
         r#"admission webhook "validation.gatekeeper.sh" denied the request: [repos] container <rabbitmq> has an invalid image repo <rabbitmq:4.3.6>, allowed repos are ["registry.example.com/approved/"]"#,
-        "image: {repository: registry.example.com/approved/rabbitmq}",
+        "`image.repository`",
     ),
     (
         r#"admission webhook "validation.gatekeeper.sh" denied the request: [users] Container rabbitmq is attempting to run as disallowed user 999. Allowed runAsUser: {"ranges": [{"max": 200, "min": 100}], "rule": "MustRunAs"}"#,
-        "values: {podSecurityContext: {runAsUser: 100}}",
+        "`values.podSecurityContext`",
     ),
     (
         "ValidatingAdmissionPolicy 'limits' with binding 'limits' denied request: every container needs a CPU limit and a memory limit",
-        r#"values: {resources: {limits: {cpu: "1", memory: 1Gi}}}"#,
+        "`values.resources`",
     ),
     (
         "ValidatingAdmissionPolicy 'root' with binding 'root' denied request: containers must use a read-only root file system",
-        "values: {securityContext: {readOnlyRootFilesystem: true}}",
+        "`values.securityContext`",
     ),
     (
         "ValidatingAdmissionPolicy 'probes' with binding 'probes' denied request: every container needs a liveness probe and a readiness probe",
-        "values: {livenessProbe: {enabled: true}}",
+        "`values.livenessProbe`",
     ),
-    ("no PriorityClass with name very-high was found", r#"values: {priorityClassName: ""}"#),
+    ("no PriorityClass with name very-high was found", "`values.priorityClassName`"),
     (
         r#"violates PodSecurity "restricted:latest": runAsUser=0 (pod must not set runAsUser=0)"#,
-        "values: {podSecurityContext: {runAsUser: 999}}",
+        "`values.podSecurityContext`",
     ),
     (
         "admission webhook \"validate.kyverno.svc-fail\" denied the request: check-for-labels: 'validation error: The label `owner` is required.'",
-        "values: {podLabels: {owner: VALUE}}",
+        "`values.podLabels`",
     ),
     (
         "ValidatingAdmissionPolicy 'team' with binding 'team' denied request: failed expression: has(object.metadata.labels.team)",
-        "values: {podLabels: {team: VALUE}}",
+        "`values.podLabels`",
     ),
     (
         "admission webhook \"validate.kyverno.svc-fail\" denied the request: validate-registries: 'validation error: Unknown image registry.'",
-        "image: {repository: REGISTRY/rabbitmq}",
+        "`image.repository`",
     ),
     (
         r#"admission webhook "validation.gatekeeper.sh" denied the request: [digest] container <rabbitmq> uses an image without a digest <rabbitmq:4.3.6>"#,
-        "image: {tag: VERSION@sha256:DIGEST}",
+        "`image.tag`",
     ),
     (
         "admission webhook \"validate.kyverno.svc-fail\" denied the request: validate-probes: 'Liveness, readiness, or startup probes are required for all containers.'",
-        "values: {livenessProbe: {enabled: true}}",
+        "`values.livenessProbe`",
     ),
     (r#"error looking up service account rabbitmq/rmq: serviceaccount "rmq" not found"#, "mqctl upgrade rmq"),
     (
@@ -234,9 +228,10 @@ const REFUSALS: [(&str, &str); 22] = [
 ];
 
 #[test]
-fn suggests_a_value_for_a_rejected_field() {
+fn names_the_value_for_a_rejected_field() {
     for (words, fix) in REFUSALS {
-        assert_eq!(refused(words), fix, "{words}");
+        let printed = refused(words);
+        assert!(printed.contains(fix), "{words}: {printed}");
     }
 }
 
@@ -249,10 +244,7 @@ fn reports_a_rejected_claim_as_a_rejected_pod() {
                  exceeded quota: disks, requested: requests.storage=8Gi, used: requests.storage=16Gi, limited: requests.storage=20Gi";
     scenario.objects.push(json!({"kind": "Event", "reason": "FailedCreate", "message": words}));
     let page = scenario.page();
-    assert!(
-        page.contains(r#"patch resourcequota disks --patch '{"spec":{"hard":{"requests.storage":"24Gi"}}}'"#),
-        "{page}"
-    );
+    assert!(page.contains("change `storage.size` in the profile"), "{page}");
 }
 
 #[test]
@@ -276,5 +268,5 @@ fn install_suggests_a_value_after_a_policy_violation() {
         denied request: containers need a memory limit";
     world.respond("helm upgrade *", 1, "", words);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("hint: values: {resources: {limits: {memory: 1Gi}}}   # in the profile"), "{run}");
+    assert!(run.stderr.contains("hint: change `values.resources` in the profile"), "{run}");
 }

@@ -83,7 +83,7 @@ fn reports_a_quota_that_rejects_chart_objects() {
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
     error: install: helm install: `helm upgrade`: INSTALLATION FAILED: services "prodmq" is forbidden: exceeded quota: small, requested: services=1, used: services=0, limited: services=0
-    hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"services":"3"}}}'   # then run the same command again
+    hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
     see: mqctl explain ADMISSION
     steps not run: 3 brokers booted, login as user, compare with profile
     "#);
@@ -103,7 +103,7 @@ fn reports_all_violations_of_a_policy() {
       resource StatefulSet/rabbitmq/prodmq was blocked due to the following policies
       team-label:
         check: 'validation error: a label `team` is wanted'
-    hint: change the profile, or ask an administrator for a larger quota or an exception; then run the same command again
+    hint: change `values.podLabels` in the profile, or ask an administrator; then run the same command again
     see: mqctl explain ADMISSION
     steps not run: 3 brokers booted, login as user, compare with profile
     "#);
@@ -151,7 +151,8 @@ fn reports_a_quota_that_rejects_pods() {
       prodmq-0   create Pod prodmq-0 in StatefulSet prodmq failed error: pods "prodmq-0" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0
       prodmq-1   not created yet
       prodmq-2   not created yet
-    hint: kubectl --context test --namespace rabbitmq patch resourcequota small --patch '{"spec":{"hard":{"pods":"3"}}}'   # then run the same command again
+    hint: run the same command again to continue
+    hint: kubectl --context test --namespace rabbitmq get events --sort-by .lastTimestamp   # events of prodmq
     see: mqctl explain ADMISSION
     steps not run: login as user, compare with profile
     "#);

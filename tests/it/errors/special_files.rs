@@ -4,8 +4,8 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use crate::harness::objects::{COOKIE, PASSWORD};
-use crate::harness::transcript::Recorded;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+use stand_in::Call;
 
 const BLOCKING: [&str; 2] = ["pipe", "device"];
 
@@ -42,7 +42,7 @@ fn rejects_pipes_and_devices_as_input_files() {
             let output = world.command(&["install", "prodmq", "--yes"]).output().unwrap();
             let stderr = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(code), "{file}: {stderr}");
-            assert!(world.calls().iter().all(Recorded::is_read), "{file}: something was changed");
+            assert!(world.calls().iter().all(Call::is_read), "{file}: something was changed");
             assert!(stderr.contains("not a regular file"), "{what}: {stderr}");
             assert!(stderr.contains(file.rsplit('/').next().unwrap()), "the file is named: {stderr}");
         }

@@ -1,5 +1,6 @@
 //! The execution of any plan: the Lease, the target cluster, and killed runs.
 
+mod call_script;
 pub mod child_processes;
 pub mod killed;
 mod lock;

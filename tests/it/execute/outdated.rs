@@ -120,12 +120,12 @@ fn a_migration_compares_the_old_release_too() {
 #[test]
 fn pruning_spares_a_queue_that_has_received_messages_meanwhile() {
     let world = with_removed_queue();
-    std::fs::remove_dir_all(world.path("rules/0")).unwrap();
-    answer_counts(&world, &json!([{"names": ["/", "mails"], "counts": [0, 0]}]));
+    world.remove("rules/0");
+    answer_counts(&world, 0);
 
     let publish = || {
-        std::fs::remove_dir_all(world.path("rules/0")).unwrap();
-        answer_counts(&world, &json!([{"names": ["/", "mails"], "counts": [3, 0]}]));
+        world.remove("rules/0");
+        answer_counts(&world, 3);
     };
     let changed = agree_too_late(&world, &["definitions", "sync", "prodmq", "--prune"], publish);
     assert_eq!(changed, "the step `delete definitions`");

@@ -69,8 +69,7 @@ fn opens_and_tests_a_node_port() {
     1. reads helm list --filter '^prodmq$' --output json --deployed --failed --pending --uninstalling --uninstalled --superseded --namespace rabbitmq --kube-context test
     2. reads kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < (8 access reviews)
-    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < Guesses = [<<"guest">>, <<"admin">>, <<"administrator">>, <<"password">>, <<"rabbitmq">>, <<"rabbit">>, <<"changeme">>, <<"CHANGEME">>, <<"secret">>, <<"test">>, <<"user">>, <<"123456">>], Local = case application:get_env(rabbit, loopback_users) of {ok, L} -> L; _ -> [] end, Fits = fun(N, P) -> case rabbit_auth_backend_internal:user_login_authentication(N, [{password, P}]) of {ok, _} -> true; _ -> false end end, All = [proplists:get_value(user, U) || U <- rabbit_auth_backend_internal:list_users()], Open = [N || N <- All, not lists:member(N, Local), lists:any(fun(P) -> Fits(N, P) end, [N | Guesses])], io:format("mqctl ~s~n", [rabbit_json:encode(#{openUsers => [base64:encode(N) || N <- Open]})]).
+    3. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
     4. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq secret/prodmq-mqctl-retired secret/prodmq-mqctl-credentials lease/prodmq-mqctl service/prodmq-external namespace/rabbitmq service/prodmq service/prodmq-headless pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
     5. CHANGES kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
       < {
@@ -190,8 +189,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (8 access reviews)
-    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the search for default passwords)
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
     4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)

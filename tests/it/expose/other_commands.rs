@@ -136,28 +136,23 @@ fn delete_keeps_the_service_and_purge_removes_it() {
     assert!(!world.path("cluster/service.prodmq-external").exists());
 }
 
-/// The exit code of a shell after SIGKILL.
-const KILLED: i32 = 128 + 9;
-
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    let verbs = [&["expose", "prodmq", "--yes", "--timeout", "1s"][..], &["expose", "prodmq", "--remove", "--yes"]];
-    for (pattern, verb) in
-        [("* apply *", verbs[0]), ("* get * service/prodmq-external pod/*", verbs[0]), ("* delete *", verbs[1])]
-    {
-        for moment in ["kill/before", "kill/after"] {
-            let world = World::installed();
-            world.write("balancer", BALANCER);
-            if verb == verbs[1] {
-                world.run(verbs[0]).assert_exit(0);
-            }
-            world.write(moment, &format!("kubectl {pattern}\n"));
-            let killed = world.run_with_children(verb);
-            assert_eq!(killed.code, Some(KILLED), "{moment} {pattern}: nobody was killed\n{killed}");
-            world.run(verb).assert_exit(0);
-            world.run(&verb[..if verb == verbs[1] { 3 } else { 2 }]).assert_exit(0).assert_unchanged();
-        }
-    }
+fn resumes_after_a_kill_at_any_change() {
+    let expose = ["expose", "prodmq", "--yes", "--timeout", "1s"];
+    let remove = ["expose", "prodmq", "--remove", "--yes"];
+    let closed = || {
+        let world = World::installed();
+        world.write("balancer", BALANCER);
+        world
+    };
+    let exposed = || {
+        let world = closed();
+        world.run(&expose).assert_exit(0);
+        world
+    };
+
+    World::after_each_kill(closed, &expose, |world| world.assert_completes(&expose));
+    World::after_each_kill(exposed, &remove, |world| world.assert_completes(&remove));
 }
 
 #[test]

@@ -9,10 +9,11 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 use serde_json::Value;
+use stand_in::{Call, Reply, Rule};
 use tempfile::TempDir;
 
 use crate::harness::objects;
-use crate::harness::transcript::{Recorded, Transcript, sort_reads};
+use crate::harness::transcript::{Transcript, sort_reads};
 use crate::program;
 
 pub struct World {
@@ -25,16 +26,7 @@ static CHART_DIGEST: LazyLock<String> = LazyLock::new(|| mqctl::chart::EmbeddedC
 /// The default profile of the tests.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";
 
-const STAND_IN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/stand-in.sh");
-/// Additional scripts of the fake programs.
-const PARTS: [(&str, &str); 6] = [
-    ("broker.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/broker.sh")),
-    ("helm.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/helm.sh")),
-    ("lease.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/lease.sh")),
-    ("migrate.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/migrate.sh")),
-    ("recovery.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/recovery.sh")),
-    ("pod-log.sh", concat!(env!("CARGO_MANIFEST_DIR"), "/it/harness/pod-log.sh")),
-];
+const STAND_IN: &str = env!("CARGO_BIN_EXE_stand-in");
 
 /// Creates environments.
 impl World {
@@ -45,9 +37,6 @@ impl World {
             fs::create_dir_all(world.path(folder)).unwrap();
         }
         ["helm", "kubectl"].iter().for_each(|name| world.program(name));
-        for (name, part) in PARTS {
-            symlink(part, world.path(name)).unwrap();
-        }
         world.write("home/kubeconfig", "apiVersion: v1\nkind: Config\ncurrent-context: test\n");
         world.profile("prodmq", PROFILE);
         world.object("storageclass.standard", &objects::named("StorageClass", "standard"));
@@ -132,35 +121,52 @@ impl World {
 
     /// Makes the next matching commands fail, this many times.
     pub fn fail_times(&self, pattern: &str, times: usize, stderr: &str) {
-        let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.respond(pattern, 1, "", stderr);
-        self.write(&format!("rules/{number}/times"), &format!("{times}\n"));
+        self.add_rule(pattern, Some(reply(1, "", stderr)), Some(times));
     }
 
     /// Sets the output of the next matching command only.
     pub fn respond_once(&self, pattern: &str, stdout: &str) {
-        let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.respond(pattern, 0, stdout, "");
-        self.write(&format!("rules/{number}/times"), "1\n");
+        self.add_rule(pattern, Some(reply(0, stdout, "")), Some(1));
     }
 
     /// Truncates the output of matching commands.
     pub fn truncate_output(&self, pattern: &str) {
-        let number = fs::read_dir(self.path("rules")).unwrap().count();
-        self.respond(pattern, 0, "", "");
-        self.write(&format!("rules/{number}/half"), "");
+        self.add_rule(pattern, None, None);
     }
 
     /// Sets the result of all matching commands.
-    pub fn respond(&self, pattern: &str, code: i32, stdout: &str, stderr: &str) {
-        let number = fs::read_dir(self.path("rules")).unwrap().count();
-        let rule = format!("rules/{number}");
-        fs::create_dir(self.path(&rule)).unwrap();
-        for (file, text) in [("pattern", pattern), ("code", &code.to_string()), ("stdout", stdout), ("stderr", stderr)]
-        {
-            self.write(&format!("{rule}/{file}"), &format!("{text}\n"));
-        }
+    pub fn respond(&self, pattern: &str, code: u8, stdout: &str, stderr: &str) {
+        self.add_rule(pattern, Some(reply(code, stdout, stderr)), None);
     }
+
+    /// Sets what a function in a broker returns.
+    pub fn answer(&self, pattern: &str, result: &Value) {
+        self.respond(pattern, 0, &format!("mqctl {result}"), "");
+    }
+
+    pub fn answer_once(&self, pattern: &str, result: &Value) {
+        self.respond_once(pattern, &format!("mqctl {result}"));
+    }
+
+    /// Makes a function in a broker fail for this reason.
+    pub fn refuse(&self, pattern: &str, reason: &str) {
+        self.refuse_times(pattern, usize::MAX, reason);
+    }
+
+    pub fn refuse_times(&self, pattern: &str, times: usize, reason: &str) {
+        let stderr = format!("Error: {reason}\ncommand terminated with exit code 70");
+        self.add_rule(pattern, Some(reply(70, "", &stderr)), Some(times));
+    }
+
+    fn add_rule(&self, pattern: &str, reply: Option<Reply>, times: Option<usize>) {
+        let number = fs::read_dir(self.path("rules")).unwrap().count();
+        let rule = Rule { pattern: pattern.to_owned(), reply, times };
+        self.write(&format!("rules/{number}"), &serde_json::to_string(&rule).unwrap());
+    }
+}
+
+fn reply(code: u8, stdout: &str, stderr: &str) -> Reply {
+    Reply { code, stdout: format!("{stdout}\n"), stderr: format!("{stderr}\n") }
 }
 
 pub const SECRETS_FILE: &str = "work/profiles/prodmq.secrets.yaml";
@@ -209,6 +215,28 @@ impl World {
         run
     }
 
+    /// Kills a command before and after each of its changes, each time in a new world, and then calls `check`.
+    pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
+        let changes = new().run(args).assert_exit(0).plan_changes().len();
+        assert!(changes > 0, "{args:?} changes nothing");
+
+        for change in 0..changes {
+            for moment in ["kill/before", "kill/after"] {
+                let world = new();
+                let killed = world.run_killed(moment, &change.to_string(), args);
+                println!("{moment} {}", killed.plan_changes().last().unwrap());
+                check(&world);
+            }
+        }
+    }
+
+    /// Runs a command, and checks that it leaves nothing for a second run to do.
+    #[track_caller]
+    pub fn assert_completes(&self, args: &[&str]) {
+        self.run(args).assert_exit(0);
+        self.run(args).assert_exit(0).assert_unchanged();
+    }
+
     /// Runs a command, and returns what happened since the last transcript.
     pub fn transcribe(&self, args: &[&str], command: &mut Command) -> Transcript {
         let before = self.files();
@@ -227,21 +255,19 @@ impl World {
     }
 
     /// Returns the commands since the last call.
-    pub fn calls(&self) -> Vec<Recorded> {
+    pub fn calls(&self) -> Vec<Call> {
         let folder = self.path("calls");
         let count = fs::read_dir(&folder).unwrap().count();
-        // A child that was killed with its mqctl may have left a call half recorded.
-        let whole =
-            (1..=count).map(|number| folder.join(number.to_string())).filter(|call| call.join("stdin").exists());
-        let calls = whole.map(|call| self.normalize_call(Recorded::read(&call))).collect();
+        let read = |number: usize| serde_json::from_slice(&fs::read(folder.join(number.to_string())).unwrap()).unwrap();
+        let calls = (1..=count).map(|number| self.normalize_call(read(number))).collect();
         fs::remove_dir_all(&folder).unwrap();
         fs::create_dir(&folder).unwrap();
         sort_reads(calls)
     }
 
-    fn normalize_call(&self, call: Recorded) -> Recorded {
+    fn normalize_call(&self, call: Call) -> Call {
         let normalize = |text: &String| self.normalize(text.as_bytes());
-        Recorded { args: call.args.iter().map(normalize).collect(), stdin: normalize(&call.stdin), ..call }
+        Call { args: call.args.iter().map(normalize).collect(), stdin: normalize(&call.stdin), ..call }
     }
 
     /// Removes everything that differs between runs and builds.

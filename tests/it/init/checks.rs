@@ -67,7 +67,7 @@ fn reports_a_profile_of_the_same_name_elsewhere() {
 }
 
 /// Returns the output of `init` if the cluster answers like this.
-fn told(pattern: &str, code: i32, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
+fn told(pattern: &str, code: u8, stdout: &str, stderr: &str, flags: &[&str]) -> Transcript {
     let world = world();
     world.respond(pattern, code, stdout, stderr);
     world.run(&[&["init", "prodmq", "--dry-run"], flags].concat()).assert_exit(0)

@@ -218,14 +218,10 @@ fn creates_a_profile_from_a_stable_release() {
       < }
     13. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (20 access reviews)
-    14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    15. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    16. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    17. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
+    14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    15. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    16. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    17. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     18. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq
     19. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     20. reads kubectl TARGET get statefulsets --output json
@@ -353,16 +349,15 @@ fn second_run_changes_nothing() {
 }
 
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    for pattern in ["helm list *", "kubectl * exec *", "kubectl * apply *", "kubectl * annotate *"] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = plain(&stable());
-            world.run_killed(moment, pattern, &STABLE);
-            let run = world.run(&STABLE).assert_exit(0);
-            canaries(&world, &run);
+fn resumes_after_a_kill_at_any_change() {
+    World::after_each_kill(
+        || plain(&stable()),
+        &STABLE,
+        |world| {
+            canaries(world, &world.run(&STABLE).assert_exit(0));
             world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
-        }
-    }
+        },
+    );
 }
 
 /// Without `--revision`, Helm returns the values of the failed revision.
@@ -378,8 +373,7 @@ fn ignores_values_of_a_failed_revision() {
     let chart = "rabbitmq-6.18.2";
     answers(&world, &stable(), &history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]));
     let run = world.run(&STABLE).assert_exit(0);
-    let revision =
-        |call: &&crate::harness::transcript::Recorded| call.args.windows(2).any(|two| two == ["--revision", "2"]);
+    let revision = |call: &&stand_in::Call| call.args.windows(2).any(|two| two == ["--revision", "2"]);
     let gets: Vec<_> = run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
     assert!(gets.len() == 3 && gets.iter().all(revision), "{run}");
     let said = "warning: revision 3 has failed; the profile describes revision 2, which is deployed\n";

@@ -349,17 +349,12 @@ fn writes_generated_secrets_only_to_the_secrets_file() {
 }
 
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    for pattern in ["kubectl * apply *", "helm list*", "kubectl * version *"] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = world();
-            world.write(moment, &format!("{pattern}\n"));
-            let init = ["init", "prodmq", "--yes"];
-            assert_eq!(world.run_with_children(&init).code, Some(128 + 9));
-            let secrets = fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
-            world.run(&init).assert_exit(0);
-            assert!(read(&world, SECRETS_FILE).starts_with(&secrets));
-            world.run(&init).assert_exit(0).assert_unchanged();
-        }
-    }
+fn resumes_after_a_kill_at_any_change() {
+    let init = ["init", "prodmq", "--yes"];
+    World::after_each_kill(world, &init, |world| {
+        let secrets = fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
+        world.run(&init).assert_exit(0);
+        assert!(read(world, SECRETS_FILE).starts_with(&secrets));
+        world.run(&init).assert_exit(0).assert_unchanged();
+    });
 }

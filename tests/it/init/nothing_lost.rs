@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::objects::{PASSWORD, base64};
+use crate::harness::objects::PASSWORD;
 use crate::harness::plain_helm::{FILE, Family, bitnami, plain, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
@@ -67,8 +67,7 @@ fn helm_gets_the_secret_values_from_the_file_or_from_the_cluster() {
         assert!(world.path(VALUES_SECRET).exists(), "{run}");
 
         // A broker has the value, so mqctl must not ask whether it has the reference.
-        let only_heartbeat = format!("\"{}\"", base64("heartbeat = 60\n"));
-        assert!(run.calls.iter().any(|call| call.stdin.contains(&only_heartbeat)), "{run}");
+        assert!(run.calls.iter().any(|call| call.input()["conf"] == "heartbeat = 60\n"), "{run}");
     }
 }
 

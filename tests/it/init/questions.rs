@@ -170,10 +170,7 @@ fn ctrl_c_at_any_question_changes_nothing() {
         let (heard, code) = talk.end();
         assert_eq!(code, 130, "{heard}");
         assert!(heard.contains("interrupted; nothing was changed") && heard.contains("\x1b[?25h"), "{heard:?}");
-        assert!(
-            world.files() == before && world.calls().iter().all(crate::harness::transcript::Recorded::is_read),
-            "{heard}"
-        );
+        assert!(world.files() == before && world.calls().iter().all(stand_in::Call::is_read), "{heard}");
     }
 }
 

@@ -25,17 +25,17 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
         run.stderr.contains("every container needs a liveness probe and a readiness probe; nothing was changed"),
         "{run}"
     );
-    assert!(run.stderr.contains("hint: values: {livenessProbe: {enabled: true}}   # in the profile"), "{run}");
+    assert!(run.stderr.contains("hint: change `values.livenessProbe` in the profile"), "{run}");
     let quota =
         "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n";
     let world = World::with_secrets();
     world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
     world.object("next", &rendered("builtin"));
     let run = refused(&world, quota);
-    assert!(run.stderr.contains("hint: values: {resources: {limits: {cpu: \"1\"}}}"), "{run}");
+    assert!(run.stderr.contains("hint: change `values.resources` in"), "{run}");
     world.profile("prodmq", &format!("{PROFILE}resources: {{limits: {{memory: 2Gi}}}}\n"));
     let run = refused(&world, quota);
-    assert!(run.stderr.contains("hint: resources: {limits: {cpu: \"1\"}}"), "{run}");
+    assert!(run.stderr.contains("hint: change `resources` in"), "{run}");
 }
 
 #[test]

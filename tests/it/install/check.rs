@@ -55,7 +55,7 @@ fn reports_all_failed_checks_at_once() {
     storage       failed    `storage.class`: the cluster has no default StorageClass; available: standard
       hint: storage: {class: NAME}   # in the profile
     admission     failed    the API server rejects an object: pods "prodmq-0" is forbidden: failed quota: team: must specify limits.cpu
-      hint: values: {resources: {limits: {cpu: "1"}}}   # in the profile; then run the same command again
+      hint: change `values.resources` in the profile, or ask an administrator; then run the same command again
       hint: mqctl explain ADMISSION
 
     failed · fix before you install: permissions, storage, admission

@@ -118,18 +118,12 @@ fn first_install_uses_existing_secrets() {
       < }
     6. reads kubectl --context test --namespace rabbitmq get statefulsets,pods --selector 'app.kubernetes.io/instance=prodmq' --output json
     7. CHANGES kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
-    8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    10. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    11. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    12. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    13. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
+    8. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    9. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    10. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    11. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    12. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    13. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     14. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq service/prodmq service/prodmq-headless service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
     15. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < {

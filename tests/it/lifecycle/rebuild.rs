@@ -2,14 +2,13 @@
 
 use std::fs;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::restart::counted;
 
 const REBUILD: [&str; 4] = ["rebuild", "prodmq", "--confirm", "prodmq"];
 const PLAN: [&str; 3] = ["rebuild", "prodmq", "--dry-run"];
@@ -28,15 +27,14 @@ fn running() -> World {
         claim["metadata"]["uid"] = format!("old-{pod}").into();
         world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
     }
-    let queue = |name: &str, kind: &str, ready: Option<u64>| json!({"vhost": "Lw==", "name": STANDARD.encode(name), "type": kind, "ready": ready, "unacked": ready.map(|n| n / 100)});
     let queues = [
-        queue("bills", "classic", Some(4)),
-        queue("idle", "classic", Some(0)),
-        queue("orders", "quorum", Some(1200)),
-        queue("stuck", "quorum", None),
-        queue("events", "stream", Some(0)),
+        counted("bills", "classic", Some(4)),
+        counted("idle", "classic", Some(0)),
+        counted("orders", "quorum", Some(1212)),
+        counted("stuck", "quorum", None),
+        counted("events", "stream", Some(0)),
     ];
-    world.write("cluster/census.prodmq", &format!("{}\n", json!({"queues": queues, "passing": 3})));
+    world.write("cluster/inventory.prodmq", &format!("{}\n", json!({"queues": queues, "transientMessages": 3})));
     world.object("definitions.json", &with_queue("orders"));
     world
 }
@@ -111,32 +109,28 @@ fn rebuild_keeps_the_credentials_and_the_default_queue_type() {
 
 #[test]
 fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
-    for (call, has_old_volumes) in [
-        ("*annotate secret*mqctl/rebuild=*", true),
-        ("*--cascade=orphan*", true),
-        ("*delete*pod/prodmq-0*", true),
-        ("helm uninstall*", true),
-        ("*delete*persistentvolumeclaim/*", false),
-        ("*booted-tag-*", false),
-        ("helm upgrade*", false),
-        ("*booted-tag=*", false),
-        ("*import_raw*", false),
-    ] {
+    const CLAIM: &str = "cluster/persistentvolumeclaim.data-prodmq-0";
+
+    let marked = || {
         let world = running();
-        world.run_killed("kill/after", call, &REBUILD);
+        let claim = fs::read_to_string(world.path(CLAIM)).unwrap();
+        world.write(CLAIM, &claim.replace(r#""metadata":{"#, r#""metadata":{"labels":{"age":"old"},"#));
+        world
+    };
+    World::after_each_kill(marked, &REBUILD, |world| {
+        let has_old_volumes = fs::read_to_string(world.path(CLAIM)).is_ok_and(|claim| claim.contains("old"));
         let backups = world.files_below(BACKUPS);
+
         let run = world.run(&REBUILD).assert_exit(0);
-        assert_eq!(imported_queue(&run).as_deref(), Some("orders"), "{call}");
-        assert_eq!(deletes_volumes(&run), has_old_volumes, "{call}: {run}");
-        assert!(has_old_volumes || world.files_below(BACKUPS) == backups, "{call}: {run}");
-        assert!(has_old_volumes || !run.stderr.contains("definitions saved"), "{call}: {run}");
+        assert_eq!(deletes_volumes(&run), has_old_volumes, "{run}");
+        assert!(has_old_volumes || world.files_below(BACKUPS) == backups, "{run}");
+        assert!(
+            run.stdout.contains("rebuild is complete") || imported_queue(&run).as_deref() == Some("orders"),
+            "{run}"
+        );
         world.run(&["plan", "prodmq"]).assert_exit(0);
-    }
-    let world = running();
-    world.run_killed("kill/after", "*mqctl/rebuild=finished*", &REBUILD);
-    let run = world.run(&REBUILD).assert_exit(0);
-    assert!(run.plan_changes().is_empty() && run.stdout.contains("rebuild is complete"), "{run}");
-    assert!(world.run(&PLAN).stdout.contains("DESTROYS"), "a later rebuild is a new one");
+        assert!(world.run(&PLAN).stdout.contains("DESTROYS"), "a later rebuild is a new one");
+    });
 }
 
 #[test]
@@ -194,7 +188,7 @@ fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
     assert!(run.stderr.contains("everyone can log in as user `admin`"), "{run}");
 
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
-    world.truncate_output("*export_definitions*");
+    world.truncate_output("*definitions:export*");
     world.run(&REBUILD).assert_exit(69).assert_unchanged();
     world.run(&PURGE).assert_exit(69).assert_unchanged();
 }
@@ -202,8 +196,8 @@ fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
 #[test]
 fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
     let world = running();
-    let crash = "{:badrpc, {:EXIT, {:badarg, [{:rabbit_definitions, :runtime_parameter_definition, 1, []}]}}}";
-    world.respond("kubectl * exec * export_definitions *", 0, crash, "");
+    let crash = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
+    world.refuse("*definitions:export", crash);
     for command in [&REBUILD[..], &PURGE] {
         let run = world.run(command).assert_exit(69);
         run.assert_unchanged();
@@ -214,7 +208,7 @@ fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
 #[test]
 fn rebuild_does_not_export_an_empty_broker_beside_the_cluster() {
     let world = running();
-    world.respond_once("*exec --stdin prodmq-0*export_definitions*", r#"{"vhosts": [{"name": "/"}]}"#);
+    world.answer_once("*exec --stdin prodmq-0*definitions:export*", &json!({"vhosts": [{"name": "/"}]}));
     let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
     assert!(plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec --stdin prodmq-1"), "{plan:#}");
 }

@@ -3,14 +3,15 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::execute::killed::killed_at;
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
 const RESTART: [&str; 3] = ["restart", "prodmq", "--yes"];
 /// Matches the question for all queues.
-pub const QUEUES: &str = "kubectl * exec * <*stoppedVhosts*(all))*";
+pub const QUEUES: &str = "kubectl * exec *queues:list*false*";
+/// Matches the question for all queues with their counts.
+pub const COUNTS: &str = "kubectl * exec *queues:list*true*";
 
 fn brokers(ordinals: &[u32]) -> Vec<String> {
     ordinals.iter().map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local")).collect()
@@ -19,6 +20,14 @@ fn brokers(ordinals: &[u32]) -> Vec<String> {
 pub fn queue(name: &str, kind: &str, members: &[u32], online: &[u32]) -> Value {
     json!({"vhost": "/", "name": name, "type": kind, "leader": brokers(online).first(),
         "members": brokers(members), "online": brokers(online), "joining": []})
+}
+
+/// A durable queue on the first broker, with this many ready messages.
+pub fn counted(name: &str, kind: &str, ready: Option<u64>) -> Value {
+    let mut queue = queue(name, kind, &[0], &[0]);
+    queue["durable"] = true.into();
+    queue["counts"] = json!(ready.map(|ready| json!({"ready": ready, "unacked": 0, "consumers": 0})));
+    queue
 }
 
 /// Returns the answer of a cluster of three brokers, of which these run.
@@ -123,19 +132,18 @@ fn stops_restarting_if_a_member_does_not_return() {
 
 #[test]
 fn next_run_restarts_only_the_remaining_brokers() {
-    let world = || with_queues(World::installed());
-    for pattern in
-        ["kubectl * mqctl/restarting=*", "kubectl * delete * pod/prodmq-1", "kubectl * delete * pod/prodmq-0"]
-    {
-        killed_at(pattern, world, &RESTART, |world| {
-            let is_old = |pod: &&str| {
-                std::fs::read_to_string(world.path(&format!("cluster/pod.{pod}"))).unwrap().contains("old-")
-            };
-            let remaining: Vec<&str> = PODS.into_iter().rev().filter(is_old).collect();
-            let run = world.run(&RESTART).assert_exit(0);
-            assert_eq!(deleted_pods(&run), remaining, "{pattern}");
-            let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-            assert!(!set.contains("mqctl/restarting"), "{set}");
-        });
-    }
+    World::after_each_kill(
+        || with_queues(World::installed()),
+        &RESTART,
+        |world| {
+            let text = |file: &str| std::fs::read_to_string(world.path(&format!("cluster/{file}"))).unwrap();
+            let is_noted = || text("statefulset.prodmq").contains("mqctl/restarting");
+
+            // Without the note, the next restart is a new one.
+            let is_due = |pod: &&str| !is_noted() || text(&format!("pod.{pod}")).contains("old-");
+            let remaining: Vec<&str> = PODS.into_iter().rev().filter(is_due).collect();
+            assert_eq!(deleted_pods(&world.run(&RESTART).assert_exit(0)), remaining);
+            assert!(!is_noted());
+        },
+    );
 }

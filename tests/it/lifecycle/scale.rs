@@ -8,14 +8,15 @@ use crate::doctor::{self, DOCTOR};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::restart::counted;
 use crate::plan::drift;
 
 const DOWN: [&str; 5] = ["scale", "prodmq", "2", "--confirm", "prodmq"];
 
 /// Adds the queues of `with_queues`. The classic queue has 12 messages.
 pub fn with_messages(world: World) -> World {
-    let mails = json!({"vhost": objects::base64("/"), "name": objects::base64("mails"), "ready": 10, "unacked": 2});
-    world.object("census.prodmq", &json!({"queues": [mails]}));
+    let mails = counted("mails", "classic", Some(12));
+    world.object("inventory.prodmq", &json!({"queues": [mails]}));
     with_queues(world)
 }
 
@@ -88,8 +89,7 @@ fn needs_the_release_name_to_lose_classic_queues() {
 #[test]
 fn keeps_the_pod_of_a_broker_that_cannot_leave() {
     let world = World::installed();
-    world.respond("kubectl * exec * prodmq-2 * <*mqctl_membership*", 70, "", "1 queues still need this broker");
-    world.respond("kubectl * exec * <*mqctl_membership*", 0, "ok", "");
+    world.refuse("*members:leave", "1 queues still need this broker");
     let world = with_messages(world);
     let run = world.run(&DOWN).assert_exit(1);
     assert!(run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"), "{run}");
@@ -127,7 +127,7 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
         refused(&deletes, &DOWN, 78),
     ];
     assert_snapshot!(errors.map(|run| run.stderr).concat(), @r#"
-    error: cannot read which queues need which broker: the broker did not answer in 25 s; nothing was changed
+    error: cannot read which queues need which broker: the broker did not answer in time; nothing was changed
     hint: mqctl doctor prodmq
     error: `prodmq-1` does not run in the cluster, so it cannot take over queues; nothing was changed
     hint: mqctl doctor prodmq

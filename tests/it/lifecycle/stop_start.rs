@@ -3,7 +3,6 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::execute::killed::killed_at;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
@@ -126,7 +125,7 @@ fn all_commands_handle_a_stopped_cluster() {
         &["credentials", "rotate", "prodmq", "--yes"],
         &["credentials", "rotate", "prodmq", "--cookie", "--yes"],
         &["expose", "prodmq", "--yes"],
-        &["migrate", "prodmq", "--to-chart", "groundhog2k", "--yes"],
+        &["migrate", "prodmq", "--to-chart", "operator", "--yes"],
     ];
     for args in others {
         let run = world.run(args).assert_exit(78);
@@ -151,7 +150,7 @@ fn rejects_commands_that_need_a_running_broker() {
     let world = scaled_to_zero();
     let commands = [
         &["expose", "prodmq", "--yes"][..],
-        &["migrate", "prodmq", "--to-chart", "groundhog2k", "--yes"],
+        &["migrate", "prodmq", "--to-chart", "operator", "--yes"],
         &["credentials", "rotate", "prodmq", "--yes"],
     ];
     for args in commands {
@@ -174,46 +173,38 @@ fn starts_a_cluster_that_kubectl_stopped() {
 
 #[test]
 fn stop_and_start_resume_after_a_kill() {
-    let stop = [
-        "kubectl * annotate statefulset*",
-        "kubectl * annotate pods*",
-        "kubectl * --replicas 1",
-        "kubectl * --replicas 0",
-    ];
-    for pattern in stop {
-        killed_at(pattern, World::installed, &STOP, |world| {
-            // Taken back, stopped, and back again.
-            for args in [START, STOP, START] {
-                world.run(&args).assert_exit(0);
-                let (all, left) = if args == STOP { (0, 0) } else { (3, 3) };
-                let pods = world.files_below("cluster").keys().filter(|file| file.starts_with("cluster/pod.")).count();
-                assert_eq!((&set(world)["spec"]["replicas"], pods), (&json!(all), left), "{pattern}");
-            }
-            let text = set(world).to_string() + &std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
-            assert!(!text.contains("mqctl/stopping"), "{text}");
-        });
-        killed_at(pattern, World::installed, &STOP, |world| {
-            world.run(&STOP).assert_exit(0);
-            assert!(note(world).unwrap().starts_with("3 "), "{pattern}");
-        });
-    }
-    for pattern in ["kubectl * --replicas 3", "kubectl * annotate *", "kubectl * exec *"] {
-        killed_at(pattern, stopped, &START, |world| {
-            world.run(&START).assert_exit(0);
-            world.run(&["status", "prodmq"]).assert_exit(0);
-            world.run(&["plan", "prodmq"]).assert_exit(0);
-        });
-    }
+    World::after_each_kill(World::installed, &STOP, |world| {
+        // Taken back, stopped, and back again.
+        for args in [START, STOP, START] {
+            world.run(&args).assert_exit(0);
+            let brokers = if args == STOP { 0 } else { 3 };
+            let pods = world.files_below("cluster").keys().filter(|file| file.starts_with("cluster/pod.")).count();
+            assert_eq!((&set(world)["spec"]["replicas"], pods), (&json!(brokers), brokers));
+        }
+        let text = set(world).to_string() + &std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
+        assert!(!text.contains("mqctl/stopping"), "{text}");
+    });
+
+    World::after_each_kill(World::installed, &STOP, |world| {
+        world.run(&STOP).assert_exit(0);
+        assert!(note(world).unwrap().starts_with("3 "));
+    });
+
+    World::after_each_kill(stopped, &START, |world| {
+        world.run(&START).assert_exit(0);
+        world.run(&["status", "prodmq"]).assert_exit(0);
+        world.run(&["plan", "prodmq"]).assert_exit(0);
+    });
 }
 
 #[test]
 fn starts_all_brokers_after_an_interrupted_delete() {
     for then in [&[START][..], &[STOP, START]] {
-        killed_at("kubectl * --replicas 1", World::installed, &["delete", "prodmq", "--yes"], |world| {
-            then.iter().for_each(|args| drop(world.run(args).assert_exit(0)));
-            assert_eq!(set(world)["spec"]["replicas"], 3);
-            world.run(&["status", "prodmq"]).assert_exit(0);
-        });
+        let world = World::installed();
+        world.run_killed("kill/after", "kubectl * --replicas 1", &["delete", "prodmq", "--yes"]);
+        then.iter().for_each(|args| drop(world.run(args).assert_exit(0)));
+        assert_eq!(set(&world)["spec"]["replicas"], 3);
+        world.run(&["status", "prodmq"]).assert_exit(0);
     }
 }
 

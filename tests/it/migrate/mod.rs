@@ -13,6 +13,7 @@ use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
+use crate::lifecycle::restart::counted;
 
 pub const MOVE: [&str; 5] = ["migrate", "prodmq", "--to-chart", "builtin", "--yes"];
 pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
@@ -20,34 +21,32 @@ const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
 pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
 
 /// Returns the inventory of a cluster. `counts` are the ready messages of each queue.
-pub fn census(queues: &[(&str, &str)], counts: &[u64]) -> Value {
-    let queue = |((name, kind), count): (&(&str, &str), &u64)| json!({"vhost": base64("/"), "name": base64(name), "type": kind, "ready": count, "unacked": 0});
-    let queues: Vec<Value> = queues.iter().zip(counts).map(queue).collect();
+pub fn inventory(queues: &[(&str, &str)], counts: &[u64]) -> Value {
+    let queues = queues.iter().zip(counts).map(|((name, kind), count)| counted(name, kind, Some(*count)));
+    let queues: Vec<Value> = queues.collect();
     json!({
-        "version": "4.3.6", "queues": queues, "passing": 0, "clients": [], "plugins": ["rabbitmq_management"],
-        "mover": false, "shovels": [], "links": 0,
+        "version": "4.3.6", "queues": queues, "transientMessages": 0, "clients": [], "plugins": ["rabbitmq_management"],
+        "hasMigrationUser": false, "shovels": [], "otherLinks": 0,
     })
 }
 
-fn with_shovels(mut census: Value) -> Value {
-    census["shovels"] = QUEUES
-        .iter()
-        .map(|(name, _)| json!({"vhost": base64("/"), "name": base64(&format!("mqctl-migrate-{name}"))}))
-        .collect();
-    census
+fn with_shovels(mut inventory: Value) -> Value {
+    inventory["shovels"] =
+        QUEUES.iter().map(|(name, _)| json!({"vhost": "/", "name": format!("mqctl-migrate-{name}")})).collect();
+    inventory
 }
 
 /// Returns the inventory of an empty cluster that still has the user of the shovels.
 pub fn emptied() -> Value {
-    let mut census = census(&QUEUES, &[0, 0]);
-    census["mover"] = true.into();
-    census
+    let mut inventory = inventory(&QUEUES, &[0, 0]);
+    inventory["hasMigrationUser"] = true.into();
+    inventory
 }
 
-pub fn with_clients(mut census: Value, count: usize) -> Value {
-    let client = |n| json!({"host": base64(&format!("10.1.2.{n}")), "port": 4711, "user": base64("shop")});
-    census["clients"] = (1..=count).map(client).collect();
-    census
+pub fn with_clients(mut inventory: Value, count: usize) -> Value {
+    let client = |n| json!({"host": format!("10.1.2.{n}"), "port": 4711, "user": "shop"});
+    inventory["clients"] = (1..=count).map(client).collect();
+    inventory
 }
 
 /// Sets the objects that Helm creates for the new release.
@@ -85,19 +84,19 @@ pub fn to_be_left(world: &World) {
     let definition = |(name, kind): &(&str, &str)| json!({"name": name, "vhost": "/", "type": kind});
     let queues: Vec<Value> = QUEUES.iter().map(definition).collect();
     world.object("definitions.json", &json!({"users": [{"name": "user"}, {"name": "shop"}], "queues": queues}));
-    world.object("census.prodmq", &census(&QUEUES, &[6000, 4000]));
-    world.object("census.prodmq-next", &census(&[], &[]));
-    world.object("prodmq-next.imported", &census(&QUEUES, &[0, 0]));
-    world.object("prodmq.moved", &census(&QUEUES, &[0, 0]));
-    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES, &[6000, 4000])));
-    world.object("prodmq-next.free", &census(&QUEUES, &[6000, 4000]));
+    world.object("inventory.prodmq", &inventory(&QUEUES, &[6000, 4000]));
+    world.object("inventory.prodmq-next", &inventory(&[], &[]));
+    world.object("prodmq-next.imported", &inventory(&QUEUES, &[0, 0]));
+    world.object("prodmq.moved", &inventory(&QUEUES, &[0, 0]));
+    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 4000])));
+    world.object("prodmq-next.free", &inventory(&QUEUES, &[6000, 4000]));
 }
 
 /// All messages are moved, but clients are still connected to the old cluster.
 pub fn with_a_client() -> World {
     let world = leaving();
-    world.object("census.prodmq", &with_clients(census(&QUEUES, &[6000, 4000]), 7));
-    world.object("prodmq.moved", &with_clients(census(&QUEUES, &[0, 0]), 7));
+    world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[6000, 4000]), 7));
+    world.object("prodmq.moved", &with_clients(inventory(&QUEUES, &[0, 0]), 7));
     world
 }
 
@@ -211,14 +210,15 @@ fn moves_and_counts_all_messages() {
     helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
     kubectl --context test --namespace rabbitmq annotate secret prodmq-next-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
     kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite 'mqctl/migration=prodmq-next'
-    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s 600 rabbitmqctl eval
-    kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 120 rabbitmqctl eval
-    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s mqctl_definitions:import
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_migration:create_user
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s mqctl_migration:create_shovels
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s mqctl_migration:delete_shovels
+    kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_migration:delete_user
     ");
-    let shovels = run.calls.iter().find(|call| call.stdin.contains("src-uri")).unwrap();
+    let shovels = run.calls.iter().find(|call| call.fits("*create_shovels")).unwrap();
     assert!(shovels.args.contains(&"prodmq-next-0".to_owned()), "they run on the new side: {shovels}");
-    for words in ["@prodmq.rabbitmq.svc:5672/", &base64(PASSWORD), &format!("{{\"Lw==\",\"{}\"}}", base64("orders"))] {
+    for words in ["prodmq.rabbitmq.svc:5672", PASSWORD, r#"["/","orders"]"#] {
         assert!(shovels.stdin.contains(words), "{words}");
     }
     let secrets = std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
@@ -269,25 +269,9 @@ fn report_covers_both_clusters() {
 }
 
 #[test]
-fn enables_the_shovel_plugin_in_each_supported_chart() {
-    for chart in ["cloudpirates", "groundhog2k"] {
-        let world = leaving();
-        let to = format!("./charts/{chart}-like");
-        let run = world.run(&["migrate", "prodmq", "--to-chart", &to, "--dry-run"]).assert_exit(0);
-        assert!(
-            run.stdout.contains("2 shovels") && run.stdout.contains(&format!("migrate from prodmq: {chart} ")),
-            "{run}"
-        );
-        world.run(&["migrate", "prodmq", "--to-chart", &to, "--yes", "--timeout", "2s"]);
-        let text = std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml")).unwrap();
-        assert!(text.contains("- rabbitmq_shovel") && text.contains(&format!("ref: ../charts/{chart}-like")), "{text}");
-    }
-}
-
-#[test]
 fn reports_queues_missing_in_the_new_cluster() {
     let world = leaving();
-    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES[..1], &[6000])));
+    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES[..1], &[6000])));
     let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
@@ -315,20 +299,20 @@ fn reports_queues_missing_in_the_new_cluster() {
     warning: 10000 messages before, 6000 now
     ");
     let world = leaving();
-    world.object("prodmq-next.moved", &with_shovels(census(&QUEUES, &[6000, 3999])));
+    world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 3999])));
     let run = world.run(&MOVE).assert_exit(3);
     assert!(run.stderr.contains("warning: 10000 messages before, 9999 now"), "{run}");
     let served = leaving();
-    served.object("prodmq-next.moved", &with_clients(with_shovels(census(&QUEUES, &[6000, 3999])), 1));
+    served.object("prodmq-next.moved", &with_clients(with_shovels(inventory(&QUEUES, &[6000, 3999])), 1));
     served.run(&MOVE).assert_exit(0);
 }
 
 #[test]
 fn warns_about_streams_and_transient_messages() {
     let world = leaving();
-    let mut old = census(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
-    (old["passing"], old["links"]) = (json!(12), json!(1));
-    world.object("census.prodmq", &old);
+    let mut old = inventory(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
+    (old["transientMessages"], old["otherLinks"]) = (json!(12), json!(1));
+    world.object("inventory.prodmq", &old);
     let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
     warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
@@ -378,16 +362,16 @@ fn keeps_the_shovels_while_clients_are_connected() {
     see: mqctl explain MIGRATION
     ");
     // They have gone over.
-    world.object("census.prodmq", &census(&QUEUES, &[0, 0]));
+    world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
     let run = world.run(&MOVE).assert_exit(0);
     assert_eq!(run.stdout.matches("has all messages of prodmq").count(), 1, "{run}");
-    assert!(!run.calls.iter().any(|call| call.stdin.contains("src-uri")), "those that are there stay: {run}");
+    assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "those that are there stay: {run}");
 }
 
 #[test]
 fn stops_waiting_for_messages_at_the_timeout() {
     let world = leaving();
-    world.object("prodmq.moved", &census(&QUEUES, &[0, 17]));
+    world.object("prodmq.moved", &inventory(&QUEUES, &[0, 17]));
     let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy

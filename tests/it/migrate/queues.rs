@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{MOVE, QUEUES, census, leaving, moved, warnings};
+use super::{MOVE, QUEUES, inventory, leaving, moved, warnings};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 
@@ -108,8 +108,8 @@ fn converts_classic_queues_and_names_the_differences() {
 fn resumes_a_conversion_without_the_flag() {
     let world = with_classic_queues();
     migrate(&world, &["--queues", "quorum"]).assert_exit(0);
-    world.respond_once("*prodmq-next-0*export_definitions*", "{}");
-    world.object("census.prodmq-next", &census(&[], &[]));
+    world.respond_once("*prodmq-next-0*definitions:export*", "mqctl {}");
+    world.object("inventory.prodmq-next", &inventory(&[], &[]));
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(imported(&run)["queues"][0]["arguments"]["x-queue-type"], "quorum");
 }
@@ -117,9 +117,9 @@ fn resumes_a_conversion_without_the_flag() {
 #[test]
 fn rejects_queue_types_that_the_new_release_cannot_have() {
     let (old, moved) = (with_classic_queues(), moved());
-    let mut inventory = census(&QUEUES, &[1, 1]);
+    let mut inventory = inventory(&QUEUES, &[1, 1]);
     inventory["version"] = "3.10.8".into();
-    old.object("census.prodmq", &inventory);
+    old.object("inventory.prodmq", &inventory);
     let runs = [
         migrate(&old, &[]),
         migrate(&old, &["--queues", "quorum", "--image-tag", "3.10.8-management"]),

@@ -3,61 +3,41 @@
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::harness::objects::base64;
+use crate::harness::world::World;
 use crate::migrate::{
-    MOVE, QUEUES, RETIRE, census, emptied, leaving, moved, with_a_client, with_clients, without_secrets,
+    MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client, with_clients, without_secrets,
 };
 
 #[test]
 fn next_run_completes_a_killed_migration() {
-    let calls = [
-        "kubectl * create * <*Lease*",
-        "kubectl * create * <*Secret*",
-        "helm upgrade --install prodmq-next *",
-        "kubectl * annotate secret *",
-        "kubectl * annotate statefulset *",
-        "kubectl * exec * <*import_raw*",
-        "kubectl * exec * <*add_user*",
-        "kubectl * exec * <*src-uri*",
-        "kubectl * exec * <*parameters:clear*",
-        "kubectl * exec * <*delete_user*",
-    ];
-    for pattern in calls {
-        for moment in ["kill/before", "kill/after"] {
-            let world = leaving();
-            let killed = world.run_killed(moment, pattern, &MOVE);
-            let run = world.run(&MOVE).assert_exit(0);
-            without_secrets(&run);
-            let twice =
-                |word: &str| [&killed, &run].map(|run| run.calls.iter().filter(|c| c.stdin.contains(word)).count());
-            assert!(moment == "kill/before" || twice("src-uri").iter().sum::<usize>() == 1, "{pattern}: {run}");
-            world.run(&MOVE).assert_exit(0).assert_unchanged();
-            let now = std::fs::read_to_string(world.path("cluster/census.prodmq-next")).unwrap();
-            assert_eq!(serde_json::from_str::<Value>(&now).unwrap(), census(&QUEUES, &[6000, 4000]), "{pattern}");
-        }
-    }
+    World::after_each_kill(leaving, &MOVE, |world| {
+        without_secrets(&world.run(&MOVE).assert_exit(0));
+        world.run(&MOVE).assert_exit(0).assert_unchanged();
+
+        let now = std::fs::read_to_string(world.path("cluster/inventory.prodmq-next")).unwrap();
+        assert_eq!(serde_json::from_str::<Value>(&now).unwrap(), inventory(&QUEUES, &[6000, 4000]));
+    });
 }
 
 #[test]
 fn creates_the_shovel_for_a_queue_of_the_same_name_in_another_virtual_host() {
     let world = leaving();
-    world.run_killed("kill/after", "kubectl * exec * <*src-uri*", &MOVE);
+    world.run_killed("kill/after", "kubectl * exec *create_shovels", &MOVE);
 
-    let mut old = census(&[QUEUES[0], QUEUES[1], QUEUES[0]], &[0, 0, 5]);
-    old["queues"][2]["vhost"] = base64("shop").into();
-    old["mover"] = true.into();
-    world.object("census.prodmq", &old);
+    let mut old = inventory(&[QUEUES[0], QUEUES[1], QUEUES[0]], &[0, 0, 5]);
+    old["queues"][2]["vhost"] = "shop".into();
+    old["hasMigrationUser"] = true.into();
+    world.object("inventory.prodmq", &old);
 
     let run = world.run(&MOVE);
-    let creation = run.calls.iter().find(|call| call.stdin.contains("src-uri")).unwrap_or_else(|| panic!("{run}"));
-    let only_the_new_queue = format!(r#"<- [{{"{}","{}"}}]"#, base64("shop"), base64("orders"));
-    assert!(creation.stdin.contains(&only_the_new_queue), "{}", creation.stdin);
+    let creation = run.calls.iter().find(|call| call.fits("*create_shovels")).unwrap_or_else(|| panic!("{run}"));
+    assert_eq!(creation.input()["queues"], serde_json::json!([["shop", "orders"]]));
 }
 
 #[test]
 fn holds_both_leases_after_a_kill() {
     let world = leaving();
-    world.write("kill/after", "kubectl * exec * <*src-uri*\n");
+    world.write("kill/after", "kubectl * exec *create_shovels\n");
     world.run_with_children(&MOVE);
     let left = world.files_below("cluster");
     for release in ["prodmq", "prodmq-next"] {
@@ -82,7 +62,7 @@ fn releases_the_old_lease_if_the_new_one_is_held() {
 fn continues_without_the_chart_argument() {
     let world = with_a_client();
     world.run(&MOVE).assert_exit(75);
-    world.object("census.prodmq", &emptied());
+    world.object("inventory.prodmq", &emptied());
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.stdout.contains("prodmq-next has all messages of prodmq"), "{run}");
     world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
@@ -93,23 +73,23 @@ fn continues_without_the_chart_argument() {
 fn recreates_a_deleted_shovel_user() {
     let world = with_a_client();
     world.run(&MOVE).assert_exit(75);
-    world.object("census.prodmq", &with_clients(census(&QUEUES, &[0, 0]), 1));
+    world.object("inventory.prodmq", &with_clients(inventory(&QUEUES, &[0, 0]), 1));
     let run = world.run(&["migrate", "prodmq", "--yes"]).assert_exit(75);
     assert!(run.stderr.contains("user of the shovels created"), "{run}");
-    assert!(!run.calls.iter().any(|call| call.stdin.contains("src-uri")), "{run}");
+    assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "{run}");
     let left = world.files_below("cluster");
-    assert!(String::from_utf8_lossy(&left["cluster/census.prodmq"]).contains("\"mover\":true"));
+    assert!(String::from_utf8_lossy(&left["cluster/inventory.prodmq"]).contains("\"hasMigrationUser\":true"));
 }
 
 #[test]
 fn retire_deletes_remaining_shovels() {
     let world = with_a_client();
     world.run(&MOVE).assert_exit(75);
-    world.object("census.prodmq", &emptied());
+    world.object("inventory.prodmq", &emptied());
     let run = world.run(&RETIRE).assert_exit(0);
     let of =
         |word: &str| run.calls.iter().position(|call| call.to_string().contains(word) || call.stdin.contains(word));
-    let order = ["parameters:clear", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"].map(of);
+    let order = ["delete_shovels", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"].map(of);
     assert!(order.iter().all(Option::is_some) && order.is_sorted(), "{order:?} {run}");
 }
 

@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::{MOVE, QUEUES, census, to_be_left, warnings};
+use super::{MOVE, QUEUES, inventory, to_be_left, warnings};
 use crate::charts::external::{release, speak};
 use crate::credentials::certificate::store;
 use crate::harness::world::World;
@@ -43,7 +43,7 @@ fn translates_the_values_of_each_family() {
 #[test]
 fn enables_official_plugins_and_names_downloaded_ones() {
     let world = leaving("bitnami", "16.0.16", "communityPlugins: https://plugins.example/delayed.ez");
-    let mut old = census(&QUEUES, &[1, 1]);
+    let mut old = inventory(&QUEUES, &[1, 1]);
     old["plugins"] = json!([
         "cowboy",
         "rabbitmq_auth_backend_oauth2",
@@ -52,7 +52,7 @@ fn enables_official_plugins_and_names_downloaded_ones() {
         "rabbitmq_peer_discovery_k8s",
         "rabbitmq_web_dispatch",
     ]);
-    world.object("census.prodmq", &old);
+    world.object("inventory.prodmq", &old);
     assert_snapshot!(translated(&world), @"
     warning: not carried over: `communityPlugins`: the new chart downloads no plugins; use an image that contains them
     warning: not carried over: plugin `rabbitmq_delayed_message_exchange`: use an image that contains it, and add it to `plugins`
@@ -104,14 +104,6 @@ fn warns_if_an_existing_profile_lacks_tls() {
     world.profile("prodmq-next", "format: 1\nnamespace: rabbitmq\nplugins: [rabbitmq_shovel]\n");
     let run = world.run(&[&MOVE[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(warnings(&run).contains("`prodmq` has listeners with TLS and `prodmq-next` has none"), "{run}");
-}
-
-#[test]
-fn carries_resources_to_external_charts_and_names_the_rest() {
-    let world = leaving("bitnami", "16.0.16", "{resources: {requests: {cpu: 70m}}, extraConfiguration: heartbeat = 9}");
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "./charts/cloudpirates-like", "--yes", "--timeout", "1s"]);
-    assert!(warnings(&run).contains("not carried over: `extraConfiguration`"), "{run}");
-    assert!(std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml")).unwrap().contains("cpu: 70m"));
 }
 
 #[test]

@@ -111,7 +111,7 @@ fn reports_definitions_that_the_brokers_lack() {
     plan [exit 0]
     json:
     ");
-    let asked = |run: &Transcript| run.calls.iter().filter(|call| call.stdin.contains("rabbit_policy:list")).count();
+    let asked = |run: &Transcript| run.calls.iter().filter(|call| call.stdin.contains("\"defined\"")).count();
     let run = world.run(&["status", "prodmq"]);
     assert_eq!(asked(&run), PODS.len(), "{run}");
     assert_eq!(asked(&installed().run(&["status", "prodmq"])), 0, "only where there are some to compare with");

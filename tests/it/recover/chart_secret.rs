@@ -60,10 +60,6 @@ fn recover_restores_a_missing_secret_before_pods_start() {
     assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
     assert!(text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing-secrets"), "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
-    let script = taken_over();
-    script.remove("cluster/secret.prodmq");
-    let script = script.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
-    assert!(script.stdout.contains("run this by hand, because the script contains no secrets"), "{script}");
 }
 
 #[test]

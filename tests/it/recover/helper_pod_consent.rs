@@ -46,9 +46,6 @@ fn helper_pods_need_consent() {
     hint: check the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
-    let script = waiting().run(&["recover", "prodmq", "--strategy", "together", "--as-script"]).assert_exit(78);
-    assert!(script.stderr.contains("pass --yes to read its volume"), "{script}");
-    assert_eq!(script.changing_verbs(), ["apply"], "{script}");
 }
 
 /// No pod has run since, and prodmq-0 would have joined a peer that served clients.

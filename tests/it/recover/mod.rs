@@ -93,10 +93,7 @@ pub fn story(run: &Transcript) -> String {
     for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
         let line = text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" ");
-        lines.push(match line.split_once("global:set_lock({mqctl_membership") {
-            Some((bindings, _)) => format!("{bindings}(a script for the members of queues)"),
-            None => line,
-        });
+        lines.push(line);
     }
     lines.join("\n")
 }
@@ -137,7 +134,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
     kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
-    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
@@ -235,7 +232,7 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
     kubectl TARGET wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=1' --timeout 5s
     kubectl TARGET scale statefulset prodmq --replicas 2
-    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
@@ -300,7 +297,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=forget'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl forget_cluster_node rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
@@ -330,7 +327,7 @@ fn names_the_streams_that_the_only_volume_cannot_keep() {
 #[test]
 fn holds_blank_brokers_back_until_the_streams_run_without_them() {
     let world = with_one_khepri_volume();
-    world.respond("kubectl * exec * <*DeleteLostMembers*", 70, "", "1 streams do not run without the lost brokers");
+    world.refuse("*streams:shrink", "1 streams do not run without the lost brokers");
 
     let run = world.run(&[&STANDALONE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert!(run.stderr.contains("1 streams do not run"), "{run}");
@@ -340,7 +337,7 @@ fn holds_blank_brokers_back_until_the_streams_run_without_them() {
 #[test]
 fn is_not_back_with_a_truncated_stream() {
     let world = with_one_khepri_volume();
-    world.respond("kubectl * exec * <*IsShorter*", 70, "", "1 streams have lost messages, such as `/ events`");
+    world.refuse("*streams:verify", "1 streams have lost messages, such as `/ events`");
 
     let run = world.run(&STANDALONE).assert_exit(1);
     assert!(run.stderr.contains("`/ events`") && !run.stdout.contains("is back"), "{run}");
@@ -386,15 +383,15 @@ fn starts_the_only_khepri_volume_alone() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member().
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval Lost = [base64:decode("cmFiYml0QHByb2RtcS0wLnByb2RtcS1oZWFkbGVzcy5yYWJiaXRtcS5zdmMuY2x1c3Rlci5sb2NhbA=="), base64:decode("cmFiYml0QHByb2RtcS0xLnByb2RtcS1oZWFkbGVzcy5yYWJiaXRtcS5zdmMuY2x1c3Rlci5sb2NhbA==")],  (a script for the members of queues)
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:shrink_quorum_queues {}
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_streams:shrink {"lost":["rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local","rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"]}
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local all
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval Size = 3, Which = too_small,  (a script for the members of queues)
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 180 rabbitmqctl eval ok,  (a script for the members of queues)
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:place {"onlyTooSmall":true,"seconds":90,"size":3}
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_streams:verify {}
     (mqctl deletes the saved progress)
     "#);
 }

@@ -81,66 +81,9 @@ fn dry_run_changes_nothing() {
 }
 
 #[test]
-fn prints_the_plan_as_a_script() {
-    let run = trap().run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
-    assert_snapshot!(abbreviate(&run.stdout), @r#"
-    #!/bin/sh
-    # test/rabbitmq/prodmq: recover (newest-first)
-    # Fits the present state of the cluster only: run it soon, and stop if a command fails.
-    set -eu
-
-    # 1. changes ConfigMap prodmq-mqctl-evidence: saves the progress and the final StatefulSet
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
-    {"apiVersion":"v1","data":{"recovery.json":"{\"strategy\":\"newest-first\",\"way\":{\"first\":[\"prodmq-1\",\"prodmq-2\"],\"lost\":[],\"strangers\":[]},\"statefulSet\":{\"apiVersion\":\"apps/v1\",\"kind\":\"StatefulSet\",\"metadata\":{\"annotations\":{\"mqctl/values\":\"d\"},\"name\":\"prodmq\"},\"spec\":{\"podManagementPolicy\":\"Parallel\",\"replicas\":3,\"template\":{\"spec\":{\"containers\":[{\"image\":\"rabbitmq:4.0.5-management\",\"name\":\"rabbitmq\"}],\"initContainers\":[{\"name\":\"start-gate\"}]}},\"updateStrategy\":{\"type\":\"RollingUpdate\"}}},\"byChart\":false,\"copies\":false}"},"kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-mqctl-evidence"}}
-    END
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first' || true   # may fail
-
-    # 2. changes hold back prodmq-0: at the start gate, by ConfigMap prodmq-hold
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name <<'END'
-    {"apiVersion":"v1","data":{"pods":"prodmq-0\n"},"kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-hold"}}
-    END
-    kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
-
-    # 3. changes release prodmq-1: without a restart, when it waits for its peers: it loads its own copy
-    until kubectl TARGET logs prodmq-1 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
-    until kubectl TARGET logs prodmq-2 --container rabbitmq --tail 400 | grep -qE 'Waiting for Mnesia tables|startup complete'; do sleep 1; done
-    kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval <<'END'
-    case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
-    END
-
-    # 4. waits clients are served by prodmq-1, prodmq-2
-    until kubectl TARGET get pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
-    kubectl TARGET wait --for=condition=Ready pod/prodmq-1 pod/prodmq-2 --timeout=600s
-
-    # 5. changes open the start gate: ConfigMap prodmq-hold is deleted
-    kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
-    kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go || true   # may fail
-
-    # 6. waits 3 brokers ready: up to 10m
-    until kubectl TARGET get pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 >/dev/null 2>&1; do sleep 1; done
-    kubectl TARGET wait --for=condition=Ready pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 --timeout=600s
-
-    # 7. reads login as user: asks each broker for members, alarms and cookie
-    kubectl TARGET exec prodmq-0 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
-    kubectl TARGET exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
-    kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl cluster_status
-
-    # 8. reads a leader for every queue: asks every queue
-    kubectl TARGET exec prodmq-1 --container rabbitmq -- timeout -k 2 60 rabbitmqctl list_queues name state leader messages
-
-    # 9. changes delete the saved progress
-    kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name <<'END'
-    {"apiVersion":"v1","kind":"ConfigMap","metadata":{"labels":{"app.kubernetes.io/instance":"prodmq","app.kubernetes.io/managed-by":"mqctl"},"name":"prodmq-mqctl-evidence"}}
-    END
-    "#);
-}
-
-#[test]
-fn script_note_and_dialog_contain_no_secrets() {
+fn plan_note_and_dialog_contain_no_secrets() {
     let world = trap();
-    let script = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
+    let script = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run", "-v"]).assert_exit(0);
     let run = world.run(&[&AUTO[..], &["-vv"]].concat()).assert_exit(0);
     for text in [script.to_string(), run.stdout.clone(), run.stderr.clone()] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {

@@ -143,15 +143,3 @@ fn does_not_check_other_permissions() {
         world.run(&AUTO).assert_exit(0);
     }
 }
-
-#[test]
-fn creates_a_script_without_permission_to_run_it() {
-    let world = trap();
-    denied(&world, "delete", "pods");
-    let forbidden =
-        "Error from server (Forbidden): configmaps \"prodmq-mqctl-evidence\" is forbidden: User \"guest\" cannot patch";
-    world.respond("*kubectl*apply*", 1, "", forbidden);
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--as-script"]).assert_exit(0);
-    assert!(run.stdout.starts_with("#!/bin/sh") && run.stdout.contains("release prodmq-1"), "{run}");
-    assert!(run.stderr.contains("cannot patch"), "that the first reading is not kept is told: {run}");
-}

@@ -9,7 +9,7 @@ use crate::harness::world::{PROFILE, World};
 
 const RECOVER: [&str; 3] = ["recover", "prodmq", "--yes"];
 const DRY_RUN: [&str; 3] = ["recover", "prodmq", "--dry-run"];
-const QUESTION: &str = "kubectl * exec * <*stoppedVhosts*(all))*";
+const QUESTION: &str = "kubectl * exec *queues:list*false*";
 
 /// Returns the answer that a cluster of RabbitMQ 4.3.6 gave in this state, with the brokers of this release.
 pub fn recorded(state: &str, release: &str) -> Value {
@@ -70,8 +70,8 @@ fn repairs_queues_and_reads_them_again() {
 #[test]
 fn offers_a_rebuild_after_the_repairs_have_failed() {
     let world = lasting("lost-majority");
-    let failed = json!({"failedRepairs": [{"name": "orders", "reason": "the member has no data"}]});
-    world.respond("kubectl * exec * <*Repair = start,*", 0, &format!("mqctl {failed}"), "");
+    let failed = json!([{"name": "orders", "reason": "the member has no data"}]);
+    world.respond(r#"*"repair":"start"*"#, 0, &format!("mqctl {failed}"), "");
     assert_snapshot!(world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(3).output());
 }
 

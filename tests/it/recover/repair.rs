@@ -185,40 +185,25 @@ fn keeps_a_broker_without_khepri_files() {
     ");
 }
 
-/// Kills mqctl before and after this command has run. The next run succeeds.
-fn killed_at(pattern: &str, world: fn() -> World, again: &[&str]) {
-    for moment in ["kill/before", "kill/after"] {
-        let world = world();
-        world.run_killed(moment, pattern, &AUTO);
+fn assert_resumes(world: fn() -> World, again: &[&str]) {
+    World::after_each_kill(world, &AUTO, |world| {
         let again = world.run(again).assert_exit(0);
         assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
-        is_repaired(&world);
-    }
+        is_repaired(world);
+    });
 }
 
-const STEPS: [&str; 10] = [
-    "kubectl * --field-manager mqctl-recovery *",
-    "kubectl * exec * prodmq-0 * <*<<'FLAGS'*",
-    "kubectl * exec * prodmq-1 * <*<<'FLAGS'*",
-    "kubectl * apply * <*\"replicas\":0*",
-    "kubectl * delete * --grace-period 10 *",
-    "kubectl * apply * <*prodmq-mqctl-reader-2*FLAGS*",
-    "kubectl * apply * <*StatefulSet*\"replicas\":3*",
-    "kubectl * exec * <*leaderless*",
-    "kubectl * annotate statefulset * mqctl/recovery-",
-    "kubectl * --field-manager mqctl-recovery * < {\"apiVersion\":\"v1\",\"kind\"*",
-];
-
 #[test]
-fn resumes_after_a_kill_at_each_step() {
-    STEPS.iter().for_each(|call| killed_at(call, refused_step, &AUTO));
+fn resumes_after_a_kill_at_any_change() {
+    assert_resumes(refused_step, &AUTO);
 }
 
 #[test]
 fn completes_an_interrupted_repair_with_any_strategy() {
-    let again = ["recover", "prodmq", "--strategy", "together", "--yes"];
-    killed_at(STEPS[4], refused_step, &again);
-    killed_at(STEPS[5], refused_step, &again);
+    let world = refused_step();
+    world.run_killed("kill/after", "kubectl * delete * --grace-period 10 *", &AUTO);
+    world.run(&["recover", "prodmq", "--strategy", "together", "--yes"]).assert_exit(0);
+    is_repaired(&world);
 }
 
 #[test]
@@ -229,8 +214,7 @@ fn changes_ordered_pods_to_parallel() {
         world.write("cluster/statefulset.prodmq", &set.replace("Parallel", "OrderedReady"));
         world
     }
-    killed_at("kubectl * delete statefulset * --cascade=orphan *", in_order, &AUTO);
-    killed_at("kubectl * apply * <*StatefulSet*\"replicas\":3*", in_order, &AUTO);
+    assert_resumes(in_order, &AUTO);
 }
 
 #[test]
@@ -254,7 +238,7 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     steps not run: start all brokers, 3 brokers ready, login as user, a leader for every queue, delete the saved progress
     to finish the recovery: mqctl recover prodmq
     ");
-    world.remove("rules/0/pattern");
+    world.remove("rules/0");
     world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
 }
@@ -282,11 +266,9 @@ fn repairs_stopped_brokers_through_helper_pods() {
     let world = emptied();
     let run = world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
-    let laid = |call: &&crate::harness::transcript::Recorded| call.stdin.contains("FLAGS");
+    let laid = |call: &&stand_in::Call| call.stdin.contains("FLAGS");
     assert_eq!(run.plan_changes().into_iter().filter(laid).count(), 3, "through a helper pod each: {run}");
-    killed_at(STEPS[4], emptied, &AUTO);
-    killed_at("kubectl * apply * <*prodmq-mqctl-reader-0*FLAGS*", emptied, &AUTO);
-    killed_at(STEPS[6], emptied, &AUTO);
+    assert_resumes(emptied, &AUTO);
 }
 
 #[test]

@@ -30,33 +30,26 @@ pub fn serves(world: &World) {
     }
 }
 
-/// Kills mqctl before and after this command has run. The next run succeeds.
-fn killed_at(pattern: &str, world: fn() -> World, args: &[&str]) {
-    for moment in ["kill/before", "kill/after"] {
-        let world = world();
-        world.run_killed(moment, pattern, args);
+fn assert_resumes(world: fn() -> World, args: &[&str]) {
+    World::after_each_kill(world, args, |world| {
         let ready = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
         if ready.contains("\"readyReplicas\":3") {
-            serves(&world);
+            serves(world);
+            for pod in PODS {
+                world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+            }
         }
-        let again: Transcript = world.run(args).assert_exit(0);
-        assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
-        nothing_is_left(&world);
-    }
+
+        // After the last change there is nothing left to recover, which `force-boot` reports as a refusal.
+        let again = world.run(args);
+        assert!(again.code == Some(0) || again.stderr.contains("there is nothing to recover; nothing"), "{again}");
+        nothing_is_left(world);
+    });
 }
 
 #[test]
-fn resumes_newest_first_after_each_step() {
-    let calls = [
-        "kubectl * --field-manager mqctl-recovery *",
-        "kubectl * apply * <*-hold*",
-        "kubectl * delete * pod/prodmq-0*",
-        "kubectl * exec * <*rabbit_table:force_load*",
-        "kubectl * delete * configmap/prodmq-hold*",
-        "kubectl * exec * <*leaderless*",
-        "kubectl * annotate statefulset * mqctl/recovery-",
-    ];
-    calls.iter().for_each(|call| killed_at(call, trap, &AUTO));
+fn resumes_newest_first_after_each_change() {
+    assert_resumes(trap, &AUTO);
 }
 
 #[test]
@@ -66,8 +59,7 @@ fn resumes_while_the_statefulset_is_deleted() {
         PODS.iter().for_each(|pod| khepri(&world, pod));
         world
     }
-    let calls = ["kubectl * delete statefulset *", "kubectl * delete * pod/*", "kubectl * apply * <*StatefulSet*"];
-    calls.iter().for_each(|call| killed_at(call, world, &AUTO));
+    assert_resumes(world, &AUTO);
 }
 
 #[test]
@@ -160,7 +152,7 @@ fn force_boots_a_running_container() {
     kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval case rabbit:is_running() of true -> runs; false -> case catch rabbit_khepri:is_enabled() of true -> exit(khepri); _ -> ok = rabbit_table:force_load() end end.
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
@@ -257,8 +249,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     (mqctl deletes the saved progress)
     "#);
-    let calls = ["kubectl * apply * <*OnDelete*", "kubectl * delete * pod/prodmq-2*"];
-    calls.iter().for_each(|call| killed_at(call, trap, &[&FORCE[..], &["--via", "statefulset"]].concat()));
+    assert_resumes(trap, &[&FORCE[..], &["--via", "statefulset"]].concat());
 }
 
 #[track_caller]
@@ -303,7 +294,7 @@ fn force_boot_uses_a_safer_strategy_if_possible() {
     let world = deadlock_with_all_pods();
     let run = world.run(&["force-boot", "prodmq", "--node", "prodmq-0", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("\ninstead: start all together (loses nothing)\n"), "{run}");
-    assert!(!run.calls.iter().any(|call| call.stdin.contains("rabbit_table:force_load")), "no force boot: {run}");
+    assert!(!run.calls.iter().any(|call| call.fits("*cluster:force_load")), "no force boot: {run}");
     nothing_is_left(&world);
     let world = trap();
     blank(&world, "prodmq-1");

@@ -4,12 +4,13 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::harness::objects::{self, PODS};
-use crate::harness::transcript::Recorded;
 use crate::harness::world::World;
+use crate::lifecycle::restart::{COUNTS, answer, counted, queue};
 use crate::recover::evidence::{RUNS, probe};
 use crate::recover::permissions::stranger;
 use crate::recover::prompts::{majority_lost, one_volume_lost};
 use crate::recover::{AUTO, blank, khepri, stateful_set, trap};
+use stand_in::Call;
 
 #[test]
 fn restarts_pods_in_back_off_together() {
@@ -45,7 +46,7 @@ fn recreates_unscheduled_pods() {
     set["status"]["readyReplicas"] = json!(3);
     world.object("statefulset.prodmq", &set);
     let run = world.run(&AUTO).assert_exit(0);
-    let made_anew = |call: &&Recorded| call.args.contains(&"10".to_owned()) && call.verb() == "delete";
+    let made_anew = |call: &&Call| call.args.contains(&"10".to_owned()) && call.verb() == "delete";
     let deletes: Vec<String> =
         run.plan_changes().iter().filter(|call| made_anew(call)).map(ToString::to_string).collect();
     assert!(deletes.len() == 1 && deletes[0].ends_with(" pod/prodmq-1"), "{run}");
@@ -70,12 +71,16 @@ fn counts_messages_first_if_a_broker_is_running() {
     assert!(run.stderr.contains("37 queues, each with a leader, 1204 messages; before: 1204 messages"), "{run}");
 }
 
+/// The first count finds this many queues, and all messages in the first of them.
+fn count_first(world: &World, queues: usize, messages: u64) {
+    let queue = |number| counted(&format!("q{number}"), "classic", Some(if number == 1 { messages } else { 0 }));
+    world.respond_once(COUNTS, &answer(&[0], &Vec::from_iter((1..=queues).map(queue))));
+}
+
 /// Returns the output after the plan. The first count has these numbers, and the second one those of the fake broker.
-fn told_after(names: usize, messages: u32, code: i32) -> String {
+fn told_after(names: usize, messages: u64, code: i32) -> String {
     let world = one_serves();
-    let queues: Vec<String> = (1..=names).map(|n| format!("/ q{n}")).collect();
-    let before = json!({"queues": queues, "leaderless": [], "messages": messages});
-    world.respond_once("*exec* < *leaderless*", &format!("mqctl {before}"));
+    count_first(&world, names, messages);
     let run = world.run(&AUTO).assert_exit(code);
     run.stderr.lines().skip_while(|line| !line.contains("all queues checked")).collect::<Vec<_>>().join("\n")
 }
@@ -103,18 +108,16 @@ fn accepts_the_loss_of_confirmed_queues() {
     let world = one_serves();
     blank(&world, "prodmq-1");
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
-    let queues: Vec<String> = (1..=38).map(|n| format!("/ q{n}")).collect();
-    let before = json!({"queues": queues, "leaderless": [], "messages": 1204});
-    world.respond_once("*exec* < *leaderless*", &format!("mqctl {before}"));
+    count_first(&world, 38, 1204);
     let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
     let told = "warning: 1 of 38 queues missing, as expected for lost volumes: `/ q38`";
     assert!(run.stderr.contains(told), "{run}");
 }
 
 /// Returns whether the command deletes a volume, a pod, or a member of the cluster or its queues.
-fn harms(call: &Recorded) -> bool {
+fn harms(call: &Call) -> bool {
     let words = ["forget_cluster_node", "persistentvolumeclaim", " delete --ignore-not-found --grace-period"];
-    words.iter().any(|word| call.to_string().contains(word)) || call.stdin.contains("force_all_queues_shrink")
+    words.iter().any(|word| call.to_string().contains(word)) || call.fits("*shrink_quorum_queues")
 }
 
 /// The run was killed after it opened the start gate. By the next run, the forgotten broker has joined and has data
@@ -194,8 +197,7 @@ fn other_commands_warn_before_they_stop_a_cluster_that_is_down() {
 #[test]
 fn last_check_finds_a_queue_that_failed_to_recover() {
     let world = trap();
-    let answer = json!({"queues": ["/ mail"], "leaderless": ["/ mail"], "messages": 0});
-    world.respond("*exec* < *get_all_durable*leaderless*", 0, &format!("mqctl {answer}"), "");
+    world.respond(COUNTS, 0, &answer(&[0, 1, 2], &[queue("mail", "classic", &[0], &[])]), "");
 
     let run = world.run(&[&AUTO[..], &["--timeout", "2s"]].concat()).assert_exit(1);
     assert!(run.stderr.contains("1 queue without a leader: `/ mail`"), "{run}");

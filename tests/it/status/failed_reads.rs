@@ -4,8 +4,9 @@
 use insta::assert_snapshot;
 
 use crate::doctor::probed;
-use crate::harness::transcript::{Recorded, Transcript};
+use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
+use stand_in::Call;
 
 const VERBS: [&[&str]; 4] = [
     &["doctor", "prodmq"],
@@ -38,7 +39,7 @@ fn healthy() -> World {
 }
 
 /// Returns false for permission checks and the Lease, which do not affect the health.
-fn is_about_the_release(call: &Recorded) -> bool {
+fn is_about_the_release(call: &Call) -> bool {
     call.is_read() && ["get", "exec", "logs", "list"].contains(&call.verb())
 }
 
@@ -56,7 +57,7 @@ fn reports_unknown_after_any_failed_read() {
         let line = [verb, &["-o", "json"]].concat();
         let run = healthy().run(&line).assert_exit(0);
         assert_eq!(run.json()["verdict"], "healthy", "{run}");
-        let reads: Vec<&Recorded> = run.calls.iter().filter(|call| is_about_the_release(call)).collect();
+        let reads: Vec<&Call> = run.calls.iter().filter(|call| is_about_the_release(call)).collect();
         assert!(reads.len() > 4, "{run}");
         for read in reads {
             let call = format!("{} {}", read.program, read.args.join(" "));
@@ -296,7 +297,7 @@ fn explains_a_silent_broker_with_ipv6() {
             let probe = format!("@@ id\npod={pod} node= now=1795345200\n@@ times\n@@ vm\nsilent {WORDS}\n@@ end\n");
             world.write(&format!("cluster/probe.{pod}"), &probe);
         }
-        world.respond("kubectl * rabbitmqctl eval", 69, "", &format!("Error: {WORDS}"));
+        world.respond("*status:read", 69, "", &format!("Error: {WORDS}"));
         for (verb, down) in [("doctor", 4), ("status", 1)] {
             let run = world.run(&[verb, "prodmq"]).assert_exit(if ready { 69 } else { down });
             for words in ["nxdomain", "IPv6 addresses only (fd00::12)", "-proto_dist inet6_tcp"] {

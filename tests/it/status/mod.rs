@@ -29,12 +29,9 @@ fn shows_a_healthy_release() {
     stdout |   credentials   profile, Secret and broker agree
     stdout |   last backup   none: mqctl definitions export prodmq
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
-    2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    3. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
-    4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 25 rabbitmqctl eval
-      < (the question to a broker)
+    2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    3. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     ");
 }
@@ -280,5 +277,5 @@ fn skips_the_login_without_a_password() {
     world.remove("cluster/secret.prodmq-mqctl-credentials");
     let run = world.run(&["status", "prodmq"]);
     assert!(run.stdout.contains("prodmq-0"), "{run}");
-    assert!(run.calls.iter().all(|call| !call.stdin.contains("user_login_authentication")), "{run}");
+    assert!(run.calls.iter().all(|call| !call.stdin.contains("\"password\"")), "{run}");
 }

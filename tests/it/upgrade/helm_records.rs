@@ -183,17 +183,17 @@ fn assert_secret(run: &Transcript) {
 }
 
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    for pattern in ["kubectl * apply * <*mqctl-record-v*", "kubectl * replace *"] {
-        for moment in ["kill/before", "kill/after"] {
-            let world = broken("uninstalling");
-            world.run_killed(moment, pattern, &REPAIR);
+fn resumes_after_a_kill_at_any_change() {
+    World::after_each_kill(
+        || broken("uninstalling"),
+        &REPAIR,
+        |world| {
             let run = world.run(&REPAIR).assert_exit(0);
-            assert_repaired(&world, &run);
+            assert_repaired(world, &run);
             let copies = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-record-v"));
-            assert_eq!(copies.count(), 1, "{moment} {pattern}: {run}");
-        }
-    }
+            assert_eq!(copies.count(), 1, "{run}");
+        },
+    );
 }
 
 #[test]

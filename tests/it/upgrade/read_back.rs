@@ -154,6 +154,5 @@ fn asks_only_for_settings_that_mqctl_can_resolve() {
     speak(&world, "stable", &values.replace("\n  ", "  "));
 
     let run = world.run(&["status", "prodmq"]);
-    let lines = format!("\"{}\"", objects::base64("channel_max = 777\nheartbeat = 1\n"));
-    assert!(run.calls.iter().any(|call| call.stdin.contains(&lines)), "{run}");
+    assert!(run.calls.iter().any(|call| call.input()["conf"] == "channel_max = 777\nheartbeat = 1\n"), "{run}");
 }

@@ -128,7 +128,7 @@ fn restarts_no_broker_while_a_queue_waits_for_another_member() {
         let cluster =
             json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": [queue]});
         let world = changing("conf");
-        world.respond("*exec --stdin prodmq-2 * < *stoppedVhosts*", 0, &format!("mqctl {cluster}"), "");
+        world.respond("*exec --stdin prodmq-2 *queues:list", 0, &format!("mqctl {cluster}"), "");
         world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"])
     };
 

@@ -110,7 +110,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
 
 /// Returns the commands with a summary of their input.
 fn calls(run: &Transcript) -> String {
-    let call = |call: &&crate::harness::transcript::Recorded| {
+    let call = |call: &&stand_in::Call| {
         let words: Vec<&String> = call.args.iter().skip(4).filter(|arg| !arg.contains("timeout")).collect();
         let kept = if call.stdin.contains("stateful-set.json") { " <StatefulSet kept>" } else { "" };
         format!("{} {}{kept}", call.program, shell_words::join(words))
@@ -168,27 +168,16 @@ fn skips_claims_that_are_large_enough() {
 }
 
 #[test]
-fn resumes_after_a_kill_at_any_call() {
-    let patterns = [
-        "kubectl * patch persistentvolumeclaim *Gi\"}}}}",
-        "kubectl * apply * <*stateful-set.json*",
-        "kubectl * delete statefulset *",
-        "helm upgrade * --timeout *",
-        "kubectl * apply *mqctl-upgrade* < {\"apiVersion\":\"v1\",\"kind\"*",
-    ];
-    for pattern in patterns {
-        for moment in ["kill/before", "kill/after"] {
-            let world = larger();
-            world.run_killed(moment, pattern, &RECREATE);
-            let run = world.run(&RECREATE).assert_exit(0);
-            assert!(world.path("cluster/statefulset.prodmq").exists(), "{moment} {pattern}: {run}");
-            for pod in PODS {
-                let file = format!("cluster/persistentvolumeclaim.data-{pod}");
-                let claim = std::fs::read_to_string(world.path(&file)).unwrap();
-                assert!(claim.contains("16Gi"), "{moment} {pattern}: {claim}");
-            }
+fn resumes_after_a_kill_at_any_change() {
+    World::after_each_kill(larger, &RECREATE, |world| {
+        let run = world.run(&RECREATE).assert_exit(0);
+        assert!(world.path("cluster/statefulset.prodmq").exists(), "{run}");
+        for pod in PODS {
+            let file = format!("cluster/persistentvolumeclaim.data-{pod}");
+            let claim = std::fs::read_to_string(world.path(&file)).unwrap();
+            assert!(claim.contains("16Gi"), "{claim}");
         }
-    }
+    });
 }
 
 /// The StatefulSet is deleted and its manifest saved. Helm has begun the upgrade but not completed it.

@@ -1,75 +1,87 @@
-%% Evaluated in the broker by pre-stop.sh, which binds Limit (seconds). One call, one CLI VM: six of
-%% them beside the broker are enough to have it killed for want of memory.
+%% Waits at most `Limit` seconds until this broker can stop without costing a queue its majority.
 %%
-%% The peers read this flag, so that nodes that all stop at once do not wait for each other.
-persistent_term:put(mqctl_stopping, true),
-Begin = erlang:monotonic_time(millisecond),
-Elapsed = fun() -> erlang:monotonic_time(millisecond) - Begin end,
-%% Outside of the guards below: min/2 is refused there by the Erlang of 3.10.
-Settled = min(Limit, 10) * 1000,
+%% pre-stop.sh evaluates the body of `run` in the broker. It is one call, because six VMs of the CLI beside the broker are
+%% enough to have it killed for want of memory.
+-module('pre-stop').
 
-%% `kubectl annotate pod mqctl/stopping=true`, as the kubelet shows it here.
-Told = fun() -> file:read_file("/mqctl/pod/stopping") =:= {ok, <<"true">>} end,
+-export([run/1]).
 
-%% Members that run and are not stopping.
-Staying = fun() ->
-    Peers = rabbit_nodes:all_running() -- [node()],
-    Flags = erpc:multicall(Peers, persistent_term, get, [mqctl_stopping, false], 2000),
-    [Peer || {Peer, {ok, false}} <- lists:zip(Peers, Flags)]
-end,
 
-%% true when no quorum queue, stream or Raft component of this node needs it for its majority.
-Dispensable = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
+-spec run(pos_integer()) -> atom().
+run(Limit) ->
+    %% The peers read this flag, so that nodes that all stop at once do not wait for each other.
+    persistent_term:put(mqctl_stopping, true),
+    Begin = erlang:monotonic_time(millisecond),
+    Elapsed = fun() -> erlang:monotonic_time(millisecond) - Begin end,
+    %% Outside of the guards below: min/2 is refused there by the Erlang of 3.10.
+    Settled = min(Limit, 10) * 1000,
 
-Verdict = fun() ->
-    Members = length(rabbit_nodes:all()),
-    Stay = length(Staying()),
-    Majority = Members div 2 + 1,
-    case {Told(), Stay} of
-        {true, _} -> told_to_stop;
-        {_, 0} -> nobody_stays;
-        _ when Members < 3 -> no_majority_to_keep;
-        _ ->
-            case Stay >= Majority andalso Dispensable() of
-                true -> dispensable;
-                %% All run: what is critical still (a queue with a single member) stays so.
-                false when Stay =:= Members - 1 -> settling;
-                false -> critical
-            end
-    end
-end,
+    %% `kubectl annotate pod mqctl/stopping=true`, as the kubelet shows it here.
+    Told = fun() -> file:read_file("/mqctl/pod/stopping") =:= {ok, <<"true">>} end,
 
-Wait = fun Wait() ->
-    case {Verdict(), Elapsed()} of
-        {critical, Ms} when Ms < Limit * 1000 -> timer:sleep(500), Wait();
-        {settling, Ms} when Ms < Settled -> timer:sleep(500), Wait();
-        {Reason, Ms} ->
-            logger:notice("pre-stop: ~ts after ~b ms", [Reason, Ms]),
-            Reason
-    end
-end,
+    %% Members that run and are not stopping.
+    Staying = fun() ->
+                      Peers = rabbit_nodes:all_running() -- [node()],
+                      Flags = erpc:multicall(Peers, persistent_term, get, [mqctl_stopping, false], 2000),
+                      [ Peer || {Peer, {ok, false}} <- lists:zip(Peers, Flags) ]
+              end,
 
-%% Moves the leaders of quorum queues to brokers that stay, so that clients need not wait for an election.
-MoveLeaders = fun MoveLeaders() ->
-    Stay = Staying(),
-    Moves = [catch ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))
-             || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),
-                {Name, _} <- [amqqueue:get_pid(Queue)],
-                {ok, Members, {_, Node} = Leader} <- [ra:members({Name, node()})], Node =:= node(),
-                [_ | _] = Others <- [[Member || {_, Peer} = Member <- Members, lists:member(Peer, Stay)]]],
-    case Moves of
-        [] -> logger:notice("pre-stop: queue leaders moved after ~b ms", [Elapsed()]);
-        _ -> timer:sleep(200), MoveLeaders()
-    end
-end,
+    %% true when no quorum queue, stream or Raft component of this node needs it for its majority.
+    Dispensable = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
 
-case rabbit:is_running() andalso Wait() of
-    false -> not_running;
-    Outcome when Outcome =:= dispensable; Outcome =:= settling ->
-        {Mover, Monitor} = spawn_monitor(MoveLeaders),
-        receive {'DOWN', Monitor, _, _, _} -> ok
-        after max(0, min(Settled, Limit * 1000 - Elapsed())) -> exit(Mover, kill)
-        end,
-        Outcome;
-    Outcome -> Outcome
-end.
+    Verdict = fun() ->
+                      Members = length(rabbit_nodes:all()),
+                      Stay = length(Staying()),
+                      Majority = Members div 2 + 1,
+                      case {Told(), Stay} of
+                          {true, _} -> told_to_stop;
+                          {_, 0} -> nobody_stays;
+                          _ when Members < 3 -> no_majority_to_keep;
+                          _ ->
+                              case Stay >= Majority andalso Dispensable() of
+                                  true -> dispensable;
+                                  %% All run: what is critical still (a queue with a single member) stays so.
+                                  false when Stay =:= Members - 1 -> settling;
+                                  false -> critical
+                              end
+                      end
+              end,
+
+    Wait = fun Wait() ->
+                   case {Verdict(), Elapsed()} of
+                       {critical, Ms} when Ms < Limit * 1000 -> timer:sleep(500), Wait();
+                       {settling, Ms} when Ms < Settled -> timer:sleep(500), Wait();
+                       {Reason, Ms} ->
+                           logger:notice("pre-stop: ~ts after ~b ms", [Reason, Ms]),
+                           Reason
+                   end
+           end,
+
+    %% Moves the leaders of quorum queues to brokers that stay, so that clients need not wait for an election.
+    MoveLeaders = fun MoveLeaders() ->
+                          Stay = Staying(),
+                          Moves = [ catch ra:transfer_leadership(Leader, lists:nth(rand:uniform(length(Others)), Others))
+                                    || Queue <- rabbit_amqqueue:list_by_type(rabbit_quorum_queue),
+                                       {Name, _} <- [amqqueue:get_pid(Queue)],
+                                       {ok, Members, {_, Node} = Leader} <- [ra:members({Name, node()})],
+                                       Node =:= node(),
+                                       [_ | _] = Others <- [[ Member || {_, Peer} = Member <- Members, lists:member(Peer, Stay) ]] ],
+                          case Moves of
+                              [] -> logger:notice("pre-stop: queue leaders moved after ~b ms", [Elapsed()]);
+                              _ -> timer:sleep(200), MoveLeaders()
+                          end
+                  end,
+
+    case rabbit:is_running() andalso Wait() of
+        false -> not_running;
+        Outcome when Outcome =:= dispensable; Outcome =:= settling ->
+            {Mover, Monitor} = spawn_monitor(MoveLeaders),
+            receive
+                {'DOWN', Monitor, _, _, _} -> ok
+            after
+                max(0, min(Settled, Limit * 1000 - Elapsed())) ->
+                    exit(Mover, kill)
+            end,
+            Outcome;
+        Outcome -> Outcome
+    end.

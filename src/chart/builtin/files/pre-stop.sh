@@ -17,5 +17,5 @@ done
 if [ "$(cat /mqctl/pod/stopping 2>/dev/null)" = true ]; then exit 0; fi
 
 # The time limit is inside the container: a hung CLI outlives the kubelet's own.
-timeout -k 2 "$((limit + 10))" rabbitmqctl eval "Limit = $limit, $(cat /mqctl/scripts/pre-stop.erl)" >/dev/null 2>&1
+timeout -k 2 "$((limit + 10))" rabbitmqctl eval "Limit = $limit, $(sed '1,/^run(/d' /mqctl/scripts/pre-stop.erl)" >/dev/null 2>&1
 exit 0

@@ -16,7 +16,7 @@ spec:
   containers:
     - name: test
       {{- pick (first $pod.containers) "image" "imagePullPolicy" "securityContext" | toYaml | nindent 6 }}
-      command: [erl, +S, "1:1", +Q, "1024", -noshell, -eval, {{ .Files.Get "files/test.erl" | quote }}, -extra]
+      command: [erl, +S, "1:1", +Q, "1024", -noshell, -eval, {{ .Files.Get "files/test.erl" | splitList "\nrun() ->" | last | quote }}, -extra]
       args:
         - {{ $ports.amqp | default $ports.amqps | quote }}
         - {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA};
 use crate::drill::release::Release;
+use crate::harness::outage::call_of_run;
 use crate::harness::outage::{BOOT, eval};
 use crate::harness::world::NAME;
 
@@ -43,21 +44,20 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-/// Calls a function of `queues.erl`.
-fn damage(release: &Release, pod: &str, call: &str) {
-    eval(&release.world, pod, &format!("{}{call}, ok.", include_str!("queues.erl")));
+fn damage(release: &Release, pod: &str, damage: &str) {
+    eval(&release.world, pod, &call_of_run(include_str!("queues.erl"), damage));
 }
 
 fn crashed_processes(release: &mut Release) {
-    damage(release, "mq-0", "StopProcesses()");
+    damage(release, "mq-0", "stop_processes");
 }
 
 fn member_without_data(release: &mut Release) {
-    damage(release, "mq-0", "DeleteMember(1)");
+    damage(release, "mq-0", "{delete_members, [1]}");
 }
 
 fn majority_without_data(release: &mut Release) {
-    damage(release, "mq-0", "DeleteMember(0), DeleteMember(1)");
+    damage(release, "mq-0", "{delete_members, [0, 1]}");
 }
 
 /// `recover` must not change the members of such a queue. Its last hint is the rebuild.
@@ -70,8 +70,8 @@ fn last_resort(release: &mut Release) {
 }
 
 fn stopped_virtual_host(release: &mut Release) {
-    damage(release, "mq-0", "StopVirtualHost()");
-    damage(release, "mq-1", "StopRaft()");
+    damage(release, "mq-0", "stop_virtual_host");
+    damage(release, "mq-1", "stop_raft");
 }
 
 fn scale(release: &mut Release, replicas: u32) {

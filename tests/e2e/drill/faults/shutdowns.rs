@@ -33,10 +33,6 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("newest first without a start gate, bitnami", BITNAMI, first_pod_is_older, WAITS)
         },
         Fault {
-            remedy: Some(remedies::script),
-            ..Fault::new("recover by the script", ON_MNESIA, first_pod_is_older, WAITS)
-        },
-        Fault {
             remedy: Some(|release| force_boot(release, "live")),
             ..Fault::new("force boot live, groundhog2k", GROUNDHOG2K, first_pod_is_older, WAITS)
         },

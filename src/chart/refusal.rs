@@ -1,0 +1,43 @@
+//! Names the values of a profile that answer a quota or a policy. The server's own message says what they must be.
+
+use super::settings::{self, Place, ProfileKeys};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+
+/// Fields of Kubernetes in lower case and without separators, so that `livenessProbe` and `a liveness probe` both count.
+const FIELDS: [(&[&str], Place); 14] = [
+    (&["cpu", "memory", "ephemeralstorage"], Place::Resources),
+    (&["requestsstorage"], Place::VolumeSize),
+    (&["runas", "seccomp"], Place::User),
+    (&["fsgroup", "supplementalgroups"], Place::Pod),
+    (&["privilege", "capabilit", "rootfilesystem", "selinux"], Place::Container),
+    (&["registr", "repos"], Place::Image),
+    (&["digest", "imagetag", "latesttag"], Place::Tag),
+    (&["imagepullpolicy"], Place::PullPolicy),
+    (&["liveness"], Place::LivenessProbe),
+    (&["label"], Place::Labels),
+    (&["annotation"], Place::Annotations),
+    (&["priorityclass"], Place::Priority),
+    (&["nodeselector"], Place::NodeSelector),
+    (&["toleration"], Place::Tolerations),
+];
+
+/// Returns a text such as ``change `values.resources` in the profile``, if the message names a field that a value sets.
+pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<String> {
+    let letters: String = message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
+
+    let named = FIELDS.iter().filter(|(spellings, _)| spellings.iter().any(|field| letters.contains(field)));
+    let mut values: Vec<String> = named.map(|(_, place)| format!("`{}`", settings::name(keys, *place))).collect();
+    values.dedup();
+
+    (!values.is_empty()).then(|| format!("change {} in the profile", values.join(" and ")))
+}
+
+/// Replaces the general hints of a rejected object, if its message names a field.
+pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys) {
+    if failure.code == Some(ErrorCode::Admission)
+        && let Some(advice) = values_to_change(&failure.message, keys)
+    {
+        failure.hints = vec![format!("{advice}, or ask an administrator; then run the same command again")];
+    }
+}

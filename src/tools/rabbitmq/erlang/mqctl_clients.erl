@@ -1,0 +1,51 @@
+%% The client connections of all protocols, on all running brokers.
+-module(mqctl_clients).
+
+-export([list/1, addresses/1, is_selected/2]).
+
+
+%% Each pair of user and virtual host that has a connection. They are the elements 11 and 4 of the record
+%% `tracked_connection`, from RabbitMQ 3.10 to 4.3.
+-spec list(map()) -> [#{user := binary(), vhost := binary()}].
+list(_Input) ->
+    lists:usort([ #{user => text(element(11, Tracked)), vhost => text(element(4, Tracked))}
+                  || Tracked <- rabbit_connection_tracking:list(), is_binary(element(4, Tracked)) ]).
+
+
+%% `null` in the filter selects every user, or every virtual host.
+-spec is_selected(map(), map()) -> boolean().
+is_selected(#{user := User, vhost := Vhost}, #{<<"user">> := WantedUser, <<"vhost">> := WantedVhost}) ->
+    lists:member(WantedUser, [null, User]) andalso lists:member(WantedVhost, [null, Vhost]).
+
+
+%% Each connection from outside the brokers, except those whose name contains this text. Fails if a broker does not answer.
+-spec addresses(binary()) -> [map()].
+addresses(Excluded) ->
+    [ #{host => host(Facts), port => port(proplists:get_value(peer_port, Facts)), user => text(proplists:get_value(user, Facts))}
+      || Broker <- mqctl_versions:running_members(),
+         {_, Facts} <- erpc:call(Broker, ets, tab2list, [connection_created], 5000),
+         proplists:get_value(type, Facts) =/= direct,
+         binary:match(name(proplists:get_value(client_properties, Facts)), Excluded) =:= nomatch ].
+
+
+name(Properties) ->
+    case is_list(Properties) andalso lists:keyfind(<<"connection_name">>, 1, Properties) of
+        {_, _, Name} when is_binary(Name) -> Name;
+        _ -> <<>>
+    end.
+
+
+%% With reverse lookups, the host is a name.
+host(Facts) ->
+    case proplists:get_value(peer_host, Facts) of
+        Address when is_tuple(Address) -> list_to_binary(rabbit_misc:ntoa(Address));
+        Name -> text(Name)
+    end.
+
+
+port(Port) when is_integer(Port) -> Port;
+port(_Unknown) -> null.
+
+
+text(Value) ->
+    mqctl_text:from_bytes(rabbit_data_coercion:to_binary(Value)).

@@ -1,0 +1,62 @@
+%% What a restart and a recovery ask of a broker, which may be waiting for its peers.
+-module(mqctl_cluster).
+
+-export([evidence/1, await_dispensable/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
+
+
+%% What the broker knows of the last stop. A fact that it cannot tell, or that its store does not have, is `null`.
+-spec evidence(map()) -> map().
+evidence(_Input) ->
+    Khepri = mqctl_versions:uses_khepri(),
+    OfStore =
+        case Khepri of
+            true -> [members, raft];
+            _ -> [downs, up, tables]
+        end,
+    Facts = [ {Field, mqctl_errors:or_null(fun() -> fact(Field) end)} || Field <- [version, running | OfStore] ],
+    maps:from_list([{khepri, Khepri} | Facts]).
+
+
+fact(version) -> list_to_binary(rabbit_misc:version());
+fact(running) -> rabbit:is_running();
+fact(downs) -> mnesia_recover:get_mnesia_downs();
+fact(up) -> mnesia:system_info(running_db_nodes);
+fact(tables) -> length(mnesia:system_info(tables));
+fact(members) -> [ Broker || {_, Broker} <- rabbit_khepri:locally_known_members() ];
+fact(raft) -> maps:with([term, last_index, commit_index], ra:key_metrics({rabbitmq_metadata, node()})).
+
+
+%% Fails unless `size` members run. Then it waits up to 10 seconds until no quorum queue, stream or Raft component needs this
+%% broker for its majority. What still needs the broker then always does, such as a queue with a single member.
+-spec await_dispensable(map()) -> ok.
+await_dispensable(#{<<"size">> := Size}) ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+    Running = length(mqctl_versions:running_members()),
+    Running =:= Size orelse mqctl_errors:fail("~b of ~b brokers run", [Running, Size]),
+    Size >= 3 andalso rabbit_upgrade_preparation:await_online_quorum_plus_one(10000),
+    ok.
+
+
+%% Makes a Mnesia broker that waits for its peers load its own copy of the metadata. A running broker stays as it is.
+-spec force_load(map()) -> ok.
+force_load(_Input) ->
+    case {rabbit:is_running(), mqctl_versions:uses_khepri()} of
+        {true, _} -> ok;
+        {false, true} -> mqctl_errors:fail("the broker stores its metadata in Khepri");
+        {false, _} -> ok = rabbit_table:force_load()
+    end.
+
+
+%% Reduces all quorum queues to their member on this broker.
+-spec shrink_quorum_queues(map()) -> ok.
+shrink_quorum_queues(_Input) ->
+    rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member(),
+    ok.
+
+
+%% A member that runs counts as forgotten: an earlier recovery was killed after it had joined again.
+-spec require_forgotten(map()) -> ok.
+require_forgotten(#{<<"broker">> := Name}) ->
+    Stopped = mqctl_versions:members() -- mqctl_versions:running_members(),
+    lists:member(binary_to_atom(Name, utf8), Stopped) andalso mqctl_errors:fail("~ts is still a member", [Name]),
+    ok.

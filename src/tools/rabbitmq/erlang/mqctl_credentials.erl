@@ -1,0 +1,78 @@
+%% Tests, reads and changes passwords and the Erlang cookie.
+%%
+%% The CLI cannot do this: `rabbitmqctl authenticate_user` and `change_password` show the password in the list of
+%% processes, or hang on RabbitMQ 4.
+-module(mqctl_credentials).
+
+-export([disclose/1, change_password/1, open_users/1]).
+-export([accepts/2, fingerprint/1, next_cookie/0, is_created_by_mqctl/1]).
+
+
+%% The cookie that the broker runs with, and the password that it was started with, each as base64 or `null`.
+-spec disclose(map()) -> map().
+disclose(_Input) ->
+    #{
+      cookie => base64:encode(atom_to_binary(erlang:get_cookie(), utf8)),
+      password => mqctl_errors:or_null(fun() -> base64:encode(iolist_to_binary(initial_password())) end)
+     }.
+
+
+%% The database has only a hash. The built-in chart passes the password in a file of its own.
+initial_password() ->
+    try
+        {ok, Password} = application:get_env(rabbit, default_pass),
+        iolist_to_binary(Password)
+    catch
+        _:_ ->
+            {ok, [[{rabbit, Settings}]]} = file:consult(in_home("default-user.config")),
+            proplists:get_value(default_pass, Settings)
+    end.
+
+
+-spec change_password(map()) -> ok.
+change_password(#{<<"username">> := Username, <<"password">> := Password}) ->
+    ok = rabbit_auth_backend_internal:change_password(Username, Password, <<"mqctl">>).
+
+
+%% The users whose password is their own name or one of the guesses. The broker accepts `loopback_users` only from its own
+%% host, so they are not open.
+-spec open_users(map()) -> [binary()].
+open_users(#{<<"guesses">> := Guesses}) ->
+    Local = application:get_env(rabbit, loopback_users, []),
+    [ mqctl_text:from_bytes(Name)
+      || Row <- rabbit_auth_backend_internal:list_users(),
+         Name <- [proplists:get_value(user, Row)],
+         not lists:member(Name, Local),
+         lists:any(fun(Password) -> accepts(Name, Password) end, [Name | Guesses]) ].
+
+
+%% Asks only the internal backend, and writes nothing to the log.
+-spec accepts(binary(), binary()) -> boolean().
+accepts(Username, Password) ->
+    element(1, rabbit_auth_backend_internal:user_login_authentication(Username, [{password, Password}])) =:= ok.
+
+
+%% SHA-256 in hexadecimal, in lower case.
+-spec fingerprint(iodata()) -> binary().
+fingerprint(Data) ->
+    <<Hash:256>> = crypto:hash(sha256, Data),
+    iolist_to_binary(io_lib:format("~64.16.0b", [Hash])).
+
+
+%% The cookie that the broker would read at its next start. Fails if the variable overrides the file.
+-spec next_cookie() -> binary().
+next_cookie() ->
+    "" = os:getenv("RABBITMQ_ERLANG_COOKIE", ""),
+    {ok, Content} = file:read_file(in_home(".erlang.cookie")),
+    re:replace(Content, "[\r\n]+$", "", [{return, binary}]).
+
+
+in_home(File) ->
+    {ok, [[Home]]} = init:get_argument(home),
+    filename:join(Home, File).
+
+
+%% Whether a user with these tags was created for any release.
+-spec is_created_by_mqctl([binary()]) -> boolean().
+is_created_by_mqctl(Tags) ->
+    [ Tag || <<"mqctl:", _/binary>> = Tag <- Tags ] =/= [].

@@ -1,0 +1,177 @@
+%% Exports, imports and deletes definitions: users, virtual hosts, queues, policies and the like.
+-module(mqctl_definitions).
+
+-export([export/1, import/1, find_refused/1, delete/1, first_refused/3]).
+
+
+-spec export(map()) -> {json, binary()}.
+export(_Input) ->
+    require_running(),
+    Definitions = all_definitions(),
+    Json = iolist_to_binary(rabbit_json:encode(Definitions)),
+
+    %% RabbitMQ 3.10 encodes bytes that are not UTF-8 as U+FFFD, which would change a routing key without an error.
+    replacements(Json) =:= 0 orelse replacements(Json) =:= replacements(term_to_binary(Definitions)) orelse
+    mqctl_errors:fail("RabbitMQ cannot export its definitions: a name or a routing key is not UTF-8"),
+    {json, Json}.
+
+
+all_definitions() ->
+    try
+        rabbit_definitions:all_definitions()
+    catch
+        error:Reason:Stack ->
+            lists:keymember(runtime_parameter_definition, 2, Stack) andalso
+            mqctl_errors:fail(
+              "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`"),
+            erlang:raise(error, Reason, Stack)
+    end.
+
+
+replacements(Bytes) ->
+    length(binary:matches(Bytes, <<16#FFFD/utf8>>)).
+
+
+%% Fails with RabbitMQ's own reason.
+-spec import(map()) -> ok.
+import(#{<<"definitions">> := Definitions}) ->
+    require_running(),
+    case try_import(Definitions) of
+        ok -> ok;
+        {error, Reason} -> mqctl_errors:fail("~ts", [reason_text(Reason)])
+    end.
+
+
+try_import(Definitions) ->
+    try
+        rabbit_definitions:import_raw(iolist_to_binary(rabbit_json:encode(Definitions)))
+    catch
+        _:Crash -> {error, Crash}
+    end.
+
+
+reason_text(Reason) ->
+    case catch unicode:characters_to_binary(Reason) of
+        Text when is_binary(Text) -> Text;
+        _ -> unicode:characters_to_binary(io_lib:format("~0tp", [Reason]))
+    end.
+
+
+%% Repeats a refused import in parts, because most reasons of RabbitMQ do not name the entry.
+-spec find_refused(map()) -> #{kind := binary(), position := non_neg_integer(), reason := binary()} | null.
+find_refused(#{<<"definitions">> := Definitions}) ->
+    require_running(),
+    Kinds = [<<"vhosts">>,
+             <<"users">>,
+             <<"permissions">>,
+             <<"topic_permissions">>,
+             <<"global_parameters">>,
+             <<"exchanges">>,
+             <<"policies">>,
+             <<"parameters">>,
+             <<"queues">>,
+             <<"bindings">>],
+    find_refused(Kinds, Definitions, maps:without(Kinds, Definitions)).
+
+
+find_refused([], _Definitions, _Header) ->
+    null;
+find_refused([Kind | Later], Definitions, Header) ->
+    Import = fun(Entries) -> try_import(Header#{Kind => Entries}) end,
+    case first_refused(Import, maps:get(Kind, Definitions, []), 0) of
+        none -> find_refused(Later, Definitions, Header);
+        {Position, Reason} -> #{kind => Kind, position => Position, reason => reason_text(Reason)}
+    end.
+
+
+%% Halves a refused list until one entry is left. `First` is the position of the first of these entries.
+-spec first_refused(fun((list()) -> ok | {error, term()}), list(), non_neg_integer()) -> {non_neg_integer(), term()} | none.
+first_refused(Import, Entries, First) ->
+    case Import(Entries) of
+        ok ->
+            none;
+        {error, Reason} when length(Entries) =< 1 ->
+            {First, Reason};
+        {error, _} ->
+            {Left, Right} = lists:split(length(Entries) div 2, Entries),
+            case first_refused(Import, Left, First) of
+                none -> first_refused(Import, Right, First + length(Left));
+                Found -> Found
+            end
+    end.
+
+
+%% Deletes the entries, last one first. An entry that clients use now must have `inUse`, which means that the user has agreed.
+-spec delete(map()) -> ok.
+delete(#{<<"entries">> := Entries}) ->
+    require_running(),
+    Clients = mqctl_clients:list(#{}),
+    [ refuse(Entry)
+      || #{<<"inUse">> := false, <<"clients">> := #{} = Filter} = Entry <- Entries,
+         Client <- Clients,
+         mqctl_clients:is_selected(Client, Filter) ],
+    [ deletable_queue(Entry) || #{<<"kind">> := <<"queues">>} = Entry <- Entries ],
+
+    %% Parameters come first, because a shovel would declare its queues again.
+    {Parameters, Others} = lists:partition(fun(#{<<"kind">> := Kind}) -> Kind =:= <<"parameters">> end, Entries),
+    [ delete(Kind, Names, Entry, <<"mqctl">>)
+      || #{<<"kind">> := Kind, <<"names">> := Names} = Entry <- Parameters ++ lists:reverse(Others) ],
+    ok.
+
+
+delete(<<"parameters">>, [Vhost, Component, Name], _Entry, By) ->
+    rabbit_runtime_parameters:clear(Vhost, Component, Name, By);
+delete(<<"bindings">>, [Vhost, Source, Type, Destination, Key], #{<<"arguments">> := Arguments}, By) ->
+    Exchange = rabbit_misc:r(Vhost, exchange, Source),
+    Target = rabbit_misc:r(Vhost, binary_to_atom(Type, utf8), Destination),
+    [ rabbit_binding:remove(Binding, By)
+      || {binding, _, ItsKey, _, Table} = Binding <- rabbit_binding:list_for_source_and_destination(Exchange, Target),
+         ItsKey =:= Key,
+         as_in_json(Table) == Arguments ];
+delete(<<"queues">>, _Names, #{<<"inUse">> := InUse} = Entry, By) ->
+    %% The queue has no bindings now, so this second check is the one that counts. A classic queue checks once more itself.
+    [ rabbit_amqqueue:delete(Queue, false, mqctl_queues:type(Queue) =:= classic andalso not InUse, By)
+      || Queue <- deletable_queue(Entry) ];
+delete(<<"exchanges">>, [Vhost, Name], _Entry, By) ->
+    rabbit_exchange:delete(rabbit_misc:r(Vhost, exchange, Name), false, By);
+delete(<<"policies">>, [Vhost, Name], _Entry, By) ->
+    rabbit_policy:delete(Vhost, Name, By);
+delete(<<"global_parameters">>, [Name], _Entry, By) ->
+    rabbit_runtime_parameters:clear_global(binary_to_atom(Name, utf8), By);
+delete(<<"topic_permissions">>, [Vhost, User, Exchange], _Entry, By) ->
+    rabbit_auth_backend_internal:clear_topic_permissions(User, Vhost, Exchange, By);
+delete(<<"permissions">>, [Vhost, User], _Entry, By) ->
+    rabbit_auth_backend_internal:clear_permissions(User, Vhost, By);
+delete(<<"users">>, [User], _Entry, By) ->
+    rabbit_auth_backend_internal:delete_user(User, By);
+delete(<<"vhosts">>, [Vhost], Entry, By) ->
+    lists:member(Vhost, lists:map(fun amqqueue:get_vhost/1, mqctl_queues:all())) andalso refuse(Entry),
+    rabbit_vhost:delete(Vhost, By).
+
+
+%% Returns a list with the queue, which is empty if the queue is gone.
+deletable_queue(#{<<"names">> := [Vhost, Name], <<"inUse">> := InUse} = Entry) ->
+    case rabbit_amqqueue:lookup(rabbit_misc:r(Vhost, queue, Name)) of
+        {ok, Queue} ->
+            InUse orelse is_unused(Queue) orelse refuse(Entry),
+            [Queue];
+        _ ->
+            []
+    end.
+
+
+%% The counts of a stream are some seconds old.
+is_unused(Queue) ->
+    mqctl_queues:type(Queue) =/= stream andalso mqctl_queues:counts(Queue) =:= #{ready => 0, unacked => 0, consumers => 0}.
+
+
+refuse(#{<<"description">> := Description}) ->
+    mqctl_errors:fail("~ts is in use now; run the command again for a new plan", [Description]).
+
+
+as_in_json([]) -> #{};
+as_in_json(Table) -> rabbit_json:decode(iolist_to_binary(rabbit_json:encode(rabbit_misc:amqp_table(Table)))).
+
+
+require_running() ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running").

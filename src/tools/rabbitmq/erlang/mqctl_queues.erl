@@ -1,0 +1,247 @@
+%% Lists the queues of a cluster, with their members and messages.
+%%
+%% `rabbitmqctl list_queues` is not enough for that: it shows a quorum queue without a majority as running, and leaves out
+%% the queues whose process does not answer.
+-module(mqctl_queues).
+
+-export([list/1, report/2, all/0, shared/0, type/1, names/1, title/1, members/1, declared_size/1, counts/1]).
+-export([is_impaired/2]).
+
+-type queue() :: tuple().
+
+
+-spec list(map()) -> map().
+list(#{<<"withCounts">> := WithCounts}) ->
+    {_Shared, Exclusive} = shared_and_exclusive(),
+    Vhosts = lists:usort([ hd(names(Queue)) || Queue <- Exclusive ]),
+    maps:put(vhostsWithExclusiveQueues, Vhosts, report(all, WithCounts)).
+
+
+%% Asks each broker a few times, whatever the number of queues. Only the counts take a call for each queue.
+-spec report(all | impaired, boolean()) -> map().
+report(Selection, WithCounts) ->
+    Queues = shared(),
+    Vhosts = rabbit_vhost:list_names(),
+    Brokers = lists:sort(mqctl_versions:members()),
+
+    Connected = [ Broker || Broker <- Brokers, lists:member(Broker, [node() | nodes()]) ],
+    Replies = lists:zip(Connected, erpc:multicall(Connected, rabbit, is_running, [], 3000)),
+    Pids = [ Pid || Pid <- lists:map(fun amqqueue:get_pid/1, Queues), is_pid(Pid) ],
+    Processes = maps:from_list([ {Broker, Found}
+                                 || {Broker, {ok, true}} <- Replies,
+                                    Found <- [mqctl_errors:or_null(fun() -> processes_on(Broker, Pids, Vhosts) end)],
+                                    Found =/= null ]),
+
+    Selected = [ {Queue, Members}
+                 || Queue <- candidates(Selection, Queues, Processes),
+                    Members <- [member_states(type(Queue), Queue, Processes)],
+                    Selection =:= all orelse is_impaired(Members, length(Brokers)) ],
+    #{
+      brokers => Brokers,
+      running => lists:sort(maps:keys(Processes)),
+      silent => [ Broker || {Broker, Reply} <- Replies, Reply =/= {ok, false}, not is_map_key(Broker, Processes) ],
+      raftStopped => [ Broker || {Broker, #{has_raft := false}} <- maps:to_list(Processes) ],
+      stoppedVhosts => [ #{vhost => mqctl_text:from_bytes(Vhost), broker => Broker}
+                         || {Broker, #{vhosts := Running}} <- maps:to_list(Processes), Vhost <- Vhosts -- Running ],
+      queues => [ describe(Queue, Members, WithCounts) || {Queue, Members} <- Selected ]
+     }.
+
+
+%% A classic queue whose process runs lacks nothing, and a cluster can have very many of them.
+candidates(all, Queues, _Processes) ->
+    Queues;
+candidates(impaired, Queues, Processes) ->
+    Alive = lists:foldl(fun maps:merge/2, #{}, [ Pids || #{alive := Pids} <- maps:values(Processes) ]),
+    Rows = lists:zip3(Queues, lists:map(fun amqqueue:get_type/1, Queues), lists:map(fun amqqueue:get_pid/1, Queues)),
+    [ Queue || {Queue, Type, Pid} <- Rows, Type =/= rabbit_classic_queue orelse not is_map_key(Pid, Alive) ].
+
+
+processes_on(Broker, Pids, Vhosts) ->
+    Registered = set(ask(Broker, erlang, registered, [])),
+    RaftStates = [ {element(1, Row), tl(tuple_to_list(Row))}
+                   || Row <- ask(Broker, ets, tab2list, [ra_state]), is_map_key(element(1, Row), Registered) ],
+    Local = [ Pid || Pid <- Pids, node(Pid) =:= Broker ],
+    #{
+      raft => maps:from_list(RaftStates),
+      has_raft => is_map_key(ra_log_wal, Registered),
+      alive => set(ask(Broker, lists, filter, [fun erlang:is_process_alive/1, Local])),
+      streams => ask(Broker, osiris_counters, overview, []),
+      vhosts => ask(Broker, lists, filter, [fun rabbit_vhost_sup_sup:is_vhost_alive/1, Vhosts])
+     }.
+
+
+ask(Broker, Module, Function, Arguments) ->
+    erpc:call(Broker, Module, Function, Arguments, 3000).
+
+
+set(Elements) ->
+    maps:from_list(lists:zip(Elements, lists:duplicate(length(Elements), true))).
+
+
+%% Returns the size that the queue should have, and the role of its member on each broker.
+member_states(classic, Queue, Processes) ->
+    Pid = amqqueue:get_pid(Queue),
+    Broker = amqqueue:qnode(Queue),
+    case Processes of
+        #{Broker := #{alive := #{Pid := _}}} -> {1, [{Broker, leader}]};
+        _ -> {1, [{Broker, down}]}
+    end;
+member_states(Type, Queue, Processes) ->
+    Brokers = lists:usort(mqctl_versions:member_brokers(Queue)),
+    {declared_size(Queue), [ {Broker, role(Type, Queue, maps:get(Broker, Processes, #{}))} || Broker <- Brokers ]}.
+
+
+role(quorum, Queue, Processes) ->
+    {Server, _} = amqqueue:get_pid(Queue),
+    case Processes of
+        #{raft := #{Server := [leader | _]}} -> leader;
+        #{raft := #{Server := [_, Membership]}} when Membership =:= promotable; Membership =:= non_voter -> joining;
+        #{raft := #{Server := _}} -> follower;
+        _ -> down
+    end;
+role(stream, Queue, Processes) ->
+    Writer = amqqueue:get_pid(Queue),
+    Replica = {osiris_replica, amqqueue:get_name(Queue)},
+    case Processes of
+        #{alive := #{Writer := _}} -> leader;
+        #{streams := #{Replica := _}} -> follower;
+        _ -> down
+    end.
+
+
+%% Whether a queue lacks its leader or a member, in a cluster of this many brokers.
+-spec is_impaired({pos_integer(), [{node(), leader | follower | joining | down}]}, pos_integer()) -> boolean().
+is_impaired({Size, Roles}, Brokers) ->
+    not lists:keymember(leader, 2, Roles) orelse lists:keymember(down, 2, Roles) orelse
+    lists:keymember(joining, 2, Roles) orelse length(Roles) < min(Size, Brokers).
+
+
+describe(Queue, {Size, Roles}, WithCounts) ->
+    [Vhost, Name] = names(Queue),
+    Leader = hd([ Broker || {Broker, leader} <- Roles ] ++ [null]),
+
+    %% Without a leader, the question would wait for its time limit.
+    Counts =
+        case WithCounts andalso Leader =/= null of
+            true -> counts(Queue);
+            false -> null
+        end,
+    #{
+      vhost => Vhost,
+      name => Name,
+      type => type(Queue),
+      durable => amqqueue:is_durable(Queue),
+      autoDelete => amqqueue:is_auto_delete(Queue),
+      size => Size,
+      leader => Leader,
+      members => [ Broker || {Broker, _} <- Roles ],
+      online => [ Broker || {Broker, Role} <- Roles, Role =:= leader orelse Role =:= follower ],
+      joining => [ Broker || {Broker, joining} <- Roles ],
+      counts => Counts
+     }.
+
+
+%% `rabbit_amqqueue:list` leaves out the classic queues of stopped brokers, and those that failed to recover. The second
+%% element of a queue is its name.
+-spec all() -> [queue()].
+all() ->
+    lists:ukeysort(2, rabbit_amqqueue:list() ++ mqctl_versions:durable_queues()).
+
+
+%% The classic queues, quorum queues and streams, without those that belong to one connection.
+-spec shared() -> [queue()].
+shared() ->
+    element(1, shared_and_exclusive()).
+
+
+%% Calls no function of these modules for each queue, because the interpreter needs 50 microseconds for that.
+shared_and_exclusive() ->
+    Queues = all(),
+    Owners = lists:map(fun amqqueue:get_exclusive_owner/1, Queues),
+    Rows = lists:zip3(Queues, lists:map(fun amqqueue:get_type/1, Queues), Owners),
+
+    Types = #{rabbit_classic_queue => true, rabbit_quorum_queue => true, rabbit_stream_queue => true},
+    Shared = [ Queue || {Queue, Type, none} <- Rows, is_map_key(Type, Types) ],
+    {Shared, Queues -- Shared}.
+
+
+-spec type(queue()) -> classic | quorum | stream | other.
+type(Queue) ->
+    case amqqueue:get_type(Queue) of
+        rabbit_classic_queue -> classic;
+        rabbit_quorum_queue -> quorum;
+        rabbit_stream_queue -> stream;
+        _ -> other
+    end.
+
+
+%% The virtual host and the name, as mqctl knows them.
+-spec names(queue()) -> [binary()].
+names(Queue) ->
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
+    [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Name)].
+
+
+%% `VHOST NAME`, for a sentence.
+-spec title(queue()) -> binary().
+title(Queue) ->
+    iolist_to_binary(lists:join(" ", names(Queue))).
+
+
+%% The brokers that should have a member. The record of the queue is read again, because a change leaves it outdated.
+-spec members(queue()) -> [node()].
+members(Queue) ->
+    {ok, Current} = rabbit_amqqueue:lookup(amqqueue:get_name(Queue)),
+    mqctl_versions:member_brokers(Current).
+
+
+%% The number of members that a queue was declared with. By default a stream has one on each broker, but three are enough.
+-spec declared_size(queue()) -> pos_integer().
+declared_size(Queue) ->
+    {Argument, Default} =
+        case amqqueue:get_type(Queue) of
+            rabbit_quorum_queue -> {<<"x-quorum-initial-group-size">>, application:get_env(rabbit, quorum_cluster_size, 3)};
+            rabbit_stream_queue -> {<<"x-initial-cluster-size">>, 3}
+        end,
+    case lists:keyfind(Argument, 1, amqqueue:get_arguments(Queue)) of
+        {_, _, Declared} when is_integer(Declared), Declared > 0 -> Declared;
+        _ -> Default
+    end.
+
+
+%% Asks the queue itself, because the statistics are some seconds old. Returns `null` if it does not answer.
+-spec counts(queue()) -> #{ready := integer(), unacked := integer(), consumers := integer()} | null.
+counts(Queue) ->
+    try counts(type(Queue), Queue) of
+        {Ready, Unacked, Consumers} when is_integer(Ready), is_integer(Unacked), is_integer(Consumers) ->
+            #{ready => Ready, unacked => Unacked, consumers => Consumers};
+        _ ->
+            null
+    catch
+        _:_ -> null
+    end.
+
+
+counts(classic, Queue) ->
+    [{_, Ready}, {_, Unacked}, {_, Consumers}] =
+        rabbit_amqqueue:info(Queue, [messages_ready, messages_unacknowledged, consumers]),
+    {Ready, Unacked, Consumers};
+counts(quorum, Queue) ->
+    %% `rabbit_amqqueue:stat` would report a queue that does not answer as empty.
+    {ok, Ready, Consumers} = rabbit_fifo_client:stat(amqqueue:get_pid(Queue), 5000),
+    {Ready, unacknowledged(Queue), Consumers};
+counts(stream, Queue) ->
+    {ok, Messages, Consumers} = rabbit_amqqueue:stat(Queue),
+    {Messages, 0, Consumers}.
+
+
+unacknowledged(Queue) ->
+    {_, Broker} = Server = amqqueue:get_pid(Queue),
+    try
+        {ok, {_, Count}, _} = ra:leader_query(Server, fun rabbit_fifo:query_messages_checked_out/1),
+        Count
+    catch
+        _:_ ->
+            [{_, _, Recent, _, _}] = ask(Broker, ets, lookup, [queue_coarse_metrics, amqqueue:get_name(Queue)]),
+            Recent
+    end.

@@ -1,0 +1,182 @@
+%% Repairs queues and virtual hosts. Each repair tests again that it is needed, and that it loses nothing.
+-module(mqctl_repair).
+
+-export([repair/1]).
+
+
+%% Runs in `broker`, unless that broker is lost. `names` has virtual hosts, or pairs of virtual host and queue. Returns what
+%% could not be repaired.
+-spec repair(map()) -> [#{name := binary(), reason := binary()}].
+repair(#{<<"repair">> := Repair, <<"broker">> := Broker, <<"names">> := Names}) ->
+    mqctl_members:lock(),
+
+    %% Members need a moment to start, and to elect a leader. All queues share this time.
+    Job = #{broker => binary_to_atom(Broker, utf8), deadline => erlang:monotonic_time(second) + 20},
+    repair(binary_to_atom(Repair, utf8), maps:from_list([ {Name, true} || Name <- Names ]), Job).
+
+
+repair(start_vhosts, Wanted, _Job) ->
+    lists:append([ attempt(Name, fun() -> start_vhost(Vhost) end)
+                   || Vhost <- rabbit_vhost:list_names(), Name <- [mqctl_text:from_bytes(Vhost)], is_map_key(Name, Wanted) ]);
+repair(restart_broker, _Wanted, _Job) ->
+    attempt(node(), fun() -> is_pid(whereis(ra_log_wal)) orelse restart_broker() end);
+repair(Repair, Wanted, #{broker := Broker} = Job) ->
+    Repair =:= delete andalso lists:member(Broker, nodes()) andalso mqctl_errors:fail("the broker runs again"),
+    lists:append([ attempt(Name, fun() -> repair_queue(Repair, mqctl_queues:type(Queue), Queue, Job) end)
+                   || Queue <- mqctl_queues:shared(), [_, Name] = Names <- [mqctl_queues:names(Queue)], is_map_key(Names, Wanted) ]).
+
+
+attempt(Name, Repair) ->
+    try Repair() of
+        _ -> []
+    catch
+        _:Reason -> [#{name => Name, reason => mqctl_errors:cause(Reason)}]
+    end.
+
+
+start_vhost(Vhost) ->
+    case rabbit_vhost_sup_sup:start_vhost(Vhost) of
+        {ok, _} -> ok;
+        {error, {already_started, _}} -> ok;
+        Error -> exit(Error)
+    end.
+
+
+repair_queue(start, classic, Queue, _Job) ->
+    is_alive(Queue) orelse start_classic_queue(Queue);
+repair_queue(start, quorum, Queue, Job) ->
+    runs_here(quorum, Queue) orelse
+    case ra:restart_server(quorum_queues, server(Queue, Job)) of
+        ok -> ok;
+        {error, name_not_registered} -> mqctl_errors:fail("the member has no data");
+        Error -> exit(Error)
+    end;
+repair_queue(start, stream, _Queue, _Job) ->
+    %% The coordinator starts the members of streams.
+    [ catch ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) || Broker <- [node() | nodes()] ];
+repair_queue(elect, quorum, Queue, Job) ->
+    ra:trigger_election(server(Queue, Job));
+repair_queue(elect, stream, Queue, Job) ->
+    repair_queue(start, stream, Queue, Job),
+    is_alive(Queue) orelse rabbit_stream_coordinator:restart_stream(Queue);
+repair_queue(replace, Type, Queue, Job) ->
+    %% Only the members of streams start in the background.
+    Runs = runs_here(Type, Queue) orelse (Type =:= stream andalso soon(fun() -> runs_here(Type, Queue) end, Job)),
+    [ repair_queue(Step, Type, Queue, Job) || not Runs, Step <- [delete, add] ];
+repair_queue(delete, Type, Queue, #{broker := Broker} = Job) ->
+    require_leader(Type, Queue, Job),
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
+    case Type of
+        quorum -> mqctl_errors:retry(fun() -> rabbit_quorum_queue:delete_member(Vhost, Name, Broker) end, 20);
+        stream -> mqctl_errors:retry(fun() -> mqctl_versions:delete_stream_member(Queue, Broker) end, 20)
+    end;
+repair_queue(add, quorum, Queue, #{broker := Broker} = Job) ->
+    require_leader(quorum, Queue, Job),
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
+    mqctl_errors:retry(fun() -> rabbit_quorum_queue:add_member(Vhost, Name, Broker, 20000) end, 20);
+repair_queue(add, stream, Queue, #{broker := Broker} = Job) ->
+    require_leader(stream, Queue, Job),
+    require_copies(Queue),
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
+    mqctl_errors:retry(fun() -> rabbit_stream_queue:add_replica(Vhost, Name, Broker) end, 20),
+
+    %% The coordinator accepts a new member at once, and the record of the stream lists it only after the election. Until
+    %% then `require_copies` would count the old members, and let the next member be added too early.
+    HasMember = fun() ->
+                        case lists:member(Broker, mqctl_queues:members(Queue)) andalso is_alive(Queue) of
+                            true ->
+                                ok;
+                            false ->
+                                rabbit_stream_queue:add_replica(Vhost, Name, Broker),
+                                mqctl_errors:fail("the stream did not get the member")
+                        end
+                end,
+    mqctl_errors:retry(HasMember, 120).
+
+
+%% The same calls as in the boot of a broker after a crash: the queue checks its files.
+start_classic_queue(Queue) ->
+    Pid = mqctl_versions:start_queue_process(Queue),
+    {new, _} = gen_server2:call(Pid, {init, {self(), non_clean_shutdown}}, infinity),
+    Pid ! {self(), go}.
+
+
+%% RabbitMQ changes the members in the record of a queue even if the queue has no majority to agree.
+require_leader(Type, Queue, Job) ->
+    soon(fun() -> has_leader(Type, Queue) end, Job) orelse mqctl_errors:fail("the queue has no leader with a majority").
+
+
+has_leader(quorum, Queue) -> element(1, ra:consistent_query(leader(Queue), {erlang, is_tuple, []}, 1000)) =:= ok;
+has_leader(stream, Queue) -> is_alive(Queue).
+
+
+%% A stream elects a leader after each change, and a majority of empty members would empty it (seen on 4.3.6).
+require_copies(Stream) ->
+    Goal = lists:max(offsets(Stream)),
+    HaveCopies = fun() ->
+                         Copies = length([ Offset || Offset <- offsets(Stream), Offset >= Goal ]),
+                         2 * Copies > length(mqctl_queues:members(Stream)) orelse
+                         mqctl_errors:fail("most members of the stream still copy its messages"),
+                         ok
+                 end,
+    mqctl_errors:retry(HaveCopies, 120).
+
+
+offsets(Stream) ->
+    [ Offset || {Offset, _Time} <- maps:values(osiris_writer:query_replication_state(leader(Stream))) ].
+
+
+restart_broker() ->
+    Local = [ Queue || Queue <- mqctl_queues:all(), mqctl_queues:type(Queue) =/= other, amqqueue:qnode(Queue) =:= node() ],
+    Classic = [ Queue || Queue <- Local, mqctl_queues:type(Queue) =:= classic ],
+
+    %% RabbitMQ 3.10 does not boot with a queue whose files are damaged.
+    lists:all(fun(Queue) -> is_alive(Queue) end, Classic) orelse
+    mqctl_errors:fail("a classic queue of the broker is down, and may keep it from booting"),
+    lists:all(fun(Queue) -> is_stored(Queue) end, Classic) orelse
+    mqctl_errors:fail("a restart would lose messages that are not persistent"),
+
+    [ catch rabbit_stream_queue:transfer_leadership(Stream, Successor)
+      || Stream <- Local,
+         mqctl_queues:type(Stream) =:= stream,
+         [Successor | _] <- [[ Broker || Broker <- mqctl_versions:member_brokers(Stream), lists:member(Broker, nodes()) ]] ],
+    ok = rabbit:stop(),
+    ok = rabbit:start().
+
+
+is_stored(Queue) ->
+    [{_, All}, {_, Persistent}] = rabbit_amqqueue:info(current(Queue), [messages, messages_persistent]),
+    All =:= Persistent.
+
+
+is_alive(Queue) ->
+    Pid = leader(Queue),
+    is_pid(Pid) andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 5000) =:= true.
+
+
+runs_here(quorum, Queue) ->
+    is_pid(whereis(element(1, amqqueue:get_pid(Queue))));
+runs_here(stream, Queue) ->
+    Name = amqqueue:get_name(Queue),
+    Members = osiris_counters:overview(),
+    is_map_key({osiris_writer, Name}, Members) orelse is_map_key({osiris_replica, Name}, Members).
+
+
+server(Queue, #{broker := Broker}) ->
+    {element(1, amqqueue:get_pid(Queue)), Broker}.
+
+
+leader(Queue) ->
+    amqqueue:get_pid(current(Queue)).
+
+
+%% A queue that failed to recover has only its durable record.
+current(Queue) ->
+    case rabbit_amqqueue:lookup(amqqueue:get_name(Queue)) of
+        {ok, Current} -> Current;
+        _ -> Queue
+    end.
+
+
+soon(Holds, #{deadline := Deadline} = Job) ->
+    Holds() orelse (erlang:monotonic_time(second) < Deadline andalso timer:sleep(250) =:= ok andalso soon(Holds, Job)).

@@ -1,0 +1,136 @@
+%% The status of one broker. A fact that the broker cannot tell is `null`: one that waits for its peers has no queues.
+-module(mqctl_status).
+
+-export([read/1, password_backends/2]).
+
+
+-spec read(map()) -> map().
+read(#{<<"details">> := Details} = Input) ->
+    IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
+    Always = [node, version, khepri, members, up, alarms, memory, memoryLimit, diskFree, uptime],
+    Credentials = [authBackends, cookie, cookieFile, login],
+    WhileRunning = [flagsOff, users | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
+
+    Fields = Always ++ Credentials ++ [ Field || IsRunning =:= true, Field <- WhileRunning ],
+    Facts = maps:from_list([ {Field, mqctl_errors:or_null(fun() -> fact(Field, Input) end)} || Field <- Fields ]),
+    maps:merge(Facts#{running => IsRunning}, totals(IsRunning)).
+
+
+fact(node, _) ->
+    node();
+fact(version, _) ->
+    list_to_binary(rabbit_misc:version());
+fact(khepri, _) ->
+    mqctl_versions:uses_khepri();
+fact(members, _) ->
+    lists:sort(mqctl_versions:members());
+fact(up, _) ->
+    lists:sort(mqctl_versions:running_members());
+fact(alarms, _) ->
+    [ list_to_binary(io_lib:format("~0p", [Alarm])) || Alarm <- rabbit:alarms() ];
+fact(memory, _) ->
+    integer(vm_memory_monitor:get_process_memory());
+fact(memoryLimit, _) ->
+    integer(vm_memory_monitor:get_total_memory());
+fact(diskFree, _) ->
+    integer(rabbit_disk_monitor:get_disk_free());
+fact(uptime, _) ->
+    element(1, erlang:statistics(wall_clock)) div 1000;
+fact(flagsOff, _) ->
+    lists:sort(maps:keys(rabbit_feature_flags:list(disabled, stable)));
+fact(authBackends, _) ->
+    lists:sort(authentication_backends());
+fact(cookie, _) ->
+    mqctl_credentials:fingerprint(atom_to_list(erlang:get_cookie()));
+fact(cookieFile, _) ->
+    mqctl_credentials:fingerprint(mqctl_credentials:next_cookie());
+fact(login, #{<<"username">> := Username, <<"password">> := Password}) ->
+    %% LDAP, OAuth 2 or an HTTP server cannot know the password of the profile's user.
+    true = lists:member(rabbit_auth_backend_internal, authentication_backends()),
+    mqctl_credentials:accepts(Username, Password);
+fact(login, _) ->
+    null;
+fact(users, #{<<"username">> := Username}) ->
+    %% A cluster may have many users.
+    [ #{name => Name, tags => lists:sort(Tags)}
+      || Row <- rabbit_auth_backend_internal:list_users(),
+         Name <- [proplists:get_value(user, Row)],
+         Tags <- [lists:map(fun rabbit_data_coercion:to_binary/1, proplists:get_value(tags, Row))],
+         lists:member(Name, [Username, <<"guest">>]) orelse mqctl_credentials:is_created_by_mqctl(Tags) ];
+fact(defined, _) ->
+    #{
+      vhosts => [ #{name => Vhost} || Vhost <- rabbit_vhost:list_names() ],
+      users => [ #{name => proplists:get_value(user, Row)} || Row <- rabbit_auth_backend_internal:list_users() ],
+      policies => [ policy(maps:from_list(Row)) || Row <- rabbit_policy:list() ]
+     };
+fact(transient, _) ->
+    [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not amqqueue:is_durable(Queue) ];
+fact(applications, _) ->
+    %% Each plugin is an application. `rabbit_plugins:active` would read the folder of every plugin.
+    lists:sort([ Application || {Application, _, _} <- application:which_applications() ]);
+fact(differingSettings, #{<<"conf">> := Conf, <<"advanced">> := Advanced}) ->
+    mqctl_settings:differing(Conf, Advanced);
+fact(largest, #{<<"largest">> := Count}) ->
+    Messages = {'+', '$3', '$4'},
+    Pattern = {{resource, '$1', queue, '$2'}, '$3', '$4', '_', '_'},
+    Sizes = ets:select(queue_coarse_metrics, [{Pattern, [{'>', Messages, 0}], [{{Messages, '$1', '$2'}}]}]),
+    [ #{vhost => mqctl_text:from_bytes(Vhost), name => mqctl_text:from_bytes(Name), messages => Size}
+      || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
+fact(impaired, _) ->
+    mqctl_queues:report(impaired, false);
+fact(queueReport, Input) ->
+    %% The first broker asks all others.
+    true = lists:min(mqctl_versions:running_members()) =:= node(),
+    #{total => length(mqctl_queues:all()), impaired => mqctl_errors:or_null(fun() -> fact(impaired, Input) end)}.
+
+
+%% The monitors answer `unknown` or 'NaN' before their first measurement.
+integer(Value) when is_integer(Value) -> Value;
+integer(_Unknown) -> null.
+
+
+policy(#{definition := Pairs} = Policy) when is_list(Pairs) -> Policy#{definition := maps:from_list(Pairs)};
+policy(Policy) -> Policy.
+
+
+authentication_backends() ->
+    {ok, Backends} = application:get_env(rabbit, auth_backends),
+    Cached = application:get_env(rabbitmq_auth_backend_cache, cached_backend, rabbit_auth_backend_internal),
+    password_backends(Backends, Cached).
+
+
+%% The modules that check passwords. A pair names another module for the permissions, and the cache stands for `Cached`.
+-spec password_backends([module() | {module(), term()}], module() | {module(), term()}) -> [module()].
+password_backends(Backends, Cached) ->
+    [ case authenticator(Backend) of
+          rabbit_auth_backend_cache -> authenticator(Cached);
+          Module -> Module
+      end
+      || Backend <- Backends ].
+
+
+authenticator({Module, _Authorizers}) -> Module;
+authenticator(Module) -> Module.
+
+
+%% Each broker has the metrics of the queues that it leads.
+totals(true) ->
+    try
+        Queues = rabbit_amqqueue:list(),
+        Types = lists:map(fun amqqueue:get_type/1, Queues),
+        WithMetrics = [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue],
+        Metrics = ets:select(queue_coarse_metrics, [{{'_', '$1', '$2', '_', '_'}, [], [{{'$1', '$2'}}]}]),
+        {Ready, Unacked} = lists:unzip(Metrics),
+        #{
+          queues => length(Queues),
+          leaders => length([ Queue || Queue <- Queues, (catch amqqueue:qnode(Queue)) =:= node() ]),
+          countable => length([ Type || Type <- Types, lists:member(Type, WithMetrics) ]),
+          counted => length(Metrics),
+          ready => lists:sum(Ready),
+          unacked => lists:sum(Unacked)
+         }
+    catch
+        _:_ -> #{}
+    end;
+totals(_NotRunning) ->
+    #{}.

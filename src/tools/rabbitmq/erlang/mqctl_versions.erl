@@ -1,0 +1,122 @@
+%% All differences between RabbitMQ 3.10 and 4.3. The older call is the second one in each function.
+-module(mqctl_versions).
+
+-export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget_this_broker/1]).
+-export([durable_queues/0, member_brokers/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
+-export([can_shrink_raft_cluster/0, setting_aliases/1]).
+
+
+-spec members() -> [node()].
+members() ->
+    try
+        rabbit_nodes:list_members()
+    catch
+        error:undef -> rabbit_nodes:all()
+    end.
+
+
+-spec members_known_to(node()) -> [node()].
+members_known_to(Broker) ->
+    try
+        erpc:call(Broker, rabbit_nodes, list_members, [], 20000)
+    catch
+        error:{exception, undef, _} -> erpc:call(Broker, rabbit_nodes, all, [], 20000)
+    end.
+
+
+-spec running_members() -> [node()].
+running_members() ->
+    try
+        rabbit_nodes:list_running()
+    catch
+        error:undef -> rabbit_nodes:all_running()
+    end.
+
+
+%% Returns `null` where there is no Khepri yet, or the broker cannot tell.
+-spec uses_khepri() -> boolean() | null.
+uses_khepri() ->
+    mqctl_errors:or_null(fun rabbit_khepri:is_enabled/0).
+
+
+-spec data_folder() -> file:filename().
+data_folder() ->
+    try
+        rabbit:data_dir()
+    catch
+        error:undef -> rabbit_mnesia:dir()
+    end.
+
+
+-spec forget_this_broker(node()) -> term().
+forget_this_broker(Peer) ->
+    try
+        erpc:call(Peer, rabbit_db_cluster, forget_member, [node(), false], 60000)
+    catch
+        error:{exception, undef, _} -> erpc:call(Peer, rabbit_mnesia, forget_cluster_node, [node(), false], 60000)
+    end.
+
+
+-spec durable_queues() -> [tuple()].
+durable_queues() ->
+    try
+        rabbit_db_queue:get_all_durable()
+    catch
+        error:undef -> ets:tab2list(rabbit_durable_queue)
+    end.
+
+
+%% The brokers that the record of a quorum queue or stream names.
+-spec member_brokers(tuple()) -> [node()].
+member_brokers(Queue) ->
+    case amqqueue:get_type_state(Queue) of
+        #{nodes := Identifiers} when is_map(Identifiers) -> maps:keys(Identifiers);
+        #{nodes := Brokers} -> Brokers
+    end.
+
+
+-spec start_queue_process(tuple()) -> pid().
+start_queue_process(Queue) ->
+    try
+        rabbit_amqqueue_sup_sup:start_queue_process(node(), Queue)
+    catch
+        error:undef -> rabbit_amqqueue_sup_sup:start_queue_process(node(), Queue, recovery)
+    end.
+
+
+%% Since 3.13, a new member of a quorum queue has no vote at first, unless it is added as a voter.
+-spec add_voter(binary(), binary(), node()) -> term().
+add_voter(Vhost, Name, Broker) ->
+    try
+        rabbit_quorum_queue:add_member(Vhost, Name, Broker, voter, 20000)
+    catch
+        error:undef -> rabbit_quorum_queue:add_member(Vhost, Name, Broker, 20000)
+    end.
+
+
+%% RabbitMQ 3.10 refuses this for a stopped broker, but its stream coordinator does not.
+-spec delete_stream_member(tuple(), node()) -> term().
+delete_stream_member(Stream, Broker) ->
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Stream),
+    case rabbit_stream_queue:delete_replica(Vhost, Name, Broker) of
+        {error, node_not_running} ->
+            #{name := Id} = amqqueue:get_type_state(Stream),
+            element(2, rabbit_stream_coordinator:delete_replica(Id, Broker));
+        Result ->
+            Result
+    end.
+
+
+-spec can_shrink_raft_cluster() -> boolean().
+can_shrink_raft_cluster() ->
+    erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1).
+
+
+%% A renamed setting keeps its old name as an alias, such as `channel_max` in RabbitMQ 4.3.
+-spec setting_aliases([tuple()]) -> [{Alias :: [string()], Name :: [string()]}].
+setting_aliases(Mappings) ->
+    try
+        [ {Alias, cuttlefish_mapping:variable(Mapping)} || Mapping <- Mappings, Alias <- cuttlefish_mapping:aliases(Mapping) ]
+    catch
+        error:undef -> []
+    end.

@@ -1,0 +1,244 @@
+//! Calls each Erlang function of mqctl on each version of RabbitMQ. Those that need a cluster have their own tests with
+//! several brokers; here they show that they reach their checks.
+
+use std::cell::RefCell;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+use mqctl::tools::rabbitmq::broker::Function;
+use mqctl::tools::secret::SecretStore;
+use mqctl::tools::target::Target;
+use serde_json::{Value, json};
+use strum::IntoEnumIterator as _;
+
+use crate::harness::amqp::{Broker, Kind};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, version};
+use crate::harness::outage::eval;
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::World;
+
+/// Has characters that a shell, Erlang or JSON would change.
+const PASSWORD: &str = "it's \"$x\" \\ é 😀 ~s.";
+
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |tag: &'static str| {
+        Setup::builtin(Helm::Four, tag, 1).test(&format!("each function, {}", version(tag)), each_function)
+    };
+    vec![
+        test(KHEPRI),
+        test(OLD).long(),
+        test("3.13.7-management").long().needs_version("4.2.5"),
+        test(MNESIA).long(),
+        test("4.2.5-management").long().needs_version("4.2.5"),
+    ]
+}
+
+fn each_function(world: &mut World) {
+    if world.has_version("3.13.7") {
+        crate::harness::environment::add_images(&["3.13.7"]);
+    }
+    world.set_field("/plugins", json!(["rabbitmq_shovel"]));
+    world.set_field("/tls", json!({"generate": true}));
+    world.install();
+
+    let caller = Caller { world, called: RefCell::default() };
+    let modules_before = modules_of_mqctl(world);
+    credentials(&caller);
+    users(&caller);
+    queues(&caller);
+    definitions(&caller);
+    migration(&caller);
+    members(&caller);
+    stopped_broker(&caller);
+
+    let called = caller.called.borrow();
+    assert_eq!(Vec::from_iter(Function::iter().filter(|function| !called.contains(function))), []);
+    assert_eq!(modules_of_mqctl(world), modules_before, "no code stays in the broker");
+}
+
+fn modules_of_mqctl(world: &World) -> String {
+    eval(world, "mq-0", r#"[Module || {Module, _} <- code:all_loaded(), lists:prefix("mqctl", atom_to_list(Module))]."#)
+}
+
+struct Caller<'a> {
+    world: &'a World,
+    called: RefCell<Vec<Function>>,
+}
+
+impl Caller<'_> {
+    /// Returns the result, or the error output.
+    fn try_call(&self, function: Function, input: Value) -> Result<Value, String> {
+        self.called.borrow_mut().push(function);
+        let namespace = self.world.namespace.0.clone();
+        let target = Target { namespace, container: "rabbitmq".to_owned(), ..Target::default() };
+        let call = function.with(input).on(&target, "mq-0");
+
+        let mut kubectl = Command::new("kubectl");
+        kubectl.args(&call.args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = kubectl.spawn().expect("kubectl starts");
+        child.stdin.take().unwrap().write_all(&call.stdin.fill(&SecretStore::default()).unwrap()).unwrap();
+        let output = child.wait_with_output().unwrap();
+
+        match output.stdout.strip_prefix(b"mqctl ") {
+            Some(json) if output.status.success() => Ok(serde_json::from_slice(json).expect("JSON")),
+            _ => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+        }
+    }
+
+    #[track_caller]
+    fn call(&self, function: Function, input: Value) -> Value {
+        self.try_call(function, input).unwrap_or_else(|error| panic!("{function:?}: {error}"))
+    }
+
+    #[track_caller]
+    fn assert_fails(&self, function: Function, input: Value, reason: &str) {
+        let error = self.try_call(function, input).expect_err(reason);
+        assert!(error.contains(reason) && error.contains("exit code 70"), "{function:?}: {error}");
+    }
+
+    fn client(&self) -> Broker {
+        let escaped: Vec<String> = PASSWORD.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        Broker::of(&self.world.namespace, "mq-0", &escaped.concat())
+    }
+
+    fn node(&self) -> Value {
+        self.call(Function::ReadStatus, json!({"username": "user", "details": []}))["node"].take()
+    }
+}
+
+fn credentials(caller: &Caller<'_>) {
+    let disclosed = caller.call(Function::DiscloseCredentials, json!({}));
+    let secret = caller.world.namespace.object("secret", "mq-mqctl-credentials")["data"].take();
+    assert_eq!(disclosed, json!({"cookie": secret["erlang-cookie"], "password": secret["password"]}));
+
+    let login = json!({"username": "user", "password": PASSWORD, "details": []});
+    assert_eq!(caller.call(Function::ReadStatus, login.clone())["login"], false);
+    caller.call(Function::ChangePassword, login.clone());
+    assert_eq!(caller.call(Function::ReadStatus, login.clone())["login"], true);
+    assert!(caller.call(Function::LogInOverTls, login)["accepted"].is_string());
+    assert_eq!(caller.call(Function::ListOpenUsers, json!({"guesses": [PASSWORD]})), json!(["user"]));
+
+    let error = caller.try_call(Function::ChangePassword, json!({"username": "nobody", "password": "canary"}));
+    assert!(error.as_ref().is_err_and(|text| text.contains("no_such_user") && !text.contains("canary")), "{error:?}");
+}
+
+fn users(caller: &Caller<'_>) {
+    let permissions = json!([{"vhost": "bücher", "configure": "", "write": "^é", "read": ".*"}]);
+    let user = json!({"name": "app", "tags": [], "permissions": permissions});
+    let input = json!({"owner": "mqctl:test", "users": [user], "passwords": {"app": PASSWORD}});
+
+    assert_eq!(caller.call(Function::WriteUsers, input.clone()), json!({"problem": null}));
+    let existing = json!([{"name": "app", "tags": ["mqctl:test"], "permissions": permissions, "login": true}]);
+    assert_eq!(caller.call(Function::ReadUsers, input.clone())["existing"], existing);
+
+    caller.call(Function::DeleteUsers, json!({"owner": "mqctl:test", "names": ["app", "user"]}));
+    assert_eq!(caller.call(Function::ReadUsers, input)["existing"], json!([]));
+}
+
+fn queues(caller: &Caller<'_>) {
+    let client = caller.client();
+    client.fill("Grüße 中", Kind::Classic, 2, None);
+    client.fill("quorum", Kind::Quorum, 5, None);
+    client.fill_stream("stream", 3);
+    let clients = client.held_while(|| caller.call(Function::ListClients, json!({})));
+    assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));
+
+    let cluster = caller.call(Function::ListQueues, json!({"withCounts": true}));
+    let summary = |queue: &Value| json!([queue["name"], queue["type"], queue["leader"], queue["counts"].is_object()]);
+    let listed: Vec<Value> = cluster["queues"].as_array().unwrap().iter().map(summary).collect();
+    let node = caller.node();
+    let expected = [("Grüße 中", "classic"), ("quorum", "quorum"), ("stream", "stream")];
+    assert_eq!(listed, expected.map(|(name, kind)| json!([name, kind, node, true])));
+    assert_eq!(cluster["queues"][1]["counts"], json!({"ready": 5, "unacked": 0, "consumers": 0}));
+
+    let details = ["defined", "transient", "applications", "differingSettings", "largest", "queueReport", "impaired"];
+    let settings = json!({
+        "username": "user", "details": details, "largest": 1, "conf": "heartbeat = 7\n", "advanced": "[{rabbit, []}].",
+    });
+    let status = caller.call(Function::ReadStatus, settings);
+    let unknown: Vec<&String> = status.as_object().unwrap().keys().filter(|key| status[key].is_null()).collect();
+    assert!(unknown.iter().all(|key| ["login", "khepri"].contains(&key.as_str())), "{status:#}");
+    assert_eq!(status["differingSettings"], json!([{"key": "heartbeat", "found": "60"}]));
+    assert_eq!((&status["queues"], &status["impaired"]["queues"]), (&json!(3), &json!([])));
+}
+
+fn definitions(caller: &Caller<'_>) {
+    let policy =
+        |name, pattern| json!({"vhost": "/", "name": name, "pattern": pattern, "definition": {"max-length": 9}});
+    let parameter = json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
+    let good = json!({"definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
+    caller.call(Function::ImportDefinitions, good);
+    let export = caller.call(Function::ExportDefinitions, json!({}));
+    assert!(export["global_parameters"].as_array().unwrap().contains(&parameter), "{export:#}");
+
+    let bad = json!({"definitions": {"policies": [policy("good", "^a"), policy("bad", "(")]}});
+    caller.assert_fails(Function::ImportDefinitions, bad.clone(), "regular expression");
+    assert_eq!(caller.call(Function::FindRefusedDefinition, bad)["position"], 1);
+
+    let entry =
+        |kind, name| json!({"entries": [{"kind": kind, "names": ["/", name], "inUse": false, "description": name}]});
+    caller.assert_fails(Function::DeleteDefinitions, entry("queues", "quorum"), "quorum is in use now");
+    caller.call(Function::DeleteDefinitions, entry("policies", "good"));
+    assert_eq!(caller.call(Function::ExportDefinitions, json!({}))["policies"], json!([]));
+}
+
+/// The name of the queue is not UTF-8. No broker listens at the host, so the shovel moves nothing.
+fn migration(caller: &Caller<'_>) {
+    let declare = r#"rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"z", 233>>), true, false, [], none, <<"e2e">>), ok."#;
+    eval(caller.world, "mq-0", declare);
+    let mut input =
+        json!({"user": "mover", "prefix": "move-", "password": PASSWORD, "vhosts": ["/"], "host": "localhost:1"});
+    let inventory = caller.call(Function::ReadInventory, input.clone());
+    assert_eq!(inventory["queues"][3]["name"], "z\u{10FEE9}", "{inventory:#}");
+
+    input["queues"] = json!([["/", "Grüße 中"]]);
+    caller.call(Function::CreateMigrationUser, input.clone());
+    caller.call(Function::CreateShovels, input.clone());
+    let during = caller.call(Function::ReadInventory, input.clone());
+    assert_eq!(during["shovels"], json!([{"vhost": "/", "name": "move-Grüße 中"}]));
+    assert_eq!(during["hasMigrationUser"], true);
+
+    caller.call(Function::DeleteShovels, input.clone());
+    caller.call(Function::DeleteMigrationUser, input.clone());
+    let after = caller.call(Function::ReadInventory, input);
+    assert_eq!((&after["shovels"], &after["hasMigrationUser"]), (&json!([]), &json!(false)));
+}
+
+fn members(caller: &Caller<'_>) {
+    let node = caller.node();
+    let place = |size| json!({"size": size, "onlyTooSmall": false, "seconds": 10});
+    caller.call(Function::PlaceMembers, place(1));
+    caller.assert_fails(Function::PlaceMembers, place(3), "the cluster has 1 of 3 brokers");
+    caller.assert_fails(Function::LeaveCluster, json!({"peer": node, "lost": []}), "4 queues still need this broker");
+
+    caller.call(Function::AwaitDispensable, json!({"size": 1}));
+    caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
+    caller.call(Function::ShrinkStreams, json!({"lost": ["rabbit@gone"]}));
+    caller.call(Function::VerifyStreams, json!({}));
+
+    eval(caller.world, "mq-0", "ra:stop_server(quorum_queues, {'%2F_quorum', node()}).");
+    let start = json!({"repair": "start", "broker": node, "names": [["/", "quorum"]]});
+    assert_eq!(caller.call(Function::RepairQueues, start), json!([]));
+    assert_eq!(caller.client().empty("quorum").len(), 5);
+
+    if caller.world.has_version(OLD) {
+        caller.assert_fails(Function::ShrinkQuorumQueues, json!({}), "undef");
+    } else {
+        caller.call(Function::ShrinkQuorumQueues, json!({}));
+    }
+    caller.call(Function::ForceLoad, json!({}));
+}
+
+/// A broker that waits for its peers is in this state too: the VM runs, and RabbitMQ does not.
+fn stopped_broker(caller: &Caller<'_>) {
+    assert_eq!(caller.call(Function::ReadEvidence, json!({}))["running"], true);
+    caller.world.namespace.shell("mq-0", "rabbitmqctl -q stop_app");
+
+    assert_eq!(caller.call(Function::ReadEvidence, json!({}))["running"], false);
+    assert_eq!(
+        caller.call(Function::ReadStatus, json!({"username": "user", "details": ["impaired"]}))["running"],
+        false
+    );
+    caller.assert_fails(Function::ExportDefinitions, json!({}), "the broker is not running");
+}

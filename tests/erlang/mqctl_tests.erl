@@ -1,0 +1,100 @@
+%% Tests the logic that needs no broker. Each call goes through the interpreter, as it does in a broker.
+-module(mqctl_tests).
+
+-include_lib("eunit/include/eunit.hrl").
+
+
+sources() ->
+    Paths = filelib:wildcard("src/**/erlang/mqctl_*.erl"),
+    [ Text || Path <- Paths, {ok, Text} <- [file:read_file(Path)] ].
+
+
+call(Function, Arguments) ->
+    Call = mqctl_interpreter:load(iolist_to_binary(sources())),
+    Call(Function, Arguments).
+
+
+modules_use_nothing_that_the_interpreter_lacks_test() ->
+    ?assertNotEqual([], sources()),
+    Unsupported = "^[^%\n]*([?][A-Z]|-record|-include|fun (mqctl_\\w+:)?\\w+/[0-9])",
+    [ ?assertEqual(nomatch, re:run(Text, Unsupported, [multiline, {capture, first, list}])) || Text <- sources() ].
+
+
+a_local_call_stays_in_its_module_test() ->
+    Call = mqctl_interpreter:load(<<"-module(mqctl_a). run() -> {name(), mqctl_b:run()}. name() -> a.\n"
+                                    "-module(mqctl_b). run() -> (fun() -> name() end)(). name() -> b.\n">>),
+    ?assertEqual({a, b}, Call('mqctl_a:run', [])).
+
+
+names_of_any_bytes_come_back_unchanged_test() ->
+    Names = [<<"orders">>, <<"Grüße"/utf8>>, <<"caf", 233>>, <<255, 0, 128>>, <<16#10FEE9/utf8>>, <<233>>],
+    Texts = [ call('mqctl_text:from_bytes', [Name]) || Name <- Names ],
+    ?assertEqual(Texts, [ unicode:characters_to_binary(Text) || Text <- Texts ]),
+    ?assertEqual(Names, [ call('mqctl_text:to_bytes', [Text]) || Text <- Texts ]),
+    ?assertEqual(lists:sublist(Names, 2), lists:sublist(Texts, 2)).
+
+
+json_becomes_ascii_test() ->
+    Escaped = call('mqctl_text:escape_json', [<<"[\"é\",\"a😀b\"]"/utf8>>]),
+    ?assertEqual(<<"[\"\\u00e9\",\"a\\ud83d\\ude00b\"]">>, iolist_to_binary(Escaped)).
+
+
+an_exception_tells_no_values_test() ->
+    Stack = [{erl_eval, expr, 3, []}, {rabbit_users, add, [<<"secret">>], []}],
+    Reason = {badmatch, {error, {no_such_user, <<"secret">>}}},
+    ?assertEqual(<<"no_such_user in rabbit_users:add">>, call('mqctl_errors:describe', [error, Reason, Stack])),
+    ?assertEqual(<<"unknown reason">>, call('mqctl_errors:describe', [exit, <<"secret">>, []])).
+
+
+a_failure_tells_its_sentence_test() ->
+    Failure = (catch call('mqctl_errors:fail', ["~b queues", [2]])),
+    ?assertEqual(<<"2 queues">>, call('mqctl_errors:describe', [throw, Failure, []])).
+
+
+retries_until_the_attempt_succeeds_test() ->
+    SecondSucceeds = fun() -> put(attempted, ok) end,
+    ?assertEqual(ok, call('mqctl_errors:retry', [SecondSucceeds, 1])),
+    ?assertError({badmatch, late}, call('mqctl_errors:retry', [fun() -> late end, 1])).
+
+
+a_queue_is_impaired_without_its_leader_or_a_member_test() ->
+    IsImpaired = fun(Size, Roles, Brokers) -> call('mqctl_queues:is_impaired', [{Size, Roles}, Brokers]) end,
+    ?assertNot(IsImpaired(3, [{a, leader}, {b, follower}, {c, follower}], 3)),
+    ?assertNot(IsImpaired(3, [{a, leader}], 1)),
+    ?assert(IsImpaired(3, [{a, leader}], 3)),
+    ?assert(IsImpaired(1, [{a, follower}], 1)),
+    ?assert(IsImpaired(2, [{a, leader}, {b, down}], 2)),
+    ?assert(IsImpaired(2, [{a, leader}, {b, joining}], 2)).
+
+
+finds_the_first_refused_entry_test() ->
+    Import = fun(Entries) -> hd([ {error, Entry} || Entry <- Entries, Entry < 0 ] ++ [ok]) end,
+    ?assertEqual({3, -4}, call('mqctl_definitions:first_refused', [Import, [1, 2, 3, -4, -5], 0])),
+    ?assertEqual(none, call('mqctl_definitions:first_refused', [Import, [1, 2], 0])).
+
+
+reads_the_keys_of_advanced_config_test() ->
+    Parsed = call('mqctl_settings:parse_advanced', [<<"[{rabbit, [{a, 1}, {b, [{c, 2}]}]}].">>]),
+    ?assertEqual([{[rabbit, a], 1}, {[rabbit, b], [{c, 2}]}], Parsed),
+    ?assertEqual([], call('mqctl_settings:parse_advanced', [<<"[{">>])),
+    ?assertEqual({ok, 2}, call('mqctl_settings:lookup', [[b, c], [{b, [{c, 2}]}]])),
+    ?assertEqual(undefined, call('mqctl_settings:lookup', [[b, c], [{b, 1}]])).
+
+
+the_cache_stands_for_its_backend_test() ->
+    Backends = [{ldap, internal}, rabbit_auth_backend_cache],
+    ?assertEqual([ldap, http], call('mqctl_status:password_backends', [Backends, {http, internal}])).
+
+
+null_selects_every_client_test() ->
+    IsSelected = fun(User, Vhost) ->
+                         Filter = #{<<"user">> => User, <<"vhost">> => Vhost},
+                         call('mqctl_clients:is_selected', [#{user => <<"shop">>, vhost => <<"/">>}, Filter])
+                 end,
+    ?assert(IsSelected(null, <<"/">>)),
+    ?assert(IsSelected(<<"shop">>, null)),
+    ?assertNot(IsSelected(<<"shop">>, <<"other">>)).
+
+
+the_ordinal_ends_the_name_of_the_pod_test() ->
+    ?assertEqual(12, call('mqctl_members:ordinal', ['rabbit@mq-2-12.mq-headless.team-3.svc'])).

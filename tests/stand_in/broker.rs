@@ -1,0 +1,165 @@
+//! What runs in a broker's container.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::cluster::Cluster;
+use crate::{Call, Reply};
+
+pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
+    let pod = call.words().into_iter().skip(1).find(|word| !word.starts_with('-')).unwrap();
+    if let Some(function) = call.function() {
+        return Some(match call_function(cluster, pod, function, &call.input())? {
+            Ok(json) => Reply::success(format!("mqctl {json}\n")),
+            Err(failure) => failure,
+        });
+    }
+
+    if call.is_probe() {
+        return Some(cluster.text(&format!("probe.{pod}")).map_or_else(|| Reply::failure("no probe"), Reply::success));
+    }
+    if call.has("force_standalone_khepri_boot") || call.stdin == "kill -TERM 1" {
+        cluster.start_all_brokers();
+    }
+    write_feature_flags(cluster, pod, &call.stdin);
+    Some(Reply::default())
+}
+
+fn call_function(cluster: &Cluster, pod: &str, function: &str, input: &Value) -> Option<Result<Value, Reply>> {
+    let (release, _ordinal) = pod.rsplit_once('-').unwrap();
+    let ok = json!("ok");
+
+    Some(Ok(match function {
+        "mqctl_status:read" => return Some(status(cluster, pod, input)),
+        "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
+        "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
+        "mqctl_users:write" => json!({"problem": null}),
+        "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
+
+        "mqctl_credentials:open_users" => cluster.json("open-users").unwrap_or_else(|| json!([])),
+        "mqctl_credentials:disclose" => {
+            json!({"cookie": credential(cluster, "erlang-cookie"), "password": credential(cluster, "started-with")})
+        }
+        "mqctl_credentials:change_password" => {
+            let password = STANDARD.encode(input["password"].as_str().unwrap());
+            cluster.change_json("runs-with", |credentials| credentials["password"] = password.into());
+            ok
+        }
+
+        "mqctl_definitions:export" => definitions(cluster, release),
+        "mqctl_definitions:find_refused" => Value::Null,
+        "mqctl_definitions:import" => {
+            if release == "prodmq-next" {
+                cluster.write("imported.json", &definitions(cluster, "prodmq").to_string());
+                advance_migration(cluster, "imported");
+            }
+            ok
+        }
+
+        "mqctl_migration:inventory" => cluster.json(&format!("inventory.{release}")).unwrap_or_default(),
+        "mqctl_migration:create_user" | "mqctl_migration:delete_user" => {
+            for file in [cluster.files("prodmq."), vec!["inventory.prodmq".to_owned()]].concat() {
+                cluster
+                    .change_json(&file, |inventory| inventory["hasMigrationUser"] = function.contains("create").into());
+            }
+            ok
+        }
+        "mqctl_migration:create_shovels" => {
+            advance_migration(cluster, "moved");
+            ok
+        }
+        "mqctl_migration:delete_shovels" => {
+            advance_migration(cluster, "free");
+            ok
+        }
+
+        "mqctl_cluster:force_load" => {
+            cluster.start_all_brokers();
+            ok
+        }
+        "mqctl_cluster:await_dispensable"
+        | "mqctl_cluster:require_forgotten"
+        | "mqctl_cluster:shrink_quorum_queues"
+        | "mqctl_definitions:delete"
+        | "mqctl_members:leave"
+        | "mqctl_members:place"
+        | "mqctl_streams:shrink"
+        | "mqctl_streams:verify"
+        | "mqctl_users:delete" => ok,
+        _ => return None,
+    }))
+}
+
+/// The file `answer.POD`. The placeholders `COOKIE` and `LOGIN` stand for what follows from the broker's credentials.
+fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
+    if !cluster.has(&format!("pod.{pod}")) {
+        return Err(Reply::failure(format!("Error from server (NotFound): pods \"{pod}\" not found")));
+    }
+    let unreachable =
+        format!("Error: unable to perform an operation on node 'rabbit@{pod}'. Please see diagnostics information");
+    let mut status = cluster.json(&format!("answer.{pod}")).ok_or(Reply { code: 69, ..Reply::failure(unreachable) })?;
+
+    let decode = |key| credential(cluster, key).map(|text| STANDARD.decode(text).unwrap()).unwrap_or_default();
+    if status["cookie"] == "COOKIE" {
+        status["cookie"] = hex::encode(Sha256::digest(decode("erlang-cookie"))).into();
+    }
+    if status["login"] == "LOGIN" {
+        status["login"] = json!(input["password"].as_str().map(|password| password.as_bytes() == decode("password")));
+    }
+    Ok(status)
+}
+
+/// As base64: from the file `runs-with`, where a test has written what the brokers have, or else from the Secret.
+fn credential(cluster: &Cluster, key: &str) -> Option<String> {
+    let of_brokers = cluster.json("runs-with").and_then(|file| file[key].as_str().map(str::to_owned));
+    of_brokers.or_else(|| {
+        let mut secrets = cluster.files("secret.").into_iter().filter(|file| file.ends_with("-mqctl-credentials"));
+        secrets.find_map(|file| cluster.object(&file)?.data.remove(key))
+    })
+}
+
+/// Each pod has a broker that answers, and no queue lacks anything. There are 37 queues with 1204 messages to count.
+fn queues(cluster: &Cluster, with_counts: bool) -> Value {
+    let brokers: Vec<String> = cluster.files("pod.").iter().map(|file| file.replacen("pod.", "rabbit@", 1)).collect();
+    let first = &brokers[..brokers.len().min(1)];
+
+    let queue = |number: u32| {
+        json!({
+            "vhost": "/", "name": format!("q{number}"), "type": "classic", "durable": true,
+            "leader": first.first(), "members": first, "online": first, "joining": [],
+            "counts": {"ready": if number == 1 { 1204 } else { 0 }, "unacked": 0, "consumers": 0},
+        })
+    };
+    let queues: Vec<Value> = (1..=37).filter(|_| with_counts).map(queue).collect();
+    json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": queues})
+}
+
+/// The new release of a migration exports what it has imported.
+fn definitions(cluster: &Cluster, release: &str) -> Value {
+    let file = if release == "prodmq-next" { "imported.json" } else { "definitions.json" };
+    cluster.json(file).unwrap_or_else(|| json!({"users": [{"name": "user"}]}))
+}
+
+/// The files `RELEASE.STAGE` are the inventories after a stage.
+fn advance_migration(cluster: &Cluster, stage: &str) {
+    for release in ["prodmq", "prodmq-next"] {
+        if let Some(inventory) = cluster.text(&format!("{release}.{stage}")) {
+            cluster.write(&format!("inventory.{release}"), &inventory);
+        }
+    }
+}
+
+/// If the script writes the file of feature flags, the probe finds these from now on.
+pub(crate) fn write_feature_flags(cluster: &Cluster, pod: &str, script: &str) {
+    let Some((flags, _)) = script.split_once("<<'FLAGS'").and_then(|(_, rest)| rest.split_once("FLAGS")) else {
+        return;
+    };
+
+    let file = format!("probe.{pod}");
+    let probe = cluster.text(&file).unwrap();
+    let (before, section) = probe.split_once("@@ flags\n").unwrap();
+    let after = section.find("@@ ").map_or("", |next| &section[next..]);
+    cluster.write(&file, &format!("{before}@@ flags\n{flags}\n{after}"));
+}

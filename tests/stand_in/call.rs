@@ -1,0 +1,154 @@
+//! One start of the stand-in.
+
+use std::fs;
+use std::io::{IsTerminal as _, Read as _};
+use std::path::Path;
+
+use flate2::read::GzDecoder;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Subcommands of helm, kubectl and git that change nothing.
+const READING_VERBS: [&str; 9] =
+    ["list", "status", "history", "get", "logs", "version", "ls-files", "template", "show"];
+
+/// Functions in a broker that change nothing. Any other counts as a change.
+const READING_FUNCTIONS: [&str; 12] = [
+    "mqctl_status:read",
+    "mqctl_queues:list",
+    "mqctl_clients:list",
+    "mqctl_credentials:disclose",
+    "mqctl_credentials:open_users",
+    "mqctl_tls:log_in",
+    "mqctl_users:read",
+    "mqctl_definitions:export",
+    "mqctl_migration:inventory",
+    "mqctl_cluster:evidence",
+    "mqctl_cluster:await_dispensable",
+    "mqctl_cluster:require_forgotten",
+];
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Call {
+    pub program: String,
+    pub args: Vec<String>,
+    /// For a function in a broker, only its input, as JSON.
+    pub stdin: String,
+}
+
+impl Call {
+    pub(crate) fn of_this_process() -> Self {
+        let mut args = std::env::args();
+        let program = args.next().unwrap().rsplit('/').next().unwrap().to_owned();
+
+        // A command from the documentation runs at a terminal, whose input never ends.
+        let mut stdin = String::new();
+        if !std::io::stdin().is_terminal() {
+            std::io::stdin().read_to_string(&mut stdin).unwrap();
+        }
+
+        let mut call = Self { program, args: args.collect(), stdin: stdin.trim_end_matches('\n').to_owned() };
+        if call.function().is_some() {
+            call.stdin = unpack_input(&call.stdin);
+        }
+        call
+    }
+
+    /// A link appears whole or not at all, and only under a number that is free.
+    pub(crate) fn record(&self, world: &Path) {
+        let draft = world.join(format!("call-{}", std::process::id()));
+        fs::write(&draft, serde_json::to_vec(self).unwrap()).unwrap();
+        (1..100_000).find(|number| fs::hard_link(&draft, world.join(format!("calls/{number}"))).is_ok()).unwrap();
+        fs::remove_file(draft).unwrap();
+    }
+
+    pub fn line(&self) -> String {
+        format!("{} {}", self.program, self.args.join(" "))
+    }
+
+    /// Whether the pattern fits `PROGRAM ARGUMENTS`, or `PROGRAM ARGUMENTS < INPUT`. `*` stands for any text.
+    pub fn fits(&self, pattern: &str) -> bool {
+        let pattern = wildmatch::WildMatch::new(pattern);
+        pattern.matches(&self.line()) || pattern.matches(&format!("{} < {}", self.line(), self.stdin))
+    }
+
+    /// The arguments after the global flags.
+    pub(crate) fn words(&self) -> Vec<&str> {
+        let mut words = &self.args[..];
+        while let [flag, _value, rest @ ..] = words
+            && ["--kubeconfig", "--context", "--namespace", "-C", "-c"].contains(&flag.as_str())
+        {
+            words = rest;
+        }
+        words.iter().map(String::as_str).collect()
+    }
+
+    /// The subcommand, such as `apply` or `list`.
+    pub fn verb(&self) -> &str {
+        self.words().first().copied().unwrap_or_default()
+    }
+
+    pub fn has(&self, argument: &str) -> bool {
+        self.args.iter().any(|word| word == argument)
+    }
+
+    pub(crate) fn value_of(&self, flag: &str) -> Option<&str> {
+        self.args.iter().skip_while(|word| *word != flag).nth(1).map(String::as_str)
+    }
+
+    /// The function that runs in a broker, such as `mqctl_status:read`.
+    pub fn function(&self) -> Option<&str> {
+        self.args.last().map(String::as_str).filter(|word| self.verb() == "exec" && word.starts_with("mqctl_"))
+    }
+
+    /// The input as JSON, or null.
+    pub fn input(&self) -> Value {
+        serde_json::from_str(&self.stdin).unwrap_or_default()
+    }
+
+    /// Whether this is the script that reads a broker's files.
+    pub fn is_probe(&self) -> bool {
+        self.stdin.starts_with("pod=")
+    }
+
+    pub fn is_access_review(&self) -> bool {
+        self.stdin.contains(r#""kind":"SelfSubjectAccessReview""#)
+    }
+
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.args.iter().any(|word| word.starts_with("--dry-run"))
+    }
+
+    pub fn is_read(&self) -> bool {
+        match self.function() {
+            Some(function) => READING_FUNCTIONS.contains(&function),
+            None => {
+                READING_VERBS.contains(&self.verb()) || self.is_probe() || self.is_access_review() || self.is_dry_run()
+            }
+        }
+    }
+
+    /// Whether the call changes only the Lease.
+    pub fn is_lease_call(&self) -> bool {
+        let removes = self.verb() == "delete" && self.has("--raw");
+        let renews = self.verb() == "patch" && self.has("lease");
+        let creates = self.stdin.contains(r#""kind":"Lease""#) && !self.stdin.contains(r#""kind":"Secret""#);
+        removes || renews || creates
+    }
+
+    /// Whether the call is a change of a plan.
+    pub fn is_change(&self) -> bool {
+        !self.is_read() && !self.is_lease_call()
+    }
+}
+
+/// The input is the last Erlang binary of the script: gzip, in segments such as `16#1f8b:16`.
+fn unpack_input(script: &str) -> String {
+    let (_, binary) = script.rsplit_once("<<").unwrap();
+    let digits = binary.split(',').map(|segment| segment.split(['#', ':']).nth(1).unwrap());
+    let packed = hex::decode(digits.collect::<String>()).unwrap();
+
+    let mut json = String::new();
+    GzDecoder::new(&packed[..]).read_to_string(&mut json).unwrap();
+    json
+}

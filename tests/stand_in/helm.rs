@@ -1,0 +1,122 @@
+//! The subcommands of helm.
+
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::{Call, Reply};
+
+/// The objects of the built-in chart, as their kind and what follows the name of the release.
+const OBJECTS: [(&str, &str); 7] = [
+    ("NetworkPolicy", ""),
+    ("PodDisruptionBudget", ""),
+    ("ServiceAccount", ""),
+    ("ConfigMap", "-config"),
+    ("Service", ""),
+    ("Service", "-headless"),
+    ("StatefulSet", ""),
+];
+
+pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
+    let file_or = |file, default: &str| Reply::success(cluster.text(file).unwrap_or_else(|| default.to_owned()));
+
+    Some(match call.words()[..] {
+        ["version", ..] => Reply::success("v3.19.0\n"),
+        ["list", ..] => {
+            let release = cluster.text(&format!("release{}", second_release(call))).unwrap_or_default();
+            Reply::success(format!("[{}]\n", release.trim_end()))
+        }
+        ["get", ..] => file_or("manifest", ""),
+        ["status", ..] => file_or("status", r#"{"version":2}"#),
+        ["template", release, ..] => {
+            let objects =
+                OBJECTS.map(|(kind, suffix)| format!("---\nkind: {kind}\nmetadata:\n  name: {release}{suffix}\n"));
+            file_or("template", &objects.concat())
+        }
+        ["show", part, chart, ..] => cluster.in_world(&format!("shown.{part}")).map_or_else(
+            || Reply::failure(format!("Error: repo {} not found", chart.split('/').next().unwrap())),
+            Reply::success,
+        ),
+        ["upgrade", ..] if call.is_dry_run() => {
+            refuse_foreign_objects(cluster).unwrap_or_else(|| file_or("next", r#"{"manifest":""}"#))
+        }
+        ["upgrade", ..] => upgrade(cluster, call),
+        ["uninstall", release, ..] => uninstall(cluster, release),
+        ["rollback", ..] => {
+            cluster.change_json("release", |release| release["status"] = "deployed".into());
+            Reply::default()
+        }
+        _ => return None,
+    })
+}
+
+/// `-next` if the call is about the new release of a migration, whose files end so.
+fn second_release(call: &Call) -> &'static str {
+    if call.fits("*prodmq-next*") { "-next" } else { "" }
+}
+
+/// Helm installs over no object that lacks the marks of this release.
+fn refuse_foreign_objects(cluster: &Cluster) -> Option<Reply> {
+    if cluster.has("release") {
+        return None;
+    }
+
+    let files = OBJECTS[1..6].iter().rev().map(|(kind, suffix)| format!("{}.prodmq{suffix}", kind.to_lowercase()));
+    let foreign = files.filter_map(|file| cluster.object(&file)).find(|object| {
+        object.metadata.annotations.get("meta.helm.sh/release-name").is_none_or(|name| name != "prodmq")
+    })?;
+    Some(Reply::failure(format!(
+        "Error: Unable to continue with install: {} \"{}\" in namespace \"rabbitmq\" exists and cannot be imported into \
+         the current release: invalid ownership metadata",
+        foreign.kind.to_lowercase(),
+        foreign.metadata.name
+    )))
+}
+
+/// Copies the files of the chart. Its brokers run the version of the tag, and its claims get the size in the values.
+fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
+    let values = call.input();
+    let is_number = |text: &&str| text.starts_with(|first: char| first.is_ascii_digit());
+    let digest = find(&values, &["mqctl/values"]).unwrap_or_default();
+    let tag = find(&values, &["tag"]).filter(is_number).unwrap_or("4.3.6");
+    let version = tag.split(['-', '@']).next().unwrap();
+    let size = find(&values, &["size", "requestedSize"]).filter(is_number).unwrap_or("8Gi");
+
+    let side = second_release(call);
+    let release = cluster.json(&format!("release{side}")).unwrap_or_default();
+    let revision = release["revision"].as_str().map_or(0, |number| number.parse::<u32>().unwrap()) + 1;
+
+    for file in cluster.files_in(&format!("chart{side}"), "") {
+        if file.starts_with("persistentvolumeclaim.") && cluster.has(&file) {
+            continue;
+        }
+
+        let template = cluster.in_world(&format!("chart{side}/{file}")).unwrap();
+        let text = template
+            .replacen("DIGEST", digest, 1)
+            .replacen("REVISION", &revision.to_string(), 1)
+            .replacen(r#""version":"4.3.6""#, &format!(r#""version":{}"#, json!(version)), 1)
+            .replacen(r#""storage":"8Gi""#, &format!(r#""storage":{}"#, json!(size)), 1);
+        cluster.write(&file, &text);
+    }
+    Reply::default()
+}
+
+/// The first text under one of these keys, at any depth. Each family has its values in other places.
+fn find<'a>(values: &'a Value, keys: &[&str]) -> Option<&'a str> {
+    values.as_object()?.iter().find_map(|(key, value)| match value {
+        Value::String(text) if keys.contains(&key.as_str()) => Some(text.as_str()),
+        _ => find(value, keys),
+    })
+}
+
+fn uninstall(cluster: &Cluster, release: &str) -> Reply {
+    cluster.remove("release");
+    for file in [format!("statefulset.{release}"), format!("service.{release}"), format!("service.{release}-headless")]
+    {
+        cluster.remove(&file);
+    }
+    for (_, file) in crate::kubectl::pods_of(cluster, "cluster", release) {
+        cluster.remove(&file);
+    }
+    Reply::default()
+}

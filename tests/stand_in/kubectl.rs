@@ -1,0 +1,286 @@
+//! The subcommands of kubectl that read and write objects.
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Object};
+use crate::{Call, Reply, broker, lease, logs};
+
+const VERSION: &str = r#"{"clientVersion":{"gitVersion":"v1.34.0"},"serverVersion":{"gitVersion":"v1.34.1"}}"#;
+
+/// What `create --dry-run=client` makes of the operator's manifest.
+const OPERATOR: &str = r#"{"kind":"ClusterRoleBinding","metadata":{"name":"operator"},"roleRef":{"name":"operator-role"}}
+{"kind":"Deployment","metadata":{"name":"operator"},"spec":{"template":{"spec":{"containers":[{"image":"operator:2"}]}}}}
+"#;
+
+pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
+    let either = |result: Result<Reply, Reply>| result.unwrap_or_else(|failure| failure);
+
+    Some(match &call.words()[..] {
+        ["version", ..] => Reply::success(VERSION),
+        ["get", words @ ..] => get(cluster, call, words),
+        ["logs", ..] => logs::answer(cluster, call),
+        ["exec", ..] => broker::answer(cluster, call)?,
+
+        ["create", ..] if call.is_dry_run() => Reply::success(OPERATOR),
+        ["apply", ..] if call.is_dry_run() => cluster.text("conflicts").map(Reply::failure).unwrap_or_default(),
+        _ if call.is_dry_run() => Reply::default(),
+
+        ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
+        ["delete", "--raw", path, ..] => either(lease::delete(cluster, path, call)),
+        ["replace", ..] => match Object::all_in(call.input()).remove(0) {
+            object if object.kind == "Lease" => either(lease::replace(cluster, object)),
+            record => replace_helm_record(cluster, &record),
+        },
+        ["create", ..] => create(cluster, call),
+        ["apply", ..] => apply(cluster, call),
+        ["annotate", words @ ..] => annotate(cluster, words),
+        ["patch", kind, names @ ..] => patch(cluster, call, kind, names),
+        ["scale", _, set, _, replicas, ..] => scale(cluster, set, replicas.parse().unwrap()),
+        ["delete", "statefulset", name, ..] => delete(cluster, &[&format!("statefulset/{name}")]),
+        ["delete", words @ ..] => delete(cluster, words),
+        ["wait" | "label", ..] => Reply::default(),
+        _ => return None,
+    })
+}
+
+/// Objects by name, or all of some kinds, always as a List.
+fn get(cluster: &Cluster, call: &Call, words: &[&str]) -> Reply {
+    let mut files = Vec::new();
+    for word in words.iter().filter(|word| !word.starts_with('-') && !word.contains('=') && **word != "json") {
+        if word.contains('/') {
+            files.push(word.replacen('/', ".", 1));
+            continue;
+        }
+        for kinds in word.split(',') {
+            let kind =
+                if kinds == "storageclasses" { "storageclass" } else { kinds.strip_suffix('s').unwrap_or(kinds) };
+            files.extend(cluster.files(&format!("{kind}.")).into_iter().filter(|file| is_selected(call, file)));
+        }
+    }
+
+    let items: Vec<String> = files.iter().filter_map(|file| cluster.text(file)).collect();
+    let items: Vec<&str> = items.iter().map(|item| item.trim_end()).collect();
+    Reply::success(format!("{{\"apiVersion\":\"v1\",\"kind\":\"List\",\"items\":[{}]}}\n", items.join(",")))
+}
+
+/// Objects of tests have no labels, so their names tell the two releases of a migration apart.
+fn is_selected(call: &Call, file: &str) -> bool {
+    let is_of_new_release = file.contains("prodmq-next");
+    if call.fits("*=prodmq-next *") { is_of_new_release } else { !(call.fits("*=prodmq *") && is_of_new_release) }
+}
+
+/// Prints what it has created, one object after the other. Every permission is granted.
+fn create(cluster: &Cluster, call: &Call) -> Reply {
+    let mut reply = Reply::default();
+    for mut object in Object::all_in(call.input()) {
+        if cluster.has(&object.file()) {
+            let resource =
+                if object.kind == "Lease" { "leases.coordination.k8s.io" } else { &format!("{}s", object.kind) };
+            reply.code = 1;
+            reply.stderr += &format!(
+                "Error from server (AlreadyExists): error when creating \"STDIN\": {} \"{}\" already exists\n",
+                resource.to_lowercase(),
+                object.metadata.name
+            );
+            continue;
+        }
+
+        match object.kind.as_str() {
+            "SelfSubjectAccessReview" => object.status = json!({"allowed": true}),
+            "Pod" => run_helper_pod(cluster, object.clone()),
+            "Lease" => {
+                object.metadata.resource_version = Some("1".to_owned());
+                object.metadata.uid = Some("u1".to_owned());
+                cluster.store(&object);
+            }
+            _ => cluster.store(&object),
+        }
+        reply.stdout += &format!("{}\n", object.json());
+    }
+    reply
+}
+
+fn apply(cluster: &Cluster, call: &Call) -> Reply {
+    let manager = call.value_of("--field-manager").unwrap_or_default();
+    for object in Object::all_in(call.input()) {
+        match (manager, object.kind.as_str()) {
+            ("helm", "StatefulSet") => start_stateful_set(cluster, object),
+            ("helm", _) => take_over_for_helm(cluster, &object),
+            (_, "Pod") => run_helper_pod(cluster, object),
+            (_, "Service") => expose(cluster, object),
+            (_, "Secret") => apply_secret(cluster, object),
+            (_, "ConfigMap") => apply_config_map(cluster, object, manager),
+            (_, "Namespace") => cluster.store(&object),
+            _ => {}
+        }
+    }
+    Reply::default()
+}
+
+fn start_stateful_set(cluster: &Cluster, mut set: Object) {
+    set.status = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 0});
+    cluster.store(&set);
+    if set.spec["replicas"] != 0 {
+        cluster.start_all_brokers();
+    }
+}
+
+/// Ends the conflicts that a test has arranged, or gives an object the marks of Helm.
+fn take_over_for_helm(cluster: &Cluster, applied: &Object) {
+    cluster.remove("conflicts");
+    cluster.change(&applied.file(), |object| {
+        object.metadata.labels.extend(applied.metadata.labels.clone());
+        object.metadata.annotations.extend(applied.metadata.annotations.clone());
+    });
+}
+
+fn run_helper_pod(cluster: &Cluster, mut pod: Object) {
+    let ordinal = pod.metadata.name.rsplit('-').next().unwrap();
+    let command = pod.spec["containers"][0]["command"].as_array().into_iter().flatten();
+    for script in command.filter_map(Value::as_str) {
+        broker::write_feature_flags(cluster, &format!("prodmq-{ordinal}"), script);
+    }
+
+    pod.status = json!({"phase": "Succeeded"});
+    cluster.store(&pod);
+}
+
+/// The Service gets the address in the file `balancer` and the port in `nodeport`, where a test has written them.
+fn expose(cluster: &Cluster, mut service: Object) {
+    if let Some(address) = cluster.in_world("balancer") {
+        service.status = json!({"loadBalancer": {"ingress": [{"ip": address.trim()}]}});
+    }
+    if let Some(number) = cluster.in_world("nodeport") {
+        for port in service.spec["ports"].as_array_mut().unwrap() {
+            port["nodePort"] = number.trim().parse::<u16>().unwrap().into();
+        }
+    }
+    cluster.store(&service);
+}
+
+/// What `kubectl annotate` has written belongs to another field manager, and stays.
+fn apply_secret(cluster: &Cluster, mut secret: Object) {
+    const ANNOTATED: [&str; 4] =
+        ["mqctl/booted-tag", "mqctl/protected", "mqctl/deleted-brokers", "mqctl/password-copies"];
+
+    let existing = cluster.object(&secret.file()).unwrap_or_default().metadata.annotations;
+    for (key, value) in existing.into_iter().filter(|(key, _)| ANNOTATED.contains(&key.as_str())) {
+        secret.metadata.annotations.entry(key).or_insert(value);
+    }
+    cluster.store(&secret);
+}
+
+/// Each field manager has its own keys of the ConfigMap with the evidence.
+fn apply_config_map(cluster: &Cluster, mut config_map: Object, manager: &str) {
+    let owner = |key: &str| match key {
+        "recovery.json" => "mqctl-recovery",
+        "stateful-set.json" => "mqctl-upgrade",
+        _ => "mqctl",
+    };
+
+    let existing = cluster.object(&config_map.file()).unwrap_or_default().data;
+    for (key, value) in existing.into_iter().filter(|(key, _)| owner(key) != manager) {
+        config_map.data.entry(key).or_insert(value);
+    }
+    cluster.store(&config_map);
+}
+
+/// After a failed uninstall, `helm list` shows the status of the record.
+fn replace_helm_record(cluster: &Cluster, record: &Object) -> Reply {
+    cluster.store(record);
+    cluster.change_json("release", |release| {
+        if release["status"] == "uninstalling" {
+            release["status"] = record.metadata.labels["status"].as_str().into();
+        }
+    });
+    Reply::default()
+}
+
+fn annotate(cluster: &Cluster, words: &[&str]) -> Reply {
+    let (files, changes) = match words {
+        ["pods", "--selector", _, changes @ ..] => (cluster.files("pod."), changes),
+        [kind, name, changes @ ..] => (vec![format!("{kind}.{name}")], changes),
+        _ => (Vec::new(), words),
+    };
+
+    for file in files {
+        let exists = cluster.change(&file, |object| {
+            let annotations = &mut object.metadata.annotations;
+            for change in changes.iter().filter(|word| !word.starts_with('-')) {
+                match change.split_once('=') {
+                    Some((key, value)) => annotations.insert(key.to_owned(), value.to_owned()),
+                    None => annotations.remove(change.trim_end_matches('-')),
+                };
+            }
+        });
+        if !exists && file.starts_with("statefulset.") {
+            return Reply::failure(format!(
+                "Error from server (NotFound): statefulsets.apps \"{}\" not found",
+                words[1]
+            ));
+        }
+    }
+    Reply::default()
+}
+
+fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
+    let patch: Value = serde_json::from_str(call.value_of("--patch").unwrap_or("null")).unwrap();
+    for name in names.iter().take_while(|word| !word.starts_with('-')) {
+        for field in ["publishNotReadyAddresses", "resources"] {
+            if let Some(value) = patch["spec"].get(field) {
+                cluster.change(&format!("{kind}.{name}"), |object| object.spec[field] = value.clone());
+            }
+        }
+    }
+    Reply::default()
+}
+
+/// The ordinal and the file of each pod of a StatefulSet, in the folder `cluster` or `chart`.
+pub(crate) fn pods_of(cluster: &Cluster, folder: &str, set: &str) -> Vec<(usize, String)> {
+    let prefix = format!("pod.{set}-");
+    let files = cluster.files_in(folder, &prefix).into_iter();
+    files.filter_map(|file| Some((file[prefix.len()..].parse().ok()?, file))).collect()
+}
+
+fn scale(cluster: &Cluster, name: &str, replicas: usize) -> Reply {
+    let file = format!("statefulset.{name}");
+    if cluster.object(&file).is_some_and(|set| set.spec.get("ordinals").is_some()) {
+        cluster.start_all_brokers();
+        return Reply::default();
+    }
+
+    for (_, pod) in pods_of(cluster, "cluster", name).iter().filter(|(ordinal, _)| *ordinal >= replicas) {
+        cluster.remove(pod);
+    }
+    for (ordinal, pod) in pods_of(cluster, "chart", name) {
+        if ordinal < replicas && !cluster.has(&pod) {
+            cluster.create_pod(&pod);
+        }
+    }
+    cluster.change(&file, |set| set.spec["replicas"] = replicas.into());
+    Reply::default()
+}
+
+fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
+    for (kind, name) in words.iter().filter_map(|word| word.split_once('/')) {
+        let file = format!("{kind}.{name}");
+        cluster.remove(&file);
+        match kind {
+            "configmap" if name.ends_with("-hold") => cluster.start_all_brokers(),
+            "pod" if !name.contains("-mqctl-reader-") => replace_pod(cluster, name),
+            _ => {}
+        }
+    }
+    Reply::default()
+}
+
+/// The StatefulSet creates the pod again, unless it wants none. A broker that does not run does not answer the probe.
+fn replace_pod(cluster: &Cluster, pod: &str) {
+    let mut sets = cluster.files("statefulset.").into_iter().filter_map(|file| cluster.object(&file));
+    if !sets.any(|set| set.spec["replicas"] == 0 && set.spec.get("ordinals").is_none()) {
+        cluster.create_pod(&format!("pod.{pod}"));
+    } else if let Some(probe) = cluster.text(&format!("probe.{pod}")) {
+        let silent = probe.split_inclusive('\n').filter(|line| !line.starts_with("mqctl {"));
+        cluster.write(&format!("probe.{pod}"), &silent.collect::<String>());
+    }
+}

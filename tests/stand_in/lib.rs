@@ -1,0 +1,162 @@
+//! A stand-in for helm and kubectl, for fast tests of mqctl's logic. It is no second Kubernetes: every controller has done
+//! its work by the next call.
+//!
+//! The program is started through a link in `WORLD/bin`, and keeps all its state in that world:
+//!
+//! | path | content |
+//! |---|---|
+//! | `calls/N` | each [`Call`], in the order of their start |
+//! | `rules/N` | a [`Rule`] that answers instead of the cluster; the first that fits counts |
+//! | `kill/before`, `kill/after` | a pattern, or the number of a change, at which the caller is killed |
+//! | `cluster/KIND.NAME` | one object each |
+//! | `cluster/release` | what `helm list` prints |
+//! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, what the probe finds, its logs |
+//! | `chart/` | what `helm upgrade` puts into the cluster |
+//! | `unforeseen` | the calls that the stand-in does not know |
+
+#![expect(clippy::disallowed_methods, clippy::unwrap_used, clippy::missing_panics_doc, reason = "a part of the tests")]
+
+mod broker;
+mod call;
+mod cluster;
+mod display;
+mod helm;
+mod kubectl;
+mod lease;
+mod logs;
+
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use nix::fcntl::{Flock, FlockArg};
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::unistd::getppid;
+use serde::{Deserialize, Serialize};
+
+pub use call::Call;
+use cluster::Cluster;
+
+/// The result of a call.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Reply {
+    pub code: u8,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+impl Reply {
+    fn success(stdout: impl Into<String>) -> Self {
+        Self { stdout: stdout.into(), ..Self::default() }
+    }
+
+    fn failure(stderr: impl std::fmt::Display) -> Self {
+        Self { code: 1, stdout: String::new(), stderr: format!("{stderr}\n") }
+    }
+}
+
+/// What a test has arranged for the calls that fit a pattern.
+#[derive(Serialize, Deserialize)]
+pub struct Rule {
+    /// See [`Call::fits`].
+    pub pattern: String,
+    /// `None` lets the cluster answer, and only half of that answer arrives.
+    pub reply: Option<Reply>,
+    /// How many more calls the rule applies to. `None` for all.
+    pub times: Option<usize>,
+}
+
+pub fn run() -> ExitCode {
+    // Ctrl-C at the terminal is no reason to leave a change half made.
+    SigSet::from(Signal::SIGINT).thread_block().unwrap();
+
+    let call = Call::of_this_process();
+    let world = find_world(&call);
+    call.record(&world);
+
+    // mqctl makes calls side by side.
+    let lock = lock(&world, if call.is_read() { FlockArg::LockShared } else { FlockArg::LockExclusive });
+
+    kill_caller_if_arranged(&world.join("kill/before"), &call);
+    let reply = match take_rule(&world, &call) {
+        Some(Rule { reply: Some(reply), .. }) => reply,
+        rule => {
+            let mut reply = answer(&Cluster::of(&world), &call);
+            if rule.is_some() {
+                reply.stdout = String::from_utf8_lossy(&reply.stdout.as_bytes()[..reply.stdout.len() / 2]).into();
+            }
+            kill_caller_if_arranged(&world.join("kill/after"), &call);
+            reply
+        }
+    };
+    drop(lock);
+
+    // The caller may be gone.
+    std::io::stdout().write_all(reply.stdout.as_bytes()).and_then(|()| std::io::stdout().flush()).ok();
+    std::io::stderr().write_all(reply.stderr.as_bytes()).ok();
+    logs::stay_if_followed(&world, &call, &reply);
+    reply.code.into()
+}
+
+/// The folder above the `bin` in which the caller has found this program.
+fn find_world(call: &Call) -> PathBuf {
+    let started_as = PathBuf::from(std::env::args().next().unwrap());
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let links = std::env::split_paths(&path).map(|folder| folder.join(&call.program));
+
+    let worlds = [started_as].into_iter().chain(links).filter_map(|link| Some(link.parent()?.parent()?.to_owned()));
+    worlds.into_iter().find(|world| world.join("rules").is_dir()).unwrap()
+}
+
+fn answer(cluster: &Cluster, call: &Call) -> Reply {
+    let reply = match call.program.as_str() {
+        "helm" => helm::answer(cluster, call),
+        "kubectl" => kubectl::answer(cluster, call),
+        _ => None,
+    };
+
+    reply.unwrap_or_else(|| {
+        cluster.append_to_world("unforeseen", &format!("{}\n", call.line()));
+        Reply { code: 97, ..Reply::failure(format!("stand-in: nobody foresaw: {}", call.line())) }
+    })
+}
+
+fn lock(folder: &Path, kind: FlockArg) -> Flock<fs::File> {
+    Flock::lock(fs::File::open(folder).unwrap(), kind).unwrap()
+}
+
+fn take_rule(world: &Path, call: &Call) -> Option<Rule> {
+    let _lock = lock(&world.join("rules"), FlockArg::LockExclusive);
+    for file in (0..).map(|number| world.join(format!("rules/{number}"))).take_while(|file| file.exists()) {
+        let mut rule: Rule = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        if rule.times == Some(0) || !call.fits(&rule.pattern) {
+            continue;
+        }
+
+        if let Some(times) = &mut rule.times {
+            *times -= 1;
+            fs::write(file, serde_json::to_vec(&rule).unwrap()).unwrap();
+        }
+        return Some(rule);
+    }
+    None
+}
+
+/// Sends SIGKILL, so that nothing of mqctl runs on, as on a machine that loses power. A number in the file counts down the
+/// changes, and 0 is the next one.
+fn kill_caller_if_arranged(file: &Path, call: &Call) {
+    let Ok(text) = fs::read_to_string(file) else { return };
+    let is_due = match text.trim().parse::<usize>() {
+        Ok(_) if !call.is_change() => false,
+        Ok(0) => true,
+        Ok(changes) => fs::write(file, (changes - 1).to_string()).map(|()| false).unwrap(),
+        Err(_) => call.fits(text.trim_end_matches('\n')),
+    };
+
+    // Of several calls side by side, only one removes the file.
+    if is_due && fs::remove_file(file).is_ok() {
+        kill(getppid(), Signal::SIGKILL).unwrap();
+        std::process::exit(137);
+    }
+}

@@ -1,0 +1,69 @@
+//! `kubectl logs`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::cluster::Cluster;
+use crate::{Call, Reply};
+
+pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Reply {
+    if call.fits("*mqctl/reader=*") {
+        return of_helper_pods(cluster);
+    }
+    if !call.has("--selector") {
+        return of_one_pod(cluster, call);
+    }
+
+    let tail = call.value_of("--tail").and_then(|lines| lines.parse().ok()).unwrap_or(usize::MAX);
+    let files = cluster.files(if call.has("--previous") { "previous." } else { "log." });
+    let logs = files.iter().map(|file| {
+        let log = cluster.text(file).unwrap();
+        let lines: Vec<&str> = log.split_inclusive('\n').collect();
+        lines[lines.len().saturating_sub(tail)..].concat()
+    });
+    Reply::success(logs.collect::<String>())
+}
+
+/// A helper pod prints what the probe finds on the volume with its number.
+fn of_helper_pods(cluster: &Cluster) -> Reply {
+    let mut output = String::new();
+    for file in cluster.files("pod.") {
+        let Some((_, ordinal)) = file.split_once("-mqctl-reader-") else { continue };
+        for line in cluster.text(&format!("probe.prodmq-{ordinal}")).unwrap_or_default().split_inclusive('\n') {
+            output += &format!("[pod/{}/reader] {line}", &file["pod.".len()..]);
+        }
+    }
+    Reply::success(output)
+}
+
+/// The first container of a pod has written `said.POD.1`, the next one `said.POD.2`. Each `--follow` reads one of them.
+fn of_one_pod(cluster: &Cluster, call: &Call) -> Reply {
+    let pod = call.words()[1];
+    let Some(log) = cluster.text(&next_log(cluster, pod)) else {
+        return Reply::failure(format!("Error from server (NotFound): pods \"{pod}\" not found"));
+    };
+
+    if call.has("--follow") {
+        cluster.append_to_world(&format!("followed.{pod}"), "\n");
+    }
+    Reply::success(log)
+}
+
+fn next_log(cluster: &Cluster, pod: &str) -> String {
+    let followed = cluster.in_world(&format!("followed.{pod}")).unwrap_or_default().len();
+    format!("said.{pod}.{}", followed + 1)
+}
+
+/// The log of the last container does not end. The file `followers` has the processes that wait for it.
+pub(crate) fn stay_if_followed(world: &Path, call: &Call, reply: &Reply) {
+    let cluster = Cluster::of(world);
+    if !call.has("--follow") || reply.code != 0 {
+        return;
+    }
+
+    let pod = call.words()[1];
+    if cluster.has(&format!("said.{pod}.1")) && !cluster.has(&next_log(&cluster, pod)) {
+        cluster.append_to_world("followers", &format!("{}\n", std::process::id()));
+        std::thread::sleep(Duration::from_secs(600));
+    }
+}
