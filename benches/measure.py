@@ -1,8 +1,7 @@
-"""measure.py RUNS PROGRAM [ARGUMENT...] [+|next PROGRAM [ARGUMENT...]]...
+"""measure.py RUNS PROGRAM [ARGUMENT...] [+ PROGRAM [ARGUMENT...]]...
 
 Runs it RUNS times after one warm-up; prints the median and the least wall time in ms, and the peak RSS of the first program in KiB.
-Programs with + between them are started side by side, and the time ends with the last of them; what stands behind `next` begins
-when all before it have ended.
+Programs with + between them are started side by side, and the time ends with the last of them.
 
 Wall time is from before the start of the process until its end was seen. The RSS is GNU time's (`-` where that is not installed): a
 child started from here would inherit the peak of this Python, which is larger than what is measured.
@@ -17,15 +16,13 @@ import time
 
 
 def split(words):
-    groups = [[[]]]
+    commands = [[]]
     for word in words:
-        if word == "next":
-            groups.append([[]])
-        elif word == "+":
-            groups[-1].append([])
+        if word == "+":
+            commands.append([])
         else:
-            groups[-1][-1].append(word)
-    return [[[shutil.which(command[0]) or command[0], *command[1:]] for command in group] for group in groups]
+            commands[-1].append(word)
+    return [[shutil.which(program) or program, *arguments] for program, *arguments in commands]
 
 
 def run_side_by_side(commands):
@@ -35,10 +32,9 @@ def run_side_by_side(commands):
         sys.exit(f"error: one of {commands} failed")
 
 
-def wall_ms(groups):
+def wall_ms(commands):
     begun = time.perf_counter()
-    for commands in groups:
-        run_side_by_side(commands)
+    run_side_by_side(commands)
     return (time.perf_counter() - begun) * 1000
 
 
@@ -52,10 +48,10 @@ def peak_kib(command):
 
 
 def main():
-    runs, groups = int(sys.argv[1]), split(sys.argv[2:])
-    wall_ms(groups)
-    times = [wall_ms(groups) for _ in range(runs)]
-    print(f"{statistics.median(times):.2f} {min(times):.2f} {peak_kib(groups[0][0])}")
+    runs, commands = int(sys.argv[1]), split(sys.argv[2:])
+    wall_ms(commands)
+    times = [wall_ms(commands) for _ in range(runs)]
+    print(f"{statistics.median(times):.2f} {min(times):.2f} {peak_kib(commands[0])}")
 
 
 main()

@@ -1,54 +1,56 @@
 //! `mqctl` runs RabbitMQ clusters on Kubernetes through Helm and kubectl.
 //!
-//! This library contains the code of the program `mqctl`, so that tests can use it. Its API may change at any time. A
-//! command runs in this order: parse → load → observe → plan (pure) → show → consent → execute → report.
+//! This library contains the code of the program `mqctl`, so that tests can use it. Its API may
+//! change at any time. A command runs in this order: parse → load → observe → plan (pure) → show →
+//! consent → execute → report.
+//!
+//! A module imports only from the layers below it: `app`, `commands`, `engine`, `release`,
+//! `context`, `profile`, `chart`, `rabbitmq`, `helm`, `kube`, `system`, `ui`, `error`, `text`.
 
-use crate::commands::self_test;
+use crate::context::Context;
+use crate::engine::outdated::plan_again_if_outdated;
 use crate::error::exit_code::ExitCode;
-use crate::execute::outdated::plan_again_if_outdated;
-use crate::terminal::{command_name, output};
-use crate::tools::process;
 
+pub mod app;
 pub mod chart;
-pub mod cli;
-pub mod cluster;
 pub mod commands;
 mod context;
-pub mod credentials;
-pub mod doctor;
+pub mod engine;
 pub mod error;
-pub mod execute;
-pub mod plan;
+pub mod helm;
+pub mod kube;
 pub mod profile;
-pub mod recovery;
-pub mod terminal;
-pub mod tools;
+pub mod rabbitmq;
+pub mod release;
+pub mod system;
+pub mod text;
+pub mod ui;
 
 /// Runs the program and returns its exit code.
 #[expect(clippy::disallowed_methods, reason = "door: a panic cannot return its exit code")]
 pub fn main() -> std::process::ExitCode {
-    if let Some(code) = process::tied::become_child() {
+    if let Some(code) = system::process::tied::become_child() {
         return code;
     }
+
     // mqctl may be killed at any moment, so a bug can end it at once too.
     std::panic::set_hook(Box::new(|panic| {
-        output::print_panic(panic);
+        ui::output::print_panic(panic);
         std::process::exit(ExitCode::InternalError.code().into());
     }));
-    command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());
-    if std::env::args_os().skip(1).eq([self_test::ARGUMENT]) {
-        return self_test::main();
-    }
-    let outcome = match cli::parse() {
+
+    text::command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());
+    let exit_code = match app::parse() {
         Ok(cli) => run(&cli),
-        Err(error) => output::print_usage_error(&error),
+        Err(error) => ui::output::print_usage_error(&error),
     };
-    std::process::ExitCode::from(outcome.code())
+    std::process::ExitCode::from(exit_code.code())
 }
 
-fn run(cli: &cli::Cli) -> ExitCode {
-    let result = context::Context::new(&cli.globals).and_then(|context| {
-        plan_again_if_outdated(|| commands::run(&cli.command, &context)).map_err(|error| context.advise(error))
+fn run(cli: &app::Cli) -> ExitCode {
+    let result = Context::new(&cli.globals).and_then(|context| {
+        plan_again_if_outdated(|| app::run(&cli.command, &context))
+            .map_err(|error| context.advise(error))
     });
-    result.unwrap_or_else(|error| output::print_error(&error))
+    result.unwrap_or_else(|error| ui::output::print_error(&error))
 }

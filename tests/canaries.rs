@@ -9,14 +9,18 @@ use std::process::Command;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 
-/// Returns the files by their paths below the top folder. The system's tar unpacks them, as for a user.
+/// Returns the files by their paths below the top folder. The system's tar unpacks them, as for a
+/// user.
 pub(crate) fn unpack(bundle: &Path) -> BTreeMap<String, String> {
     assert_eq!(bundle.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let folder = tempfile::tempdir().unwrap();
     let tar = Command::new("tar").arg("-xvzf").arg(bundle).current_dir(&folder).output().unwrap();
     assert!(tar.status.success() && tar.stderr.is_empty(), "{tar:?}");
     let file = |path: &str| {
-        (path.split_once('/').unwrap().1.to_owned(), std::fs::read_to_string(folder.path().join(path)).unwrap())
+        (
+            path.split_once('/').unwrap().1.to_owned(),
+            std::fs::read_to_string(folder.path().join(path)).unwrap(),
+        )
     };
     String::from_utf8(tar.stdout).unwrap().lines().map(file).collect()
 }
@@ -29,26 +33,33 @@ pub(crate) fn character_codes(text: &str) -> String {
 /// Returns lines that contain a secret in many forms, but never with a hint that it is one.
 pub(crate) fn in_many_forms(secret: &str) -> Vec<String> {
     let codes = character_codes(secret);
-    let mut lines = vec![format!("saw {secret} here"), format!("{{badarg,[{codes}]}}"), format!("<<{codes}>>")];
+    let mut lines =
+        vec![format!("saw {secret} here"), format!("{{badarg,[{codes}]}}"), format!("<<{codes}>>")];
     lines.push(format!("[1,2,{codes},0|tail]"));
     lines.extend(["", "a", "ab"].map(|before| STANDARD.encode(format!("{before}{secret}!"))));
     lines.push(STANDARD.encode(STANDARD.encode(secret)));
     lines
 }
 
-/// Returns a text with a canary. Also searches in lists of numbers, in base64, and in gzip inside base64.
+/// Returns a text with a canary. Also searches in lists of numbers, in base64, and in gzip inside
+/// base64.
 pub(crate) fn find(text: &str) -> Option<String> {
     if let Some(line) = text.lines().find(|line| line.to_lowercase().contains("canary")) {
         return Some(line.to_owned());
     }
-    let numbers = text.split([',', '[', ']', '<', '>', '|']).filter_map(|word| word.trim().parse::<u8>().ok());
+    let numbers = text
+        .split([',', '[', ']', '<', '>', '|'])
+        .filter_map(|word| word.trim().parse::<u8>().ok());
     let codes: String = numbers.map(char::from).collect();
     if codes.to_lowercase().contains("canary") {
         return Some(codes);
     }
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '+' && c != '/');
     words.filter(|word| word.len() >= 8).find_map(|word| {
-        let bytes = STANDARD_NO_PAD.decode(word).or_else(|_| STANDARD.decode(&word[..word.len() / 4 * 4])).ok()?;
+        let bytes = STANDARD_NO_PAD
+            .decode(word)
+            .or_else(|_| STANDARD.decode(&word[..word.len() / 4 * 4]))
+            .ok()?;
         let mut unpacked = String::new();
         flate2::read::GzDecoder::new(&*bytes).read_to_string(&mut unpacked).ok();
         find(&(unpacked + &String::from_utf8_lossy(&bytes)))

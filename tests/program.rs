@@ -1,4 +1,5 @@
-//! The program under test: the binary that users install, not one that Cargo builds with the features of the tests.
+//! The program under test: the binary that users install, not one that Cargo builds with the
+//! features of the tests.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -7,11 +8,16 @@ use std::sync::LazyLock;
 /// The root of the repository.
 pub(crate) const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-/// The path of the binary. `tests/binary` builds it at the first call, unless `MQCTL_TEST_BINARY` names one.
+/// The path of the binary. `tests/binary` builds it at the first call, unless `MQCTL_TEST_BINARY`
+/// names one.
 pub(crate) fn mqctl() -> &'static Path {
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/binary");
-        let built = Command::new(script).arg("--dev").stderr(Stdio::inherit()).output().expect("tests/binary");
+        let built = Command::new(script)
+            .arg("--dev")
+            .stderr(Stdio::inherit())
+            .output()
+            .expect("tests/binary");
         assert!(built.status.success(), "tests/binary failed");
         PathBuf::from(String::from_utf8(built.stdout).expect("a path in UTF-8").trim_end())
     });

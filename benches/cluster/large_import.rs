@@ -15,27 +15,47 @@ pub(super) fn tests() -> Vec<Test> {
     vec![Test::new("import of 10,000 queues", compare)]
 }
 
-/// Both imports run at the same time, each into a new broker, because the speed of a shared machine changes: five imports
-/// with `rabbitmqctl` in a row took between 15 and 29 seconds.
+/// Both imports run at the same time, each into a new broker, because the speed of a shared machine
+/// changes: five imports with `rabbitmqctl` in a row took between 15 and 29 seconds.
 fn compare() {
     let [world, other] = ["import", "import by hand"].map(prepare);
     let file = std::fs::File::open(other.work().join("large.json")).expect("the file");
-    let mut upload = other.namespace.command(&["exec", "--stdin", "mq-0", "--", "sh", "-c", "cat >/tmp/large.json"]);
+    let mut upload = other.namespace.command(&[
+        "exec",
+        "--stdin",
+        "mq-0",
+        "--",
+        "sh",
+        "-c",
+        "cat >/tmp/large.json",
+    ]);
     assert!(upload.stdin(file).status().expect("kubectl starts").success());
 
     let begun = Instant::now();
-    let mut import =
-        other.namespace.command(&["exec", "mq-0", "--", "rabbitmqctl", "import_definitions", "/tmp/large.json"]);
+    let mut import = other.namespace.command(&[
+        "exec",
+        "mq-0",
+        "--",
+        "rabbitmqctl",
+        "import_definitions",
+        "/tmp/large.json",
+    ]);
     let by_hand = std::thread::spawn(move || {
         assert!(import.output().expect("kubectl starts").status.success());
         begun.elapsed().as_secs_f64()
     });
-    let imported = world.mqctl(&["definitions", "import", NAME, "--file", "large.json", "--yes"]).expect(0);
+    let imported =
+        world.mqctl(&["definitions", "import", NAME, "--file", "large.json", "--yes"]).expect(0);
     let by_hand = by_hand.join().expect("the import with rabbitmqctl");
 
     // Both have done all the work.
     other.mqctl(&["definitions", "diff", NAME, "--file", "large.json"]).expect(0);
-    figure("`definitions import` of 10,000 queues over `rabbitmqctl`", 1.1, imported.took.as_secs_f64(), by_hand);
+    figure(
+        "`definitions import` of 10,000 queues over `rabbitmqctl`",
+        1.1,
+        imported.took.as_secs_f64(),
+        by_hand,
+    );
 }
 
 fn prepare(name: &str) -> World {
@@ -48,6 +68,7 @@ fn prepare(name: &str) -> World {
             "arguments": {"x-queue-type": "classic"}})
     };
     let queues: Value = (0..QUEUES).map(queue).collect();
-    std::fs::write(world.work().join("large.json"), json!({"queues": queues}).to_string()).expect("the file");
+    std::fs::write(world.work().join("large.json"), json!({"queues": queues}).to_string())
+        .expect("the file");
     world
 }

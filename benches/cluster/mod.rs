@@ -1,5 +1,6 @@
-//! Figures that need outages or large imports. They use the harness of the end-to-end suite, and are part of its program.
-//! `benches/run --all` starts them, and copies each line that begins with `figure` to its table.
+//! Figures that need outages or large imports. They use the harness of the end-to-end suite, and
+//! are part of its program. `benches/run --all` starts them, and copies each line that begins with
+//! `figure` to its table.
 
 mod large_import;
 mod recovery_time;
@@ -15,5 +16,8 @@ pub(crate) fn tests() -> Vec<Test> {
 
 /// Prints how many times as long as its reference mqctl has taken.
 fn figure(what: &str, goal: f64, seconds: f64, reference: f64) {
-    println!("\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, by hand {reference:.1} s", seconds / reference);
+    println!(
+        "\nfigure\t{what}\t{goal}\t{:.2}\tmqctl {seconds:.1} s, by hand {reference:.1} s",
+        seconds / reference
+    );
 }

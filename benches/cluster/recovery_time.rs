@@ -1,4 +1,5 @@
-//! `mqctl recover` beside the recovery by hand that loses nothing, after a deadlock of ordered pods.
+//! `mqctl recover` beside the recovery by hand that loses nothing, after a deadlock of ordered
+//! pods.
 
 use std::time::Instant;
 
@@ -11,8 +12,9 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
 const ROUNDS: usize = 3;
-/// Mnesia brokers that start at the same time disturb each other in more than half of the starts with RabbitMQ 4.0.5: one
-/// start fails, and the next one succeeds twelve seconds later. Such a run is repeated.
+/// Mnesia brokers that start at the same time disturb each other in more than half of the starts
+/// with RabbitMQ 4.0.5: one start fails, and the next one succeeds twelve seconds later. Such a run
+/// is repeated.
 const TRIES: usize = 12;
 
 /// The groups of brokers that stop together, in order.
@@ -23,7 +25,11 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, tag, 3).test(name, move |world| compare(world, name, stops))
     };
     vec![
-        test("`recover` over a recovery by hand, Mnesia", MNESIA, &[&["mq-0"], &["mq-1"], &["mq-2"]]),
+        test(
+            "`recover` over a recovery by hand, Mnesia",
+            MNESIA,
+            &[&["mq-0"], &["mq-1"], &["mq-2"]],
+        ),
         test("`recover` over a recovery by hand, Khepri", KHEPRI, &[&PODS]),
     ]
 }
@@ -73,7 +79,8 @@ fn by_hand(world: &World) -> f64 {
 /// Asks only the API server, because other checks would slow down the starting pods.
 fn until_ready(world: &World, begun: Instant) -> f64 {
     world.namespace.until("3 pods are ready", BOOT, |namespace| {
-        let wait = ["wait", "--for=jsonpath={.status.readyReplicas}=3", "statefulset/mq", "--timeout=10s"];
+        let wait =
+            ["wait", "--for=jsonpath={.status.readyReplicas}=3", "statefulset/mq", "--timeout=10s"];
         namespace.command(&wait).output().expect("kubectl starts").status.success()
     });
     begun.elapsed().as_secs_f64()

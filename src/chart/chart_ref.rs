@@ -2,24 +2,37 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
-use crate::chart::{
-    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, EmbeddedChart, ExternalChart, VALUES_DIGEST, ValuesLayout,
-    builtin_contents,
+use super::families::hints::{BUILTIN_HINTS, HintValues};
+use super::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
+use super::{
+    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, EmbeddedChart, ExternalChart,
+    VALUES_DIGEST, ValuesLayout, builtin_contents,
 };
-use crate::tools::secret::SecretKind;
+use crate::system::secret::SecretKind;
+
+/// The values of the built-in chart that mqctl sets, each with its field of the profile.
+pub(crate) const BUILTIN_VALUES: [(&[&str], &str); 7] = [
+    (&["image", "repository"], "image.repository"),
+    (&["image", "tag"], "image.tag"),
+    (&["replicas"], "replicas"),
+    (&["credentials"], "credentials"),
+    (&["storage", "class"], "storage.class"),
+    (&["storage", "size"], "storage.size"),
+    (&["annotations", VALUES_DIGEST], "annotations.mqctl/values"),
+];
 
 /// The chart of a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartRef {
-    /// The chart inside mqctl that `Profile::embedded` names, or the copy of it in `Profile::exported`.
+    /// The chart inside mqctl that `Profile::embedded` names, or the copy of it in
+    /// `Profile::exported`.
     Builtin,
     /// An external chart, on this computer or remote.
     External(ExternalChart),
 }
 
 impl ChartRef {
-    /// Returns the chart's default values and schema, as far as mqctl has read them.
+    /// The chart's default values and schema, as far as mqctl has read them.
     pub(crate) fn contents(&self) -> &Contents {
         match self {
             Self::Builtin => builtin_contents(),
@@ -31,12 +44,12 @@ impl ChartRef {
         if let Self::External(chart) = self { Some(chart) } else { None }
     }
 
-    /// Returns `None` for the built-in chart and for a custom chart.
+    /// `None` for the built-in chart and for a custom chart.
     pub(crate) fn family(&self) -> Option<ChartFamily> {
         self.external()?.family()
     }
 
-    /// Returns `None` for a custom chart, because mqctl does not know its values.
+    /// `None` for a custom chart, because mqctl does not know its values.
     pub(crate) fn shortcuts(&self) -> Option<&'static ShortcutValues> {
         match self {
             Self::Builtin => Some(&BUILTIN_SHORTCUTS),
@@ -44,75 +57,96 @@ impl ChartRef {
         }
     }
 
-    /// Returns the chart if it belongs to no known family.
-    pub(crate) fn custom(&self) -> Option<&CustomChart> {
-        if let ValuesLayout::Custom(custom) = &self.external()?.dialect { Some(custom) } else { None }
+    /// `None` for a custom chart, because mqctl does not know its values.
+    pub(crate) fn hints(&self) -> Option<&'static HintValues> {
+        match self {
+            Self::Builtin => Some(&BUILTIN_HINTS),
+            Self::External(chart) => Some(&chart.family()?.table().hints),
+        }
     }
 
-    /// Returns the secrets that the chart accepts only as plain values, not from an existing Secret.
+    /// The key under which the chart takes environment variables from a Secret, if it has one.
+    pub(crate) fn variables_key(&self) -> Option<&'static str> {
+        self.hints()?.variables
+    }
+
+    /// The chart if it belongs to no known family.
+    pub(crate) fn custom(&self) -> Option<&CustomChart> {
+        match &self.external()?.dialect {
+            ValuesLayout::Custom(custom) => Some(custom),
+            ValuesLayout::Family(_) => None,
+        }
+    }
+
+    /// The secrets that the chart accepts only as plain values, not from an existing Secret.
     pub(crate) fn plain_secrets(&self) -> Vec<SecretKind> {
         let secrets = self.external().map(ExternalChart::secret_values).unwrap_or_default();
         secrets.into_iter().map(|(_, kind)| kind).collect()
     }
 
-    /// Returns the paths of values that the chart accepts but ignores.
+    /// The paths of values that the chart accepts but ignores.
     pub(crate) fn ignored_values(&self) -> Vec<Path> {
-        let table = self.external().and_then(|chart| Some((chart.parsed_version(), chart.family()?.table())));
-        table.map_or_else(Vec::new, |(version, table)| table.ignored(version).collect())
+        let (Some(chart), Some(family)) = (self.external(), self.family()) else {
+            return Vec::new();
+        };
+        family.table().ignored(chart.parsed_version()).collect()
     }
 
-    /// Returns the values in which a user of Helm passes the password and the Erlang cookie.
+    /// The values in which a user of Helm passes the password and the Erlang cookie.
     pub(crate) fn credential_values(&self) -> Vec<(Path, SecretKind)> {
-        let kind =
-            |path: Path| if path.contains(&"password") { SecretKind::Password } else { SecretKind::ErlangCookie };
-        self.reserved_because(NO_SECRET).into_iter().map(|path| (path, kind(path))).collect()
+        let mut values = Vec::new();
+        for path in self.reserved_because(NO_SECRET) {
+            let is_password = path.contains(&"password");
+            let kind = if is_password { SecretKind::Password } else { SecretKind::ErlangCookie };
+            values.push((path, kind));
+        }
+        values
     }
 
-    /// Returns the values that name the keys of password and cookie in an existing Secret.
+    /// The values that name the keys of password and cookie in an existing Secret.
     pub(crate) fn secret_key_values(&self) -> Vec<Path> {
         self.reserved_because(OWN_SECRET)
     }
 
     fn reserved_because(&self, why: &str) -> Vec<Path> {
-        let reserved = self.family().map_or(&[][..], |family| family.table().reserved);
-        reserved.iter().filter(|value| value.why == why).map(|value| value.path).collect()
+        let reserved = self.family().into_iter().flat_map(|family| family.table().reserved);
+        reserved.filter(|row| row.why == why).map(|row| row.path).collect()
     }
 
-    /// Returns the value that can name the first user in a chart that also reads the name from a Secret, as mqctl does.
-    /// The second part is the user that the chart creates if neither contains a name.
+    /// The value that can name the first user in a chart that also reads the name from a Secret, as
+    /// mqctl does. The second part is the user that the chart creates if neither contains a name.
     pub(crate) fn other_user(&self) -> Option<(Path, &'static str)> {
         self.family()?.table().other_user
     }
 
-    /// Returns the paths of values that mqctl sets itself, each with the field of the profile that it comes from.
+    /// The paths of values that mqctl sets itself, each with the field of the profile that it comes
+    /// from.
     pub(crate) fn own_values(&self) -> Vec<(Vec<&str>, &'static str)> {
         match self {
-            Self::Builtin => BUILTIN_VALUES.iter().map(|(path, field)| (path.to_vec(), *field)).collect(),
-            Self::External(chart) => {
-                chart.profile_values().into_iter().map(|(path, field)| (path, field.field())).collect()
+            Self::Builtin => {
+                BUILTIN_VALUES.iter().map(|(path, field)| (path.to_vec(), *field)).collect()
             }
+            Self::External(chart) => chart
+                .profile_values()
+                .into_iter()
+                .map(|(path, field)| (path, field.field()))
+                .collect(),
         }
     }
 }
 
-pub(crate) const BUILTIN_VALUES: [(&[&str], &str); 7] = [
-    (&["image", "repository"], "image.repository"),
-    (&["image", "tag"], "image.tag"),
-    (&["replicas"], "replicas"),
-    (&["credentials"], "credentials"),
-    (&["storage", "class"], "storage.class"),
-    (&["storage", "size"], "storage.size"),
-    (&["annotations", VALUES_DIGEST], "annotations.mqctl/values"),
-];
-
-/// Returns the chart as JSON.
 pub(crate) fn in_json(chart: &ChartRef, embedded: EmbeddedChart) -> Value {
     match chart {
-        ChartRef::Builtin => {
-            json!({"ref": embedded.reference(), "version": BUILTIN_VERSION, "digest": embedded.digest()})
-        }
+        ChartRef::Builtin => json!({
+            "ref": embedded.reference(),
+            "version": BUILTIN_VERSION,
+            "digest": embedded.digest(),
+        }),
         ChartRef::External(chart) => json!({
-            "ref": chart.location.name(), "name": chart.name, "version": chart.version, "dialect": chart.dialect.as_str(),
+            "ref": chart.location.name(),
+            "name": chart.name,
+            "version": chart.version,
+            "dialect": chart.dialect.as_str(),
         }),
     }
 }

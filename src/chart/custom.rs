@@ -1,9 +1,9 @@
-//! A chart of no known family. The profile names the values that mqctl sets; all names and paths are read from what the
-//! chart renders. Pure.
+//! A chart of no known family. The profile names the values that mqctl sets; all names and paths
+//! are read from what the chart renders.
 
 use super::families::ProfileField;
 use super::rendered_names::RenderedNames;
-use crate::tools::secret::SecretKind;
+use crate::system::secret::SecretKind;
 
 /// The path of a value, one key for each level.
 pub type ValuePath = Vec<String>;
@@ -24,24 +24,30 @@ pub struct CustomChart {
 }
 
 impl CustomChart {
-    /// Returns the path of the value that forces a boot.
+    /// The path of the value that forces a boot.
     ///
-    /// A recovery recreates the StatefulSet so that it creates all pods at once. The chart must be able to render it in
-    /// the same way, because Kubernetes refuses to change the pod management policy back.
+    /// A recovery recreates the StatefulSet so that it creates all pods at once. The chart must be
+    /// able to render it in the same way, because Kubernetes refuses to change the pod management
+    /// policy back.
     pub(super) fn force_boot(&self) -> Result<Vec<&str>, &'static str> {
         let key = self.force_boot.as_ref().ok_or("`chart.custom.keys` has no `forceBoot`")?;
         if self.policy.is_none() && !self.names.parallel {
-            return Err("the chart creates the pods in order, and `chart.custom.keys` has no `podManagementPolicy`");
+            return Err("the chart creates the pods in order, \
+                        and `chart.custom.keys` has no `podManagementPolicy`");
         }
         Ok(steps(key))
     }
 
-    /// Returns the line for the profile that sets this pod management policy.
+    /// The line for the profile that sets this pod management policy.
     pub(crate) fn line(&self, policy: &str) -> String {
         let Some(key) = &self.policy else {
             return format!("this chart's value for podManagementPolicy: {policy}");
         };
-        let value = key.iter().rev().fold(policy.to_owned(), |inner, step| format!("{{{step}: {inner}}}"));
+
+        let mut value = policy.to_owned();
+        for step in key.iter().rev() {
+            value = format!("{{{step}: {value}}}");
+        }
         format!("values: {value}")
     }
 }

@@ -1,12 +1,14 @@
-//! A copy of the built-in chart in a folder, as `mqctl chart export` writes it. The user may have changed it.
+//! A copy of the built-in chart in a folder, as `mqctl chart export` writes it. The user may have
+//! changed it.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Contents;
-use crate::tools::digest;
+use crate::system::digest;
 
-/// A copy of the built-in chart. mqctl expects the same values and object names as in the built-in chart.
+/// A copy of the built-in chart. mqctl expects the same values and object names as in the built-in
+/// chart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExportedChart {
     /// The folder, as an argument for Helm.
@@ -17,7 +19,8 @@ pub struct ExportedChart {
     pub contents: Contents,
 }
 
-/// Returns a digest of the names and contents of the files in a folder. It skips hidden files, such as those of Git.
+/// A digest of the names and contents of the files in a folder. It skips hidden files, such as
+/// those of Git.
 #[expect(clippy::disallowed_methods, reason = "door: reads the chart that helm is about to read")]
 pub(super) fn folder_digest(folder: &Path) -> io::Result<String> {
     let mut paths: Vec<PathBuf> = Vec::new();
@@ -25,6 +28,7 @@ pub(super) fn folder_digest(folder: &Path) -> io::Result<String> {
         paths.push(entry?.path());
     }
     paths.sort();
+
     let mut pieces: Vec<Vec<u8>> = Vec::new();
     for path in paths {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes().to_vec();

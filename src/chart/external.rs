@@ -1,23 +1,23 @@
 //! Charts other than the built-in one: their metadata, and the values that mqctl sets or refuses.
 
-use std::io::{Error, ErrorKind};
+use std::io;
 use std::path::Path;
 
 use serde_json::Value;
 
 use super::POLICY;
 use super::custom::steps;
-use super::default_values::{Contents, family_defaults};
+use super::default_values::Contents;
 use super::embedded::EmbeddedChart;
 use super::exported::folder_digest;
 use super::families::table::ForceBoot;
 use super::families::{ChartFamily, ProfileField, ValuesLayout};
 use super::reference::ChartLocation;
 use super::version::Version;
-use crate::tools::helm::ChartSource;
-use crate::tools::input_file::{self, Kind};
-use crate::tools::secret::SecretKind;
-use crate::tools::yaml;
+use crate::helm::ChartSource;
+use crate::system::input_file::{self, Kind};
+use crate::system::secret::SecretKind;
+use crate::system::yaml;
 
 /// An external chart that a profile names, with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,8 @@ pub struct ExternalChart {
     pub name: String,
     pub version: String,
     pub dialect: ValuesLayout,
-    /// The error of Helm if it could not read the chart's metadata, although the command needed them.
+    /// The error of Helm if it could not read the chart's metadata, although the command needed
+    /// them.
     pub metadata_error: Option<String>,
     pub contents: Contents,
 }
@@ -37,12 +38,13 @@ impl ExternalChart {
         if let Some(family) = self.family()
             && self.contents.defaults.is_null()
         {
-            self.contents.defaults = family_defaults(family, family.table().paths(self.parsed_version()).volume);
+            let table = family.table();
+            self.contents.defaults = (table.defaults)(table.paths(self.parsed_version()).volume);
         }
         self
     }
 
-    /// Returns the chart as an argument for Helm.
+    /// The chart as an argument for Helm.
     pub(crate) fn source(&self) -> ChartSource {
         ChartSource {
             reference: self.location.name(),
@@ -50,56 +52,64 @@ impl ExternalChart {
         }
     }
 
-    /// Returns `NAME-VERSION`, as Helm lists the chart of a release.
+    /// `NAME-VERSION`, as Helm lists the chart of a release.
     pub(crate) fn title(&self) -> String {
         format!("{}-{}", self.name, self.version)
     }
 
-    /// Returns the version for lookups in the family's table. The default does not matter, because a profile is refused
-    /// if its chart version cannot be parsed.
+    /// The version for lookups in the family's table. The default does not matter, because a
+    /// profile is refused if its chart version cannot be parsed.
     pub(crate) fn parsed_version(&self) -> Version {
         Version::parse(&self.version).unwrap_or(Version::LAST)
     }
 
-    /// Returns the paths of the values that mqctl sets from the profile, each with its content.
+    /// The paths of the values that mqctl sets from the profile, each with its content.
     pub(crate) fn profile_values(&self) -> Vec<(Vec<&str>, ProfileField)> {
         match &self.dialect {
-            ValuesLayout::Family(dialect) => {
-                dialect.table().values(self.parsed_version()).map(|(path, field)| (path.to_vec(), field)).collect()
+            ValuesLayout::Family(family) => family
+                .table()
+                .values(self.parsed_version())
+                .map(|(path, field)| (path.to_vec(), field))
+                .collect(),
+            ValuesLayout::Custom(custom) => {
+                custom.values.iter().map(|(key, field)| (steps(key), *field)).collect()
             }
-            ValuesLayout::Custom(custom) => custom.values.iter().map(|(key, field)| (steps(key), *field)).collect(),
         }
     }
 
-    /// Returns the chart's key for a field of the profile, such as `replicaCount` for `replicas`.
+    /// The chart's key for a field of the profile, such as `replicaCount` for `replicas`.
     pub(crate) fn key(&self, field: &str) -> Option<String> {
-        self.profile_values().into_iter().find(|(_, value)| value.contains(field)).map(|(path, _)| path.join("."))
+        self.profile_values()
+            .into_iter()
+            .find(|(_, value)| value.contains(field))
+            .map(|(path, _)| path.join("."))
     }
 
-    /// Returns the paths that `values:` of the profile must not contain, each with the reason.
+    /// The paths that `values:` of the profile must not contain, each with the reason.
     pub(crate) fn reserved_values(&self) -> Vec<(Vec<&str>, String)> {
-        let ValuesLayout::Family(dialect) = &self.dialect else { return Vec::new() };
-        dialect.table().refused(self.parsed_version()).map(|(path, why)| (path.to_vec(), why)).collect()
+        let Some(family) = self.family() else { return Vec::new() };
+        let refused = family.table().refused(self.parsed_version());
+        refused.map(|(path, why)| (path.to_vec(), why)).collect()
     }
 
-    /// Returns the family, or nothing if the profile describes the chart itself.
+    /// `None` if the profile describes the chart itself.
     pub(crate) fn family(&self) -> Option<ChartFamily> {
-        if let ValuesLayout::Family(dialect) = self.dialect { Some(dialect) } else { None }
+        if let ValuesLayout::Family(family) = self.dialect { Some(family) } else { None }
     }
 
-    /// Returns the path of the value that forces the boot at every start of a broker with data. If the chart has no
-    /// such value that helps, returns the reason: a part of a sentence.
+    /// The path of the value that forces the boot at every start of a broker with data. If the
+    /// chart has no such value that helps, returns the reason: a part of a sentence.
     pub(crate) fn force_boot(&self) -> Result<Vec<&str>, String> {
         match &self.dialect {
-            ValuesLayout::Family(dialect) => match dialect.table().force_boot {
+            ValuesLayout::Family(family) => match family.table().force_boot {
                 ForceBoot::Key(key) => Ok(key.to_vec()),
-                ForceBoot::Useless(why) => Err(format!("a chart of `{}` {why}", dialect.as_str())),
+                ForceBoot::Useless(why) => Err(format!("a chart of `{}` {why}", family.as_str())),
             },
             ValuesLayout::Custom(custom) => custom.force_boot().map_err(str::to_owned),
         }
     }
 
-    /// Returns the path of the value that sets the pod management policy, if the chart has one.
+    /// The path of the value that sets the pod management policy, if the chart has one.
     pub(crate) fn policy(&self) -> Option<Vec<&str>> {
         match &self.dialect {
             ValuesLayout::Family(_) => Some(vec![POLICY]),
@@ -107,9 +117,12 @@ impl ExternalChart {
         }
     }
 
-    /// Returns the secrets that the chart accepts only as plain values, each with the path of its value.
+    /// The secrets that the chart accepts only as plain values, each with the path of its value.
     pub(crate) fn secret_values(&self) -> Vec<(Vec<&str>, SecretKind)> {
-        self.profile_values().into_iter().filter_map(|(path, field)| Some((path, field.secret()?))).collect()
+        self.profile_values()
+            .into_iter()
+            .filter_map(|(path, field)| Some((path, field.secret()?)))
+            .collect()
     }
 }
 
@@ -129,10 +142,12 @@ pub struct ChartMetadata {
 impl ChartMetadata {
     /// Reads the metadata from the content of Chart.yaml and from the values files.
     pub(crate) fn read(chart_yaml: &Value, contents: Contents) -> Result<Self, String> {
-        let text = |key: &str| chart_yaml[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+        let text =
+            |key: &str| chart_yaml[key].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let (Some(name), Some(version)) = (text("name"), text("version")) else {
             return Err("its Chart.yaml lacks `name` or `version`".to_owned());
         };
+
         Ok(Self {
             name,
             version,
@@ -149,34 +164,46 @@ impl ChartMetadata {
 /// # Errors
 /// The folder contains no readable chart. The text says why.
 pub fn describe(path: &Path) -> Result<ChartMetadata, String> {
-    let read = |file: &str| input_file::read_text(&path.join(file), Kind::Settings).map(|text| first_document(&text));
-    let unreadable = |file: &str, error: &Error| input_file::named(&path.join(file), error).to_string();
-    let chart_yaml =
-        read("Chart.yaml").map_err(|error| format!("no chart found: {}", unreadable("Chart.yaml", &error)))?;
-    let read_optional = |file: &str| match read(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Value::Null),
-        content => content.map_err(|error| unreadable(file, &error)),
+    let chart_yaml = read_yaml(&path.join("Chart.yaml")).map_err(|error| {
+        format!("no chart found: {}", input_file::named(&path.join("Chart.yaml"), &error))
+    })?;
+    let contents = Contents {
+        defaults: read_optional_yaml(&path.join("values.yaml"))?,
+        schema: read_optional_yaml(&path.join("values.schema.json"))?,
     };
-    let mut metadata = ChartMetadata::read(
-        &chart_yaml,
-        Contents { defaults: read_optional("values.yaml")?, schema: read_optional("values.schema.json")? },
-    )?;
+
+    let mut metadata = ChartMetadata::read(&chart_yaml, contents)?;
     if EmbeddedChart::from_name(&metadata.name).is_some() {
         metadata.exported_digest = Some(folder_digest(path).map_err(|error| error.to_string())?);
     }
     Ok(metadata)
 }
 
-/// Returns the first document of a YAML text, or null if it has none.
+fn read_yaml(file: &Path) -> io::Result<Value> {
+    Ok(first_document(&input_file::read_text(file, Kind::Settings)?))
+}
+
+/// Null if the file is missing.
+fn read_optional_yaml(file: &Path) -> Result<Value, String> {
+    match read_yaml(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Value::Null),
+        content => content.map_err(|error| input_file::named(file, &error).to_string()),
+    }
+}
+
+/// The first document of a YAML text, or null if it has none.
 pub(crate) fn first_document(text: &str) -> Value {
     yaml::parse_documents(text).into_iter().next().unwrap_or_default()
 }
 
-/// Splits `NAME-VERSION`, as Helm writes it, into name and version. The version begins after the first hyphen that a
-/// digit follows.
+/// Splits `NAME-VERSION`, as Helm writes it, into name and version. The version begins after the
+/// first hyphen that a digit follows.
 pub(crate) fn split_title(title: &str) -> Option<(&str, &str)> {
-    let at = title.match_indices('-').find(|(at, _)| title[at + 1..].starts_with(|c: char| c.is_ascii_digit()))?.0;
-    (at > 0).then(|| (&title[..at], &title[at + 1..]))
+    let (name, version) = title
+        .match_indices('-')
+        .map(|(hyphen, _)| (&title[..hyphen], &title[hyphen + 1..]))
+        .find(|(_, version)| version.starts_with(|c: char| c.is_ascii_digit()))?;
+    (!name.is_empty()).then_some((name, version))
 }
 
 #[cfg(test)]
@@ -190,7 +217,10 @@ mod tests {
         let write = |file: &str, text: &str| fs_err::write(folder.path().join(file), text).unwrap();
         assert!(describe(folder.path()).unwrap_err().starts_with("no chart found: "));
         write("Chart.yaml", "apiVersion: v1\nname: rabbitmq\n");
-        assert_eq!(describe(folder.path()).unwrap_err(), "its Chart.yaml lacks `name` or `version`");
+        assert_eq!(
+            describe(folder.path()).unwrap_err(),
+            "its Chart.yaml lacks `name` or `version`"
+        );
         write("Chart.yaml", "apiVersion: v1\nname: rabbitmq\nversion: 6.18.2\n");
         let described = || {
             let described = describe(folder.path()).unwrap();

@@ -1,7 +1,7 @@
-//! Finds out the name, the version and the family of the chart in a profile: from its files, from Helm, or from the
-//! user if the family remains unclear.
+//! Finds out the name, the version and the family of the chart in a profile: from its files, from
+//! Helm, or from the user if the family remains unclear.
 
-use std::io::ErrorKind;
+use std::io;
 use std::path::Path;
 
 use anyhow::Result;
@@ -11,20 +11,21 @@ use super::default_values::Contents;
 use super::external::first_document;
 use super::reference::{ChartLocation, ChartRequest};
 use super::{ChartFamily, ChartMetadata, describe};
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::terminal::output;
-use crate::terminal::prompt::{self, Interactivity};
-use crate::terminal::shell;
-use crate::tools::helm::{self, ChartSource};
-use crate::tools::process::{CommandOutput, CommandRunner, Program};
-use crate::tools::secret::SecretStore;
-use crate::tools::{input_file, kubectl};
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, ChartSource};
+use crate::kube::kubectl;
+use crate::system::input_file;
+use crate::system::process::{CommandOutput, CommandRunner, Program};
+use crate::system::secret::SecretStore;
+use crate::text::{Command, Text, text};
+use crate::ui::output;
+use crate::ui::prompt::{self, Interactivity};
 
 /// When mqctl runs Helm to read the metadata of a chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LookupPolicy {
-    /// Only if the profile and the chart's reference do not say enough. Most commands need only the object names.
+    /// Only if the profile and the chart's reference do not say enough. Most commands need only the
+    /// object names.
     IfNeeded,
     /// Always, because the command installs or renders the chart.
     Always,
@@ -57,11 +58,12 @@ pub(crate) struct ChartLookup<'a> {
 }
 
 impl ChartLookup<'_> {
-    /// Returns the metadata of the chart. Runs Helm only if the policy and the kind of chart require it.
+    /// The metadata of the chart. Runs Helm only if the policy and the kind of chart require it.
     pub(crate) fn metadata(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
         match (&request.location, self.policy, request.inferred.clone()) {
             (ChartLocation::Local(path), ..) if !request.location.is_packed() => {
-                self.settle_family(request, describe(path).map_err(LookupError::InvalidReference)?)
+                let metadata = describe(path).map_err(LookupError::InvalidReference)?;
+                self.settle_family(request, metadata)
             }
             (_, LookupPolicy::IfNeeded, Some(metadata)) => Ok(metadata),
             (_, LookupPolicy::IfReachable, Some(metadata)) => match self.fetch(request) {
@@ -74,121 +76,145 @@ impl ChartLookup<'_> {
         }
     }
 
-    /// Returns what `helm show` prints about a packed or a remote chart.
+    /// Runs `helm show` for a packed or a remote chart.
     fn fetch(&self, request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
         if let ChartLocation::Local(path) = &request.location {
             require_readable(path)?;
         }
         self.tools.require_installed(&Program::Helm)?;
+
         let source = ChartSource {
             reference: request.location.name(),
             version: request.version.clone().filter(|_| request.location.is_remote()),
         };
-        let calls = [helm::show("chart", &source), helm::show("values", &source)];
-        let replies = self.tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+        let commands = [helm::show("chart", &source), helm::show("values", &source)];
+        let replies = self
+            .tools
+            .run_all(&commands, &SecretStore::default())
+            .into_iter()
+            .collect::<Result<Vec<_>>>()?;
         if let Some(refused) = replies.iter().find(|reply| !reply.success()) {
             return Err(helm_error(request, refused));
         }
-        let [chart_yaml, defaults] = [0, 1].map(|which| first_document(&replies[which].stdout));
+
         // Helm prints no schema; it checks the values itself when it renders them.
-        let contents = Contents { defaults, schema: Value::Null };
-        self.settle_family(request, ChartMetadata::read(&chart_yaml, contents).map_err(LookupError::InvalidReference)?)
+        let contents =
+            Contents { defaults: first_document(&replies[1].stdout), schema: Value::Null };
+        let metadata = ChartMetadata::read(&first_document(&replies[0].stdout), contents)
+            .map_err(LookupError::InvalidReference)?;
+        self.settle_family(request, metadata)
     }
 
-    fn settle_family(&self, request: &ChartRequest, metadata: ChartMetadata) -> Result<ChartMetadata, LookupError> {
-        match (family_ambiguity(request, &metadata), self.interactivity) {
-            (None, _) => Ok(metadata),
-            (Some(ambiguity), Interactivity::Interactive) => {
-                Ok(ChartMetadata { dialect: Some(ask_for_family(request, &ambiguity)?), ..metadata })
+    /// Asks the user if the family is unclear.
+    fn settle_family(
+        &self,
+        request: &ChartRequest,
+        metadata: ChartMetadata,
+    ) -> Result<ChartMetadata, LookupError> {
+        let Some(ambiguity) = family_ambiguity(request, &metadata) else { return Ok(metadata) };
+
+        match self.interactivity {
+            Interactivity::Interactive => {
+                let family = ask_for_family(request, &ambiguity)?;
+                Ok(ChartMetadata { dialect: Some(family), ..metadata })
             }
-            (Some(ambiguity), Interactivity::NonInteractive) => Err(LookupError::UnknownFamily(ambiguity)),
+            Interactivity::NonInteractive => Err(LookupError::UnknownFamily(ambiguity)),
         }
     }
 }
 
-/// Rejects a file that cannot be read, because Helm would wait for ever for a pipe or a device. A missing file is
-/// accepted here: Helm reports it itself.
+/// Rejects a file that cannot be read, because Helm would wait for ever for a pipe or a device. A
+/// missing file is accepted here: Helm reports it itself.
 fn require_readable(path: &Path) -> Result<(), LookupError> {
     match input_file::read_start(path, 1) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(LookupError::InvalidReference(input_file::named(path, &error).to_string()))
         }
         _ => Ok(()),
     }
 }
 
-/// Returns the metadata of a chart without running Helm: from the reference, the profile and the files on this
-/// computer.
+/// The metadata of a chart without running Helm: from the reference, the profile and the files on
+/// this computer.
 pub(crate) fn lookup_offline(request: &ChartRequest) -> Result<ChartMetadata, LookupError> {
     match (&request.location, request.inferred.clone()) {
         (ChartLocation::Local(path), _) if !request.location.is_packed() => {
             let metadata = describe(path).map_err(LookupError::InvalidReference)?;
-            family_ambiguity(request, &metadata)
-                .map_or(Ok(metadata), |ambiguity| Err(LookupError::UnknownFamily(ambiguity)))
+            match family_ambiguity(request, &metadata) {
+                Some(ambiguity) => Err(LookupError::UnknownFamily(ambiguity)),
+                None => Ok(metadata),
+            }
         }
         (_, Some(metadata)) => Ok(metadata),
         (_, None) => {
             let text = format!("only Helm can read chart `{}`", request.location.name());
-            Err(LookupError::Failed(Failure::new(ExitCode::Unreachable, text).into()))
+            Err(LookupError::Failed(Failure::new(ErrorKind::Unreachable, text).into()))
         }
     }
 }
 
-/// Returns why the family of the chart is unclear. The chart's default values must show a family, and the reference
-/// must not name another one. If the profile names the family, nothing is unclear.
+/// Why the family of the chart is unclear. The chart's default values must show a family, and the
+/// reference must not name another one. If the profile names the family, nothing is unclear.
 fn family_ambiguity(request: &ChartRequest, metadata: &ChartMetadata) -> Option<String> {
     if request.declared.is_some() || metadata.exported_digest.is_some() {
         return None;
     }
-    let by_name = request.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);
+
+    let by_name =
+        request.inferred.as_ref().and_then(|inferred| inferred.dialect).map(ChartFamily::as_str);
     match (by_name, metadata.dialect.map(ChartFamily::as_str)) {
         (None, None) => Some("mqctl does not recognize the values of this chart".to_owned()),
-        (Some(one), None) => Some(format!("the chart has the name of a `{one}` chart, but other values")),
-        (Some(one), Some(other)) if one != other => {
-            Some(format!("the chart has the name of a `{one}` chart, but the values of `{other}`"))
+        (Some(named), None) => {
+            Some(format!("the chart has the name of a `{named}` chart, but other values"))
         }
+        (Some(named), Some(detected)) if named != detected => Some(format!(
+            "the chart has the name of a `{named}` chart, but the values of `{detected}`"
+        )),
         _ => None,
     }
 }
 
-/// Asks the user which family the chart belongs to.
 fn ask_for_family(request: &ChartRequest, ambiguity: &str) -> Result<ChartFamily, LookupError> {
-    let words = ChartFamily::ALL.map(ChartFamily::as_str);
-    let items: Vec<String> = words.into_iter().chain(["none of these"]).map(str::to_owned).collect();
-    output::print_status(&format!("`{}`: {ambiguity}", request.location.name()));
+    let mut items = ChartFamily::ALL.map(|family| family.as_str().to_owned()).to_vec();
+    items.push("none of these".to_owned());
+
+    output::print_status(format!("`{}`: {ambiguity}", request.location.name()));
     let choice = prompt::select("Which family does the chart belong to", &items)?;
-    let dialect =
-        ChartFamily::ALL.get(choice).copied().ok_or_else(|| LookupError::UnknownFamily(ambiguity.to_owned()))?;
-    output::print_status(&format!(
-        "to skip this question, add to the profile: chart: {{dialect: {}}}",
-        dialect.as_str()
-    ));
-    Ok(dialect)
+    let Some(&family) = ChartFamily::ALL.get(choice) else {
+        return Err(LookupError::UnknownFamily(ambiguity.to_owned()));
+    };
+
+    let setting = Text::setting(format!("chart: {{dialect: {}}}", family.as_str()));
+    output::print_status(text!["to skip this question, add to the profile: ", setting]);
+    Ok(family)
 }
 
-/// Returns Helm's error message, with a hint for a remote chart. For a chart on this computer the error is a mistake in
-/// the profile, which names its path.
+/// Helm's error message, with a hint for a remote chart. For a chart on this computer the error is
+/// a mistake in the profile, which names its path.
 fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
     let name = request.location.name();
-    let words = kubectl::last_error_line(reply);
+    let message = kubectl::last_error_line(reply);
     let ChartLocation::Remote(reference) = &request.location else {
-        return LookupError::InvalidReference(format!("helm: {words}"));
+        return LookupError::InvalidReference(format!("helm: {message}"));
     };
+
+    let hint = match request.location.repository() {
+        None => {
+            let host = reference.split('/').nth(2).unwrap_or_default();
+            Command::new(["helm", "registry", "login", host])
+                .comment("if the registry requires a login")
+        }
+        Some(repository) if message.contains(&format!("repo {repository} not found")) => {
+            Command::new(["helm", "repo", "add", repository, "URL"])
+                .comment("the URL is in the chart's documentation")
+        }
+        Some(repository) => Command::new(["helm", "repo", "update", repository])
+            .unquoted("&&")
+            .args(["helm", "search", "repo", &name, "--versions"])
+            .into(),
+    };
+
     let version = request.version.as_deref().unwrap_or_default();
-    let text = format!("no chart `{name}` {version}: helm: {words}");
-    let failure = Failure::before_changes(ExitCode::Unreachable, text);
-    let Some(repository) = request.location.repository() else {
-        let host = shell::quote(reference.split('/').nth(2).unwrap_or_default());
-        return LookupError::Failed(
-            failure.hint(format!("helm registry login {host}   # if the registry requires a login")).into(),
-        );
-    };
-    let is_unknown = words.contains(&format!("repo {repository} not found"));
-    let (repository, name) = (shell::quote(repository), shell::quote(&name));
-    let hint = if is_unknown {
-        format!("helm repo add {repository} URL   # the URL is in the chart's documentation")
-    } else {
-        format!("helm repo update {repository} && helm search repo {name} --versions")
-    };
-    LookupError::Failed(failure.hint(hint).into())
+    let text = format!("no chart `{name}` {version}: helm: {message}");
+    LookupError::Failed(Failure::before_changes(ErrorKind::Unreachable, text).hint(hint).into())
 }

@@ -42,35 +42,38 @@ pub struct ResourceNames {
 }
 
 impl ResourceNames {
-    /// Returns the Service for clients inside the cluster.
+    /// The Service for clients inside the cluster.
     pub fn client_service(&self) -> &str {
         self.services.first().map_or("", String::as_str)
     }
 
-    /// Returns the headless Service, through which the brokers find each other.
+    /// The headless Service, through which the brokers find each other.
     pub fn headless_service(&self) -> &str {
         self.services.last().map_or("", String::as_str)
     }
 
-    /// Returns the name of the volume claim template.
     pub(crate) fn claim_template(&self) -> &str {
         let first = self.claims.first().map_or("", String::as_str);
         first.strip_suffix(&format!("-{}-0", self.stateful_set)).unwrap_or(first)
     }
 
-    /// Returns whether the pod belongs to the StatefulSet, even if its ordinal exceeds the profile's `replicas`.
+    /// Whether the pod belongs to the StatefulSet, even if its ordinal exceeds the profile's
+    /// `replicas`.
     pub(crate) fn is_broker_pod(&self, pod: &str) -> bool {
         is_numbered(pod, &self.stateful_set)
     }
 
-    /// Returns whether the claim belongs to a broker pod and was created from this template.
+    /// Whether the claim belongs to a broker pod and was created from this template.
     pub(crate) fn is_broker_volume(&self, claim: &str, template: &str) -> bool {
-        claim.strip_prefix(template).and_then(|rest| rest.strip_prefix('-')).is_some_and(|pod| self.is_broker_pod(pod))
+        let pod = claim.strip_prefix(template).and_then(|rest| rest.strip_prefix('-'));
+        pod.is_some_and(|pod| self.is_broker_pod(pod))
     }
 }
 
-/// Returns whether the name is `of` with an ordinal, such as `q-12` for `q`.
-pub(crate) fn is_numbered(name: &str, of: &str) -> bool {
-    let number = name.strip_prefix(of).and_then(|rest| rest.strip_prefix('-'));
-    number.is_some_and(|number| !number.is_empty() && number.bytes().all(|digit| digit.is_ascii_digit()))
+/// Whether the name is `base` with an ordinal, such as `q-12` for `q`.
+pub(crate) fn is_numbered(name: &str, base: &str) -> bool {
+    let number = name.strip_prefix(base).and_then(|rest| rest.strip_prefix('-'));
+    number.is_some_and(|number| {
+        !number.is_empty() && number.bytes().all(|digit| digit.is_ascii_digit())
+    })
 }

@@ -1,17 +1,25 @@
-//! How a profile names a chart other than the built-in one. Pure.
+//! How a profile names a chart other than the built-in one.
 
 use std::path::{Path, PathBuf};
 
+use super::version::Version;
 use super::{ChartFamily, ChartMetadata, split_title};
-use crate::tools::units::is_name_char;
-use crate::tools::yaml::sanitize;
+use crate::system::units::is_name_char;
+use crate::system::yaml::sanitize;
+
+/// The chart's name, which is the same for all known publishers.
+const CHART: &str = "rabbitmq";
+
+const EXPECTED: &str =
+    "builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq";
 
 /// Where a chart is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChartLocation {
     /// A folder or a packed chart on this computer.
     Local(PathBuf),
-    /// A chart that Helm downloads: `REPO/CHART` of a repository that was added to Helm, or `oci://HOST/…/CHART`.
+    /// A chart that Helm downloads: `REPO/CHART` of a repository that was added to Helm, or
+    /// `oci://HOST/…/CHART`.
     Remote(String),
 }
 
@@ -35,40 +43,40 @@ pub enum DeclaredFamily {
     Custom,
 }
 
-/// Short references. Each one stands for the chart `rabbitmq` in the Helm repository of the same name.
-const SHORT: [&str; 2] = ["cloudpirates", "groundhog2k"];
-
-/// The chart's name, which is the same for all known publishers.
-const CHART: &str = "rabbitmq";
-
 impl ChartLocation {
     /// Parses `chart.ref` of a profile. A path stays as it is written.
     ///
     /// # Errors
     /// The text is not a chart reference. The message says what was expected.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
-        if ["./", "../", "/"].iter().any(|begins| text.starts_with(begins)) {
+        if ["./", "../", "/"].iter().any(|start| text.starts_with(start)) {
             return Ok(Self::Local(text.into()));
         }
-        if SHORT.contains(&text) {
+        if ChartFamily::short_references().any(|short| short == text) {
             return Ok(Self::Remote(format!("{text}/{CHART}")));
         }
+
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         let parts: Vec<&str> = rest.split('/').collect();
-        match (scheme, parts.as_slice()) {
-            ("oci", [host, path @ ..])
-                if is_host(host) && !path.is_empty() && path.iter().all(|part| is_word(part)) =>
-            {
-                Ok(Self::Remote(text.to_owned()))
+        let is_remote = match (scheme, parts.as_slice()) {
+            ("oci", [host, path @ ..]) => {
+                is_host(host) && !path.is_empty() && path.iter().all(|part| is_word(part))
             }
-            ("", [repo, chart]) if is_word(repo) && is_word(chart) && !is_packed(chart) => {
-                Ok(Self::Remote(text.to_owned()))
-            }
-            _ => Err(format!("expected {}, found `{}`{}", KINDS, sanitize(text), advice(scheme, text))),
+            ("", [repository, chart]) => is_word(repository) && is_word(chart) && !is_packed(chart),
+            _ => false,
+        };
+        if is_remote {
+            return Ok(Self::Remote(text.to_owned()));
         }
+
+        let mistake = format!("expected {EXPECTED}, found `{}`", sanitize(text));
+        Err(match advice(scheme, text) {
+            Some(advice) => format!("{mistake}; {advice}"),
+            None => mistake,
+        })
     }
 
-    /// Returns the reference for Helm's command line and for messages.
+    /// The reference for Helm's command line and for messages.
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Local(path) => path.display().to_string(),
@@ -76,7 +84,8 @@ impl ChartLocation {
         }
     }
 
-    /// Returns the metadata that follow from the reference and the profile, or nothing if these do not say enough.
+    /// The metadata that follow from the reference and the profile, or nothing if these do not say
+    /// enough.
     pub(crate) fn infer_metadata(
         &self,
         version: Option<&str>,
@@ -86,85 +95,88 @@ impl ChartLocation {
             // Helm uses the last path element as the name of a remote chart.
             Self::Remote(reference) => {
                 let (before, name) = reference.rsplit_once('/')?;
-                let publisher = before.rsplit('/').next().unwrap_or_default();
-                (name, version?, family(publisher, version?).filter(|_| name == CHART))
+                let repository = before.rsplit('/').next().unwrap_or_default();
+                let version = version?;
+                let family = ChartFamily::detect_from_repository(repository, major(version));
+                (name, version, family.filter(|_| name == CHART))
             }
+            // A packed chart has a name such as `rabbitmq-16.0.16.tgz`.
             Self::Local(path) => {
-                let (name, version) = packed(path)?;
+                let (name, version) =
+                    split_title(path.file_name()?.to_str()?.strip_suffix(".tgz")?)?;
                 (name, version, None)
             }
         };
+
         let dialect = match declared {
-            Some(DeclaredFamily::Family(dialect)) => Some(dialect),
+            Some(DeclaredFamily::Family(family)) => Some(family),
             Some(DeclaredFamily::Custom) => None,
             None => Some(by_name?),
         };
-        Some(ChartMetadata { name: name.to_owned(), version: version.to_owned(), dialect, ..ChartMetadata::default() })
+        Some(ChartMetadata {
+            name: name.to_owned(),
+            version: version.to_owned(),
+            dialect,
+            ..ChartMetadata::default()
+        })
     }
 
     pub(crate) fn is_remote(&self) -> bool {
         matches!(self, Self::Remote(_))
     }
 
-    /// Returns `REPO` of `REPO/CHART`.
+    /// `REPO` of `REPO/CHART`.
     pub(crate) fn repository(&self) -> Option<&str> {
         match self {
-            Self::Remote(reference) if !reference.contains("://") => Some(reference.split_once('/')?.0),
+            Self::Remote(reference) if !reference.contains("://") => {
+                Some(reference.split_once('/')?.0)
+            }
             _ => None,
         }
     }
 
-    /// Returns whether the chart is a packed file. mqctl needs Helm to read its content.
+    /// Whether the chart is a packed file. mqctl needs Helm to read its content.
     pub(crate) fn is_packed(&self) -> bool {
         matches!(self, Self::Local(path) if is_packed(&path.to_string_lossy()))
     }
 }
 
-const KINDS: &str = "builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq";
-
-/// Returns the name and the version of a packed chart such as `rabbitmq-16.0.16.tgz`.
-fn packed(path: &Path) -> Option<(&str, &str)> {
-    split_title(path.file_name()?.to_str()?.strip_suffix(".tgz")?)
+/// The first version with the same major number. Text without a number counts as the oldest.
+fn major(version: &str) -> Version {
+    let number = version.strip_prefix('v').unwrap_or(version).split('.').next().unwrap_or_default();
+    Version::first_of(number.parse().unwrap_or(0))
 }
 
-/// Returns the family of a publisher's chart. bitnami/rabbitmq 6 has the keys of stable/rabbitmq.
-fn family(publisher: &str, version: &str) -> Option<ChartFamily> {
-    match publisher {
-        "bitnami" | "bitnamicharts" if major(version) < Some(7) => Some(ChartFamily::Stable),
-        "bitnamicharts" => Some(ChartFamily::Bitnami),
-        _ => ChartFamily::from_name(publisher),
-    }
-}
-
-fn major(version: &str) -> Option<u64> {
-    version.strip_prefix('v').unwrap_or(version).split('.').next()?.parse().ok()
-}
-
-/// Returns whether the text is one exact version. Helm reads `16`, `16.x`, `^16.0.0` and `>16` as ranges.
+/// Whether the text is one exact version. Helm reads `16`, `16.x`, `^16.0.0` and `>16` as ranges.
 pub(crate) fn is_exact(version: &str) -> bool {
     semver::Version::parse(version.strip_prefix('v').unwrap_or(version)).is_ok()
 }
 
-/// Returns a hint for the end of the error message, or an empty text. It corrects common mistakes and typing errors.
-fn advice(scheme: &str, text: &str) -> String {
-    let suggest = |what: String| format!("; did you mean `{}`?", sanitize(&what));
+/// Corrects common mistakes and typing errors in a reference.
+fn advice(scheme: &str, text: &str) -> Option<String> {
     match scheme {
-        "http" | "https" | "file" => return "; add the repository to Helm first: `helm repo add`".to_owned(),
         "" | "oci" => {}
-        _ => return String::new(),
+        "http" | "https" | "file" => {
+            return Some("add the repository to Helm first: `helm repo add`".to_owned());
+        }
+        _ => return None,
     }
-    let last = text.rsplit('/').next().unwrap_or_default();
-    match text {
-        _ if last.contains([':', '@']) => "; the version goes into `chart.version`".to_owned(),
-        _ if text.starts_with('~') => "; `~` is not expanded".to_owned(),
-        "bitnami" | "stable" => suggest(format!("{text}/{CHART}")),
-        _ if scheme.is_empty() && (is_packed(text) || text.matches('/').count() > 1) => suggest(format!("./{text}")),
-        _ => nearest(text).map(|word| suggest(word.to_owned())).unwrap_or_default(),
+    if text.rsplit('/').next().is_some_and(|last| last.contains([':', '@'])) {
+        return Some("the version goes into `chart.version`".to_owned());
     }
-}
+    if text.starts_with('~') {
+        return Some("`~` is not expanded".to_owned());
+    }
 
-fn nearest(text: &str) -> Option<&'static str> {
-    ["builtin", "operator", SHORT[0], SHORT[1]].into_iter().find(|word| strsim::osa_distance(word, text) <= 2)
+    let suggestion = if ChartFamily::from_name(text).is_some() {
+        format!("{text}/{CHART}")
+    } else if scheme.is_empty() && (is_packed(text) || text.matches('/').count() > 1) {
+        format!("./{text}")
+    } else {
+        let mut words = ["builtin", "operator"].into_iter().chain(ChartFamily::short_references());
+        words.find(|word| strsim::osa_distance(word, text) <= 2)?.to_owned()
+    };
+    Some(format!("did you mean `{}`?", sanitize(&suggestion)))
 }
 
 fn is_packed(text: &str) -> bool {
@@ -175,7 +187,7 @@ fn is_word(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_name_char)
 }
 
-/// Returns whether the text is a host name, with or without a port.
+/// Whether the text is a host name, with or without a port.
 fn is_host(text: &str) -> bool {
     let (host, port) = text.split_once(':').unwrap_or((text, "1"));
     is_word(host) && port.parse::<u16>().is_ok()
@@ -200,7 +212,10 @@ mod tests {
             ("acme-charts/my.mq_2", "remote acme-charts/my.mq_2"),
             ("cloudpirates", "remote cloudpirates/rabbitmq"),
             ("groundhog2k", "remote groundhog2k/rabbitmq"),
-            ("oci://registry.example/charts/rabbitmq", "remote oci://registry.example/charts/rabbitmq"),
+            (
+                "oci://registry.example/charts/rabbitmq",
+                "remote oci://registry.example/charts/rabbitmq",
+            ),
             ("oci://localhost:5000/rabbitmq", "remote oci://localhost:5000/rabbitmq"),
             ("./charts/rabbitmq", "here ./charts/rabbitmq"),
             ("../rabbitmq-16.0.16.tgz", "here ../rabbitmq-16.0.16.tgz"),
@@ -219,15 +234,27 @@ mod tests {
             ("cloudpirate", "`cloudpirate`; did you mean `cloudpirates`?"),
             ("bitnami", "`bitnami`; did you mean `bitnami/rabbitmq`?"),
             ("charts/mq/rabbitmq", "`charts/mq/rabbitmq`; did you mean `./charts/mq/rabbitmq`?"),
-            ("rabbitmq-16.0.16.tgz", "`rabbitmq-16.0.16.tgz`; did you mean `./rabbitmq-16.0.16.tgz`?"),
+            (
+                "rabbitmq-16.0.16.tgz",
+                "`rabbitmq-16.0.16.tgz`; did you mean `./rabbitmq-16.0.16.tgz`?",
+            ),
             ("charts/mq-1.0.0.tgz", "`charts/mq-1.0.0.tgz`; did you mean `./charts/mq-1.0.0.tgz`?"),
             ("~/charts/rabbitmq", "`~/charts/rabbitmq`; `~` is not expanded"),
-            ("bitnami/rabbitmq:16.0.16", "`bitnami/rabbitmq:16.0.16`; the version goes into `chart.version`"),
-            ("oci://h/mq@sha256:00", "`oci://h/mq@sha256:00`; the version goes into `chart.version`"),
+            (
+                "bitnami/rabbitmq:16.0.16",
+                "`bitnami/rabbitmq:16.0.16`; the version goes into `chart.version`",
+            ),
+            (
+                "oci://h/mq@sha256:00",
+                "`oci://h/mq@sha256:00`; the version goes into `chart.version`",
+            ),
             ("oci://host", "`oci://host`"),
             ("oci://host/", "`oci://host/`"),
             ("oci://ho st/mq", "`oci://ho st/mq`"),
-            ("https://h/mq.tgz", "`https://h/mq.tgz`; add the repository to Helm first: `helm repo add`"),
+            (
+                "https://h/mq.tgz",
+                "`https://h/mq.tgz`; add the repository to Helm first: `helm repo add`",
+            ),
             ("git://h/mq", "`git://h/mq`"),
             ("--post-renderer/x", "`--post-renderer/x`"),
         ] {
@@ -240,9 +267,19 @@ mod tests {
         for version in ["16.0.16", "v1.0.0", "1.0.0-rc.1", "1.0.0+build.5"] {
             assert!(is_exact(version), "{version}");
         }
-        for range in
-            ["16", "16.0", "16.x", "16.0.x", "*", "^16.0.16", "~16.0.16", ">16.0.16", "1.0.0 || 2.0.0", "", "latest"]
-        {
+        for range in [
+            "16",
+            "16.0",
+            "16.x",
+            "16.0.x",
+            "*",
+            "^16.0.16",
+            "~16.0.16",
+            ">16.0.16",
+            "1.0.0 || 2.0.0",
+            "",
+            "latest",
+        ] {
             assert!(!is_exact(range), "{range}");
         }
     }
@@ -250,13 +287,21 @@ mod tests {
     #[test]
     fn detects_the_publisher_from_the_reference() {
         let infer = |reference: &str, version| {
-            let described = ChartLocation::Remote(reference.to_owned()).infer_metadata(Some(version), None);
+            let described =
+                ChartLocation::Remote(reference.to_owned()).infer_metadata(Some(version), None);
             described.and_then(|described| described.dialect).map(ChartFamily::as_str)
         };
         assert_eq!(infer("bitnami/rabbitmq", "16.0.16"), Some("bitnami"));
-        assert_eq!(infer("bitnami/rabbitmq", "6.28.1"), Some("stable"), "the keys of its predecessor");
+        assert_eq!(
+            infer("bitnami/rabbitmq", "6.28.1"),
+            Some("stable"),
+            "the keys of its predecessor"
+        );
         assert_eq!(infer("stable/rabbitmq", "6.18.2"), Some("stable"));
-        assert_eq!(infer("oci://registry.example/bitnamicharts/rabbitmq", "16.0.16"), Some("bitnami"));
+        assert_eq!(
+            infer("oci://registry.example/bitnamicharts/rabbitmq", "16.0.16"),
+            Some("bitnami")
+        );
         assert_eq!(infer("bitnami/rabbitmq-cluster-operator", "4.0.0"), None);
         assert_eq!(infer("acme/rabbitmq", "16.0.16"), None);
     }
@@ -265,7 +310,8 @@ mod tests {
     fn needs_no_chart_if_the_profile_is_complete() {
         let stable = Some(DeclaredFamily::Family(ChartFamily::Stable));
         let infer = |location: ChartLocation, version, declared| {
-            location.infer_metadata(version, declared).map(|d| (d.name, d.version, d.dialect))
+            let metadata = location.infer_metadata(version, declared)?;
+            Some((metadata.name, metadata.version, metadata.dialect))
         };
         let remote = || ChartLocation::Remote("acme/mq".to_owned());
         let mq = |version: &str, dialect| Some(("mq".to_owned(), version.to_owned(), dialect));
@@ -273,8 +319,15 @@ mod tests {
         assert_eq!(infer(remote(), Some("1.0.0"), Some(DeclaredFamily::Custom)), mq("1.0.0", None));
         assert_eq!(infer(remote(), None, stable), None);
         let file = |name: &str| ChartLocation::Local(format!("./charts/{name}").into());
-        assert_eq!(infer(file("mq-1.0.0-rc.1.tgz"), None, stable), mq("1.0.0-rc.1", Some(ChartFamily::Stable)));
-        assert_eq!(infer(file("mq-1.0.0.tgz"), None, None), None, "helm has to be asked what is in it");
+        assert_eq!(
+            infer(file("mq-1.0.0-rc.1.tgz"), None, stable),
+            mq("1.0.0-rc.1", Some(ChartFamily::Stable))
+        );
+        assert_eq!(
+            infer(file("mq-1.0.0.tgz"), None, None),
+            None,
+            "helm has to be asked what is in it"
+        );
         assert_eq!(infer(file("mq.tgz"), None, stable), None);
         assert_eq!(infer(file("mq"), None, stable), None);
     }

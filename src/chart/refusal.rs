@@ -1,10 +1,12 @@
-//! Names the values of a profile that answer a quota or a policy. The server's own message says what they must be.
+//! Names the values of a profile that answer a quota or a policy. The server's own message says
+//! what they must be.
 
 use super::settings::{self, Place, ProfileKeys};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 
-/// Fields of Kubernetes in lower case and without separators, so that `livenessProbe` and `a liveness probe` both count.
+/// Fields of Kubernetes in lower case and without separators, so that `livenessProbe` and `a
+/// liveness probe` both count.
 const FIELDS: [(&[&str], Place); 14] = [
     (&["cpu", "memory", "ephemeralstorage"], Place::Resources),
     (&["requestsstorage"], Place::VolumeSize),
@@ -22,12 +24,17 @@ const FIELDS: [(&[&str], Place); 14] = [
     (&["toleration"], Place::Tolerations),
 ];
 
-/// Returns a text such as ``change `values.resources` in the profile``, if the message names a field that a value sets.
+/// A text such as ``change `values.resources` in the profile``, if the message names a field that a
+/// value sets.
 pub(crate) fn values_to_change(message: &str, keys: ProfileKeys) -> Option<String> {
-    let letters: String = message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
+    let letters: String =
+        message.to_lowercase().chars().filter(char::is_ascii_alphabetic).collect();
 
-    let named = FIELDS.iter().filter(|(spellings, _)| spellings.iter().any(|field| letters.contains(field)));
-    let mut values: Vec<String> = named.map(|(_, place)| format!("`{}`", settings::name(keys, *place))).collect();
+    let named = FIELDS
+        .iter()
+        .filter(|(spellings, _)| spellings.iter().any(|field| letters.contains(field)));
+    let mut values: Vec<String> =
+        named.map(|(_, place)| format!("`{}`", settings::name(keys, *place))).collect();
     values.dedup();
 
     (!values.is_empty()).then(|| format!("change {} in the profile", values.join(" and ")))
@@ -38,6 +45,7 @@ pub(crate) fn advise(failure: &mut Failure, keys: ProfileKeys) {
     if failure.code == Some(ErrorCode::Admission)
         && let Some(advice) = values_to_change(&failure.message, keys)
     {
-        failure.hints = vec![format!("{advice}, or ask an administrator; then run the same command again")];
+        let hint = format!("{advice}, or ask an administrator; then run the same command again");
+        failure.hints = vec![hint.into()];
     }
 }

@@ -1,16 +1,16 @@
-//! Reads from the objects that a chart renders which names, labels and paths it uses. Pure.
+//! Reads from the objects that a chart renders which names, labels and paths it uses.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::CONTAINER;
 use crate::error::Failure;
-use crate::tools::kubectl::objects::container::{Container, VolumeMount};
-use crate::tools::kubectl::objects::pod::PodSpec;
-use crate::tools::kubectl::objects::stateful_set::{ClaimTemplate, StatefulSet};
-use crate::tools::kubectl::objects::{self, labels_with_value};
-use crate::tools::secret::{self, SecretKind};
-use crate::tools::target::INSTANCE;
+use crate::kube::objects::container::{Container, VolumeMount};
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::{ClaimTemplate, StatefulSet};
+use crate::kube::objects::{self, labels_with_value};
+use crate::kube::target::INSTANCE;
+use crate::system::secret::{self, SecretKind};
 
 /// The names, labels and paths in the objects of a chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,9 +47,9 @@ pub enum SecretField {
 }
 
 impl SecretField {
-    /// Returns the kind of secret, or nothing for other content.
+    /// `None` if the content is not a secret.
     pub(crate) const fn secret(self) -> Option<SecretKind> {
-        if let Self::Secret(name) = self { Some(name) } else { None }
+        if let Self::Secret(kind) = self { Some(kind) } else { None }
     }
 
     /// Guesses the content from the key and from the name of the variable or file that gets it.
@@ -66,59 +66,83 @@ impl SecretField {
 }
 
 impl RenderedNames {
-    /// Reads the StatefulSet whose pods run this image, and the Services of its pods. `secret` is mqctl's Secret.
-    /// Returns `None` if no StatefulSet runs the image.
-    pub(crate) fn read(objects: &[Value], release: &str, image: &str, secret: &str) -> Result<Option<Self>, Failure> {
+    /// Reads the StatefulSet whose pods run this image, and the Services of its pods. `secret` is
+    /// mqctl's Secret. Returns `None` if no StatefulSet runs the image.
+    pub(crate) fn read(
+        objects: &[Value],
+        release: &str,
+        image: &str,
+        secret: &str,
+    ) -> Result<Option<Self>, Failure> {
         for object in objects.iter().filter(|object| object["kind"] == "StatefulSet") {
             let set: StatefulSet = objects::read(object)?;
-            let pod = &set.spec.template.spec;
-            let runs_image = pod.containers.iter().any(|container| runs(container, image));
-            let Some(broker) = broker(&set, image).filter(|_| runs_image) else { continue };
-            let claim = data_claim(&set, broker).map_or("data", |claim| &claim.metadata.name);
-            let mount = broker.volume_mounts.iter().find(|mount| mount.name == claim);
-            let volume = mount.map_or("/var/lib/rabbitmq", VolumeMount::path);
-            let headless = set.spec.service_name.as_deref().unwrap_or_default();
-            return Ok(Some(Self {
-                stateful_set: set.metadata.name.clone(),
-                client_service: client_service(objects, &set).unwrap_or(headless).to_owned(),
-                headless_service: headless.to_owned(),
-                claim_template: claim.to_owned(),
-                container: broker.name.clone(),
-                volume: volume.to_owned(),
-                data_dir: data_dir(broker, volume),
-                pod_labels: json!(set.spec.selector.match_labels),
-                release_label: release_label(&set, release).to_owned(),
-                parallel: set.spec.is_parallel(),
-                secret_keys: secret_keys(pod, secret),
-            }));
+            if set.spec.template.spec.containers.iter().any(|container| runs(container, image))
+                && let Some(broker) = broker(&set, image)
+            {
+                return Ok(Some(Self::from_stateful_set(&set, broker, objects, release, secret)));
+            }
         }
         Ok(None)
+    }
+
+    fn from_stateful_set(
+        set: &StatefulSet,
+        broker: &Container,
+        objects: &[Value],
+        release: &str,
+        secret: &str,
+    ) -> Self {
+        let claim = data_claim(set, broker).map_or("data", |claim| &claim.metadata.name);
+        let mount = broker.volume_mounts.iter().find(|mount| mount.name == claim);
+        let volume = mount.map_or("/var/lib/rabbitmq", VolumeMount::path);
+        let headless = set.spec.service_name.as_deref().unwrap_or_default();
+
+        Self {
+            stateful_set: set.metadata.name.clone(),
+            client_service: client_service(objects, set).unwrap_or(headless).to_owned(),
+            headless_service: headless.to_owned(),
+            claim_template: claim.to_owned(),
+            container: broker.name.clone(),
+            volume: volume.to_owned(),
+            data_dir: data_dir(broker, volume),
+            pod_labels: json!(set.spec.selector.match_labels),
+            release_label: release_label(set, release).to_owned(),
+            parallel: set.spec.is_parallel(),
+            secret_keys: secret_keys(&set.spec.template.spec, secret),
+        }
     }
 }
 
 fn runs(container: &Container, image: &str) -> bool {
     let actual = container.image.as_deref().unwrap_or_default();
-    [':', '@'].iter().any(|end| actual.contains(&format!("{image}{end}")))
+    [':', '@'].iter().any(|separator| actual.contains(&format!("{image}{separator}")))
 }
 
-/// Finds the broker's container by its name, or else by its image, because the pod may also have sidecars.
+/// Finds the broker's container by its name, or else by its image, because the pod may also have
+/// sidecars.
 pub(crate) fn broker<'a>(set: &'a StatefulSet, image: &str) -> Option<&'a Container> {
     let pod = &set.spec.template.spec;
     let by_image = pod.containers.iter().find(|container| runs(container, image));
     pod.container(CONTAINER).or(by_image).or(pod.containers.first())
 }
 
-/// Returns the claim template of the volume with the broker's data, or `None` if it is not clear which one that is.
-pub(crate) fn data_claim<'a>(set: &'a StatefulSet, broker: &Container) -> Option<&'a ClaimTemplate> {
+/// The claim template of the volume with the broker's data, or `None` if it is not clear which one
+/// that is.
+pub(crate) fn data_claim<'a>(
+    set: &'a StatefulSet,
+    broker: &Container,
+) -> Option<&'a ClaimTemplate> {
+    let data_dir =
+        broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
+    let data_mounts = broker.volume_mounts.iter().filter(|mount| match data_dir {
+        Some(folder) => folder.starts_with(mount.path()),
+        None => mount.path().contains("lib/rabbitmq") || mount.path().contains("mnesia"),
+    });
+    let names: Vec<&String> = data_mounts.map(|mount| &mount.name).collect();
+
     let claims = set.spec.volume_claim_templates.as_slice();
-    let data = broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
-    let contains_data = |path: &str| match data {
-        Some(data) => data.starts_with(path),
-        None => path.contains("lib/rabbitmq") || path.contains("mnesia"),
-    };
-    let mounts = broker.volume_mounts.iter().filter(|mount| contains_data(mount.path()));
-    let names: Vec<&String> = mounts.map(|mount| &mount.name).collect();
-    let mounted: Vec<_> = claims.iter().filter(|claim| names.contains(&&claim.metadata.name)).collect();
+    let mounted: Vec<_> =
+        claims.iter().filter(|claim| names.contains(&&claim.metadata.name)).collect();
     match (&mounted[..], claims) {
         ([claim], _) => Some(claim),
         (_, [claim]) => Some(claim),
@@ -126,7 +150,8 @@ pub(crate) fn data_claim<'a>(set: &'a StatefulSet, broker: &Container) -> Option
     }
 }
 
-/// Returns the folder of the data folders. By default, RabbitMQ's official image has it in /var/lib/rabbitmq.
+/// The folder of the data folders. By default, RabbitMQ's official image has it in
+/// /var/lib/rabbitmq.
 fn data_dir(broker: &Container, volume: &str) -> String {
     match broker.variable("RABBITMQ_MNESIA_BASE") {
         Some(folder) => folder.trim_end_matches('/').to_owned(),
@@ -135,24 +160,23 @@ fn data_dir(broker: &Container, volume: &str) -> String {
     }
 }
 
-/// Returns the Service that leads clients to the pods: it has an address of its own and a port for AMQP.
+/// The Service that leads clients to the pods: it has an address of its own and a port for AMQP.
 fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str> {
     let pod = &set.spec.template.metadata;
-    let service = objects.iter().find(|object| {
-        let mut selector = object["spec"]["selector"].as_object().into_iter().flatten();
-        object["kind"] == "Service"
-            && object["spec"]["clusterIP"] != "None"
+    let service = objects.iter().filter(|object| object["kind"] == "Service").find(|service| {
+        let spec = &service["spec"];
+        let mut selector = spec["selector"].as_object().into_iter().flatten();
+        let mut ports = spec["ports"].as_array().into_iter().flatten();
+
+        spec["clusterIP"] != "None"
             && selector.all(|(label, value)| pod.label(label) == value.as_str())
-            && object["spec"]["ports"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .any(|port| port["port"] == 5672 || port["port"] == 5671)
+            && ports.any(|port| port["port"] == 5672 || port["port"] == 5671)
     })?;
     service["metadata"]["name"].as_str()
 }
 
-/// Returns a label of the StatefulSet whose value is the release's name, if possible one that its pods have, too.
+/// A label of the StatefulSet whose value is the release's name, if possible one that its pods
+/// have, too.
 fn release_label<'a>(set: &'a StatefulSet, release: &str) -> &'a str {
     let labels = labels_with_value(&set.metadata.labels, release);
     let of_pods = labels_with_value(&set.spec.selector.match_labels, release);
@@ -160,17 +184,18 @@ fn release_label<'a>(set: &'a StatefulSet, release: &str) -> &'a str {
     shared.or(labels.first()).copied().unwrap_or(INSTANCE)
 }
 
-/// Returns the keys that variables and files of the pods read in this Secret. Keys whose content is unclear are left
-/// out.
+/// The keys that variables and files of the pods read in this Secret. Keys whose content is unclear
+/// are left out.
 fn secret_keys(pod: &PodSpec, secret: &str) -> Vec<(String, SecretField)> {
     let mut keys: Vec<(String, SecretField)> = Vec::new();
     for used in pod.secret_uses().iter().filter(|used| used.secret == secret) {
         let Some(key) = used.key else { continue };
-        let known = key == "username" || secret::KEYS.iter().any(|(known, _)| *known == key);
-        if let Some(field) = SecretField::from_names(&format!("{key} {}", used.name))
-            && !known
-            && !keys.iter().any(|(other, _)| other == key)
-        {
+        let is_standard = key == "username" || secret::KEYS.iter().any(|(known, _)| *known == key);
+        if is_standard || keys.iter().any(|(listed, _)| listed == key) {
+            continue;
+        }
+
+        if let Some(field) = SecretField::from_names(&format!("{key} {}", used.name)) {
             keys.push((key.to_owned(), field));
         }
     }

@@ -1,12 +1,17 @@
-//! Compares values with a chart's values.schema.json, as Helm does before it renders. Pure.
+//! Compares values with a chart's values.schema.json, as Helm does before it renders.
 //!
-//! Only the keywords that charts use are compared; every other keyword accepts all values. Required keys are not
-//! checked, because the chart's defaults contain them.
+//! Only the keywords that charts use are compared; every other keyword accepts all values. Required
+//! keys are not checked, because the chart's defaults contain them.
+//!
+//! A complete validator does not fit here. It would judge the profile's values without those
+//! defaults, and it would check nothing at all if a schema refers to another file.
+
+use std::slice;
 
 use serde_json::{Map, Value};
 
-use crate::tools::pattern::may_match;
-use crate::tools::yaml::sanitize;
+use crate::system::pattern::may_match;
+use crate::system::yaml::sanitize;
 
 /// A value that the schema refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,22 +25,23 @@ pub(crate) struct Violation {
 pub(crate) enum Refused {
     /// A key that the schema does not allow. Contains the keys that it allows at this place.
     Key(Vec<String>),
-    /// A value that the schema does not allow. Contains what it expects instead: a part of a sentence. It never
-    /// contains the value, which may be a secret.
+    /// A value that the schema does not allow. Contains what it expects instead: a part of a
+    /// sentence. It never contains the value, which may be a secret.
     Value(String),
 }
 
-/// Returns everything that the schema refuses in these values.
+/// Everything that the schema refuses in these values.
 pub(crate) fn violations(schema: &Value, values: &Value) -> Vec<Violation> {
-    let mut checker = Checker { root: schema, path: Vec::new(), found: Vec::new() };
+    let mut checker = Checker { root: schema, path: Vec::new(), violations: Vec::new() };
     checker.check(schema, values);
-    checker.found
+    checker.violations
 }
 
 struct Checker<'a> {
     root: &'a Value,
+    /// The path of the value that is being checked.
     path: Vec<String>,
-    found: Vec<Violation>,
+    violations: Vec<Violation>,
 }
 
 impl<'a> Checker<'a> {
@@ -48,13 +54,18 @@ impl<'a> Checker<'a> {
             self.refuse(Refused::Value(expected));
             return;
         }
-        if let Some(any) = schema["anyOf"].as_array()
-            && !any.iter().any(|one| self.accepts(one, value))
+
+        if let Some(choices) = schema["anyOf"].as_array()
+            && !choices.iter().any(|choice| self.accepts(choice, value))
         {
-            let kinds: Vec<String> = any.iter().filter_map(|one| types(self.resolve(one))).collect();
-            self.refuse(Refused::Value(kinds.join(" or ")));
+            let types: Vec<String> =
+                choices.iter().filter_map(|choice| describe_types(self.resolve(choice))).collect();
+            self.refuse(Refused::Value(types.join(" or ")));
         }
-        schema["allOf"].as_array().into_iter().flatten().for_each(|one| self.check(one, value));
+        for part in schema["allOf"].as_array().into_iter().flatten() {
+            self.check(part, value);
+        }
+
         match value {
             Value::Object(map) => self.check_object(schema, map),
             Value::Array(items) => {
@@ -67,13 +78,12 @@ impl<'a> Checker<'a> {
     }
 
     fn check_object(&mut self, schema: &'a Value, map: &Map<String, Value>) {
-        let (known, others) = (schema["properties"].as_object(), &schema["additionalProperties"]);
-        let patterns = schema["patternProperties"].as_object();
+        let known = schema["properties"].as_object();
+        let others = &schema["additionalProperties"];
+
         // Helm deletes a key whose value is null before it compares the values.
         for (key, value) in map.iter().filter(|(_, value)| !value.is_null()) {
-            let matches = |(pattern, _): &(&String, &Value)| may_match(pattern)(key);
-            let pattern = patterns.into_iter().flatten().find(matches).map(|(_, schema)| schema);
-            if let Some(schema) = known.and_then(|known| known.get(key)).or(pattern) {
+            if let Some(schema) = schema_of_key(schema, key) {
                 self.check_child(key, schema, value);
             } else if *others == false {
                 self.path.push(key.clone());
@@ -92,73 +102,107 @@ impl<'a> Checker<'a> {
     }
 
     fn accepts(&self, schema: &'a Value, value: &Value) -> bool {
-        let mut checker = Checker { root: self.root, path: Vec::new(), found: Vec::new() };
+        let mut checker = Checker { root: self.root, path: Vec::new(), violations: Vec::new() };
         checker.check(schema, value);
-        checker.found.is_empty()
+        checker.violations.is_empty()
     }
 
-    /// Returns the schema that `$ref` points to. A reference to another file is not followed, so that it accepts every
-    /// value.
+    /// The schema that `$ref` points to. A reference to another file is not followed, so that it
+    /// accepts every value.
     fn resolve(&self, schema: &'a Value) -> &'a Value {
-        let reference = schema["$ref"].as_str();
-        reference.map_or(schema, |text| {
-            text.strip_prefix('#').and_then(|pointer| self.root.pointer(pointer)).unwrap_or(&Value::Null)
-        })
+        let Some(reference) = schema["$ref"].as_str() else { return schema };
+        let target = reference.strip_prefix('#').and_then(|pointer| self.root.pointer(pointer));
+        target.unwrap_or(&Value::Null)
     }
 
     fn refuse(&mut self, what: Refused) {
-        self.found.push(Violation { path: self.path.clone(), what });
+        self.violations.push(Violation { path: self.path.clone(), what });
     }
 }
 
-/// Returns what the schema expects instead of this value. The text never contains the value.
+/// Finds a key in `properties`, or else in `patternProperties`.
+fn schema_of_key<'a>(schema: &'a Value, key: &str) -> Option<&'a Value> {
+    if let Some(named) = schema["properties"].get(key) {
+        return Some(named);
+    }
+    let patterns = schema["patternProperties"].as_object()?;
+    patterns.iter().find(|(pattern, _)| may_match(pattern)(key)).map(|(_, schema)| schema)
+}
+
+/// Says what the schema expects instead of this value. The text never contains the value.
 fn expected(schema: &Value, value: &Value) -> Option<String> {
-    if types(schema).is_some() && !is_of_type(&schema["type"], value) {
-        return types(schema);
+    if let Some(names) = type_names(schema)
+        && !names.iter().any(|name| is_of_type(name, value))
+    {
+        return describe_types(schema);
     }
-    if let Some(choices) = schema["enum"].as_array().filter(|choices| !choices.contains(value)) {
-        let words: Vec<String> =
-            choices.iter().map(|one| one.as_str().map_or(one.to_string(), str::to_owned)).collect();
-        return Some(words.join(" or "));
-    }
-    expected_text(schema, value).or_else(|| expected_number(schema, value)).or_else(|| expected_list(schema, value))
-}
 
-fn expected_text(schema: &Value, value: &Value) -> Option<String> {
-    let text = value.as_str()?;
-    let length = text.chars().count() as u64;
-    match (&schema["pattern"], &schema["minLength"], &schema["maxLength"]) {
-        (_, least, _) if least.as_u64().is_some_and(|least| length < least) => {
-            Some("text that is not empty".to_owned())
-        }
-        (_, _, most) if most.as_u64().is_some_and(|most| length > most) => Some(format!("at most {most} characters")),
-        (Value::String(pattern), ..) if !may_match(pattern)(text) => Some(match schema["examples"][0].as_str() {
-            Some(example) => format!("a value such as {}", sanitize(example)),
-            None => format!("text that matches {pattern}"),
-        }),
+    if let Some(choices) = schema["enum"].as_array()
+        && !choices.contains(value)
+    {
+        let words = choices
+            .iter()
+            .map(|choice| choice.as_str().map_or_else(|| choice.to_string(), str::to_owned));
+        return Some(words.collect::<Vec<_>>().join(" or "));
+    }
+
+    match value {
+        Value::String(text) => expected_text(schema, text),
+        Value::Number(number) => expected_number(schema, number.as_f64()?),
+        Value::Array(items) => expected_list(schema, items),
         _ => None,
     }
 }
 
-fn expected_number(schema: &Value, value: &Value) -> Option<String> {
-    let (number, limit) = (value.as_f64()?, |key: &str| schema[key].as_f64());
-    if limit("minimum").is_some_and(|least| number < least) {
-        return Some(format!("{} or more", schema["minimum"]));
+fn expected_text(schema: &Value, text: &str) -> Option<String> {
+    let length = text.chars().count() as u64;
+    if schema["minLength"].as_u64().is_some_and(|least| length < least) {
+        return Some("text that is not empty".to_owned());
     }
-    limit("maximum").is_some_and(|most| number > most).then(|| format!("{} or less", schema["maximum"]))
+    if schema["maxLength"].as_u64().is_some_and(|most| length > most) {
+        return Some(format!("at most {} characters", schema["maxLength"]));
+    }
+
+    let pattern = schema["pattern"].as_str()?;
+    if may_match(pattern)(text) {
+        return None;
+    }
+    Some(match schema["examples"][0].as_str() {
+        Some(example) => format!("a value such as {}", sanitize(example)),
+        None => format!("text that matches {pattern}"),
+    })
 }
 
-fn expected_list(schema: &Value, value: &Value) -> Option<String> {
-    let items = value.as_array()?;
+fn expected_number(schema: &Value, number: f64) -> Option<String> {
+    if schema["minimum"].as_f64().is_some_and(|least| number < least) {
+        return Some(format!("{} or more", schema["minimum"]));
+    }
+    if schema["maximum"].as_f64().is_some_and(|most| number > most) {
+        return Some(format!("{} or less", schema["maximum"]));
+    }
+    None
+}
+
+fn expected_list(schema: &Value, items: &[Value]) -> Option<String> {
     if schema["minItems"].as_u64().is_some_and(|least| (items.len() as u64) < least) {
         return Some(format!("{} items or more", schema["minItems"]));
     }
+
     let repeats = items.iter().enumerate().any(|(index, item)| items[..index].contains(item));
     (schema["uniqueItems"] == true && repeats).then(|| "each item once".to_owned())
 }
 
-fn is_of_type(types: &Value, value: &Value) -> bool {
-    let is = |name: &Value| match name.as_str() {
+/// `type` is one name or a list of names. `None` if the schema allows all types.
+fn type_names(schema: &Value) -> Option<&[Value]> {
+    match &schema["type"] {
+        Value::Array(names) => Some(names),
+        name @ Value::String(_) => Some(slice::from_ref(name)),
+        _ => None,
+    }
+}
+
+fn is_of_type(name: &Value, value: &Value) -> bool {
+    match name.as_str() {
         Some("object") => value.is_object(),
         Some("array") => value.is_array(),
         Some("string") => value.is_string(),
@@ -167,13 +211,12 @@ fn is_of_type(types: &Value, value: &Value) -> bool {
         Some("number") => value.is_number(),
         Some("null") => value.is_null(),
         _ => true,
-    };
-    types.as_array().map_or_else(|| is(types), |types| types.iter().any(is))
+    }
 }
 
-/// Returns the types that a schema allows, as text for messages.
-fn types(schema: &Value) -> Option<String> {
-    let word = |name: &Value| match name.as_str() {
+/// The types that a schema allows, such as `text or a number`.
+fn describe_types(schema: &Value) -> Option<String> {
+    let words = type_names(schema)?.iter().map(|name| match name.as_str() {
         Some("object") => "a mapping",
         Some("array") => "a list",
         Some("string") => "text",
@@ -181,10 +224,6 @@ fn types(schema: &Value) -> Option<String> {
         Some("integer") => "a whole number",
         Some("number") => "a number",
         _ => "nothing",
-    };
-    match &schema["type"] {
-        Value::Array(types) => Some(types.iter().map(word).collect::<Vec<_>>().join(" or ")),
-        Value::String(_) => Some(word(&schema["type"]).to_owned()),
-        _ => None,
-    }
+    });
+    Some(words.collect::<Vec<_>>().join(" or "))
 }

@@ -1,9 +1,10 @@
-//! Versions of charts and brokers, and ranges of versions. A table row that does not apply to all versions has a range.
-//! Pure.
+//! Versions of charts and brokers, and ranges of versions. A table row that does not apply to all
+//! versions has a range.
 
 use std::fmt;
 
-/// A version as major, minor and patch number. Suffixes are ignored, because no table depends on them.
+/// A version as major, minor and patch number. Suffixes are ignored, because no table depends on
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(u64, u64, u64);
 
@@ -11,15 +12,25 @@ impl Version {
     const FIRST: Self = Self(0, 0, 0);
     pub(crate) const LAST: Self = Self(u64::MAX, u64::MAX, u64::MAX);
 
-    /// Parses the version of a chart or an image tag: `16.0.16`, `4.0.5-management@sha256:…`. A missing number counts
-    /// as the highest one, so that `4.0` is later than every `4.0.x`. Returns `None` for text without a version, such
-    /// as `latest`.
+    /// Parses the version of a chart or an image tag: `16.0.16`, `4.0.5-management@sha256:…`. A
+    /// missing number counts as the highest one, so that `4.0` is later than every `4.0.x`. Returns
+    /// `None` for text without a version, such as `latest`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let mut numbers = text.split(['-', '+', '@']).next()?.split('.').map(|number| number.parse().ok());
-        let first = numbers.next()??;
-        let rest: Vec<u64> = numbers.collect::<Option<_>>()?;
-        let number = |n: usize| rest.get(n).copied().unwrap_or(u64::MAX);
-        (rest.len() <= 2).then(|| Self(first, number(0), number(1)))
+        let without_suffix = text.split(['-', '+', '@']).next()?;
+        let numbers: Vec<u64> =
+            without_suffix.split('.').map(|number| number.parse().ok()).collect::<Option<_>>()?;
+
+        match numbers[..] {
+            [major] => Some(Self(major, u64::MAX, u64::MAX)),
+            [major, minor] => Some(Self(major, minor, u64::MAX)),
+            [major, minor, patch] => Some(Self(major, minor, patch)),
+            _ => None,
+        }
+    }
+
+    /// `MAJOR.0.0`
+    pub(crate) const fn first_of(major: u64) -> Self {
+        Self(major, 0, 0)
     }
 }
 
@@ -35,7 +46,7 @@ impl VersionRange {
         self.from <= version && version < self.before
     }
 
-    /// Returns whether the version is older than every version of the range.
+    /// Whether the version is older than every version of the range.
     pub(crate) fn starts_after(self, version: Version) -> bool {
         version < self.from
     }
@@ -46,7 +57,9 @@ impl fmt::Display for VersionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Version(major, minor, patch) = self.from;
         match self.before {
-            Version(next, 0, 0) if next > major + 1 => write!(f, "{major}.{minor}.{patch} to {}", next - 1),
+            Version(next, 0, 0) if next > major + 1 => {
+                write!(f, "{major}.{minor}.{patch} to {}", next - 1)
+            }
             _ => write!(f, "{major}.{minor}.{patch} and later"),
         }
     }
@@ -64,7 +77,10 @@ pub(crate) const fn before(major: u64, minor: u64, patch: u64) -> VersionRange {
 }
 
 pub(crate) const fn between(from: (u64, u64, u64), before: (u64, u64, u64)) -> VersionRange {
-    VersionRange { from: Version(from.0, from.1, from.2), before: Version(before.0, before.1, before.2) }
+    VersionRange {
+        from: Version(from.0, from.1, from.2),
+        before: Version(before.0, before.1, before.2),
+    }
 }
 
 #[cfg(test)]
@@ -73,22 +89,32 @@ mod tests {
 
     #[test]
     fn parses_versions_of_charts_and_tags() {
-        let parse = |text: &str| Version::parse(text);
+        let parse = Version::parse;
         assert_eq!(parse("16.0.16"), Some(Version(16, 0, 16)));
         assert_eq!(parse("0.21.18-rc.1+build"), Some(Version(0, 21, 18)));
         assert_eq!(parse("4.0.5-management@sha256:ab"), Some(Version(4, 0, 5)));
-        assert!(parse("3.8") > parse("3.8.18") && parse("3.8") < parse("3.9.0"), "the newest of its series");
+        assert!(
+            parse("3.8") > parse("3.8.18") && parse("3.8") < parse("3.9.0"),
+            "the newest of its series"
+        );
         assert!(parse("4-management") > parse("4.1.0"));
         assert_eq!([parse("latest"), parse(""), parse("4.x"), parse("1.2.3.4")], [None; 4]);
     }
 
     #[test]
     fn version_range_excludes_its_end() {
-        let span = between((8, 6, 0), (10, 1, 14));
-        let has = |text: &str| span.contains(Version::parse(text).unwrap());
+        let range = between((8, 6, 0), (10, 1, 14));
+        let has = |text: &str| range.contains(Version::parse(text).unwrap());
         assert_eq!(["8.5.9", "8.6.0", "10.1.13", "10.1.14"].map(has), [false, true, true, false]);
-        assert!(ALL.contains(Version(0, 0, 0)) && !NONE.contains(Version(1, 0, 0)) && !NONE.contains(Version::LAST));
-        assert!(from(1, 0, 0).starts_after(Version(0, 9, 9)) && before(1, 0, 0).contains(Version(0, 9, 9)));
+        assert!(
+            ALL.contains(Version(0, 0, 0))
+                && !NONE.contains(Version(1, 0, 0))
+                && !NONE.contains(Version::LAST)
+        );
+        assert!(
+            from(1, 0, 0).starts_after(Version(0, 9, 9))
+                && before(1, 0, 0).contains(Version(0, 9, 9))
+        );
         assert_eq!(between((7, 0, 0), (17, 0, 0)).to_string(), "7.0.0 to 16");
         assert_eq!(between((1, 0, 0), (3, 0, 0)).to_string(), "1.0.0 to 2");
         assert_eq!(between((0, 3, 0), (1, 0, 0)).to_string(), "0.3.0 and later");

@@ -1,42 +1,60 @@
 //! `mqctl version`
 
+use clap::Args;
 use serde_json::json;
 
 use crate::chart::{BUILTIN_VERSION, EmbeddedChart};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::terminal::output;
-use crate::tools::process::{CommandOutput, Program};
-use crate::tools::secret::SecretStore;
-use crate::tools::{helm, kubectl};
+use crate::helm;
+use crate::kube::{kubectl, version};
+use crate::system::process::{CommandOutput, Program};
+use crate::system::secret::SecretStore;
+use crate::ui::output;
+use crate::ui::page::Table;
+
+/// Print the versions of mqctl, its built-in chart, helm and kubectl
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  mqctl version -o json     print the versions as JSON")]
+pub struct VersionArgs {}
 
 pub(crate) fn run(context: &Context) -> ExitCode {
-    let replies = context.tools.run_all(&[helm::version(), kubectl::version()], &SecretStore::default());
-    let [helm, kubectl] = [0, 1].map(|n| replies.get(n).and_then(|r| r.as_ref().ok()).filter(|r| r.success()));
-    let helm = helm.map(|r| r.stdout.trim().to_owned());
-    let kubectl = kubectl.and_then(client_version);
-    let own = env!("CARGO_PKG_VERSION");
-    let chart = format!("{BUILTIN_VERSION} ({})", EmbeddedChart::Builtin.digest());
+    let calls = [helm::version(), version::version()];
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let mut replies = replies.into_iter().map(|reply| reply.ok().filter(CommandOutput::success));
+    let helm = replies.next().flatten().map(|reply| reply.stdout.trim().to_owned());
+    let kubectl = replies.next().flatten().and_then(|reply| client_version(&reply));
+
+    let mqctl = env!("CARGO_PKG_VERSION");
+    let chart_digest = EmbeddedChart::Builtin.digest();
     if context.json() {
-        let versions = json!({"mqctl": own, "chart": BUILTIN_VERSION, "chartDigest": EmbeddedChart::Builtin.digest(), "helm": helm, "kubectl": kubectl});
-        output::print_result(&output::to_json_text(
-            &json!({"apiVersion": "mqctl/v1", "kind": "Version", "versions": versions}),
-        ));
-        return ExitCode::Success;
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Version",
+            "versions": {
+                "mqctl": mqctl,
+                "chart": BUILTIN_VERSION,
+                "chartDigest": chart_digest,
+                "helm": helm,
+                "kubectl": kubectl,
+            },
+        }));
+    } else {
+        let chart = format!("{BUILTIN_VERSION} ({chart_digest})");
+        let helm = helm.as_deref().unwrap_or_else(|| why_unknown(context, &Program::Helm));
+        let kubectl = kubectl.as_deref().unwrap_or_else(|| why_unknown(context, &Program::Kubectl));
+        output::print_result(Table::new([
+            ["mqctl", mqctl],
+            ["chart", chart.as_str()],
+            ["helm", helm],
+            ["kubectl", kubectl],
+        ]));
     }
-    let missing = |program: &Program| match context.tools.require_installed(program) {
-        Ok(()) => "no answer".to_owned(),
-        Err(_) => "not on PATH".to_owned(),
-    };
-    let row = |what: &str, version: String| vec![what.to_owned(), version];
-    let rows = [
-        row("mqctl", own.to_owned()),
-        row("chart", chart),
-        row("helm", helm.unwrap_or_else(|| missing(&Program::Helm))),
-        row("kubectl", kubectl.unwrap_or_else(|| missing(&Program::Kubectl))),
-    ];
-    output::print_result(&output::table(&rows).join("\n"));
     ExitCode::Success
+}
+
+fn why_unknown(context: &Context, program: &Program) -> &'static str {
+    if context.tools.require_installed(program).is_ok() { "no answer" } else { "not on PATH" }
 }
 
 fn client_version(reply: &CommandOutput) -> Option<String> {

@@ -1,5 +1,5 @@
-//! The codes of errors and findings, and their pages for `mqctl explain`. Each page is a text file that is printed as
-//! it is. The program contains all pages, so they need no network.
+//! The codes of errors and findings, and their pages for `mqctl explain`. Each page is a text file
+//! that is printed as it is. The program contains all pages, so they need no network.
 
 use std::fmt;
 
@@ -7,7 +7,17 @@ use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-/// Defines the codes in the order in which `mqctl explain` lists them. Each code has a page of the same name in `pages`.
+/// The headings of every page, and their keys in JSON.
+const SECTIONS: [(&str, &str); 5] = [
+    ("What it means", "meaning"),
+    ("How mqctl knows", "evidence"),
+    ("Why it matters", "risk"),
+    ("What to do", "remedy"),
+    ("Source", "source"),
+];
+
+/// Defines the codes in the order in which `mqctl explain` lists them. Each code has a page of the
+/// same name in `pages`.
 macro_rules! error_codes {
     ($($variant:ident = $name:literal,)+) => {
         /// The stable code of an error or a finding that has a page in `mqctl explain`.
@@ -20,8 +30,9 @@ macro_rules! error_codes {
             /// Returns the whole page, without a line break at its end.
             pub fn page(self) -> &'static str {
                 match self {
-                    $(Self::$variant => include_str!(concat!("pages/", $name, ".txt")).trim_end(),)+
+                    $(Self::$variant => include_str!(concat!("pages/", $name, ".txt")),)+
                 }
+                .trim_end()
             }
         }
     };
@@ -91,12 +102,12 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// Returns all codes.
     pub fn all() -> &'static [Self] {
         Self::value_variants()
     }
 
-    /// Returns the code and its title from the first line of the page, where two spaces separate them.
+    /// Returns the code and its title from the first line of the page, where two spaces separate
+    /// them.
     fn headline(self) -> (&'static str, &'static str) {
         let first = self.page().split('\n').next().unwrap_or_default();
         first.split_once("  ").unwrap_or((first, ""))
@@ -113,10 +124,16 @@ impl ErrorCode {
 
     /// Returns the page as JSON, with a key for each section.
     pub fn to_json(self) -> Value {
-        let section = |(heading, key): (&str, &str)| (key.to_owned(), json!(self.section(heading)));
-        let sections: Map<String, Value> = SECTIONS.into_iter().map(section).collect();
+        let mut sections = Map::new();
+        for (heading, key) in SECTIONS {
+            sections.insert(key.to_owned(), self.section(heading).into());
+        }
+
         json!({
-            "apiVersion": "mqctl/v1", "kind": "Explanation", "code": self.as_str(), "title": self.title(),
+            "apiVersion": "mqctl/v1",
+            "kind": "Explanation",
+            "code": self.as_str(),
+            "title": self.title(),
             "sections": sections,
         })
     }
@@ -124,20 +141,13 @@ impl ErrorCode {
     /// Returns the lines below a heading, without the indentation of the page.
     fn section(self, heading: &str) -> String {
         let below = self.page().lines().skip_while(|line| *line != heading).skip(1);
-        let lines: Vec<&str> =
-            below.take_while(|line| !line.is_empty()).map(|line| line.strip_prefix("  ").unwrap_or(line)).collect();
+        let lines: Vec<&str> = below
+            .take_while(|line| !line.is_empty())
+            .map(|line| line.strip_prefix("  ").unwrap_or(line))
+            .collect();
         lines.join("\n")
     }
 }
-
-/// The headings of every page, and their keys in JSON.
-const SECTIONS: [(&str, &str); 5] = [
-    ("What it means", "meaning"),
-    ("How mqctl knows", "evidence"),
-    ("Why it matters", "risk"),
-    ("What to do", "remedy"),
-    ("Source", "source"),
-];
 
 impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -160,10 +170,17 @@ mod tests {
     #[test]
     fn each_page_has_exactly_the_expected_sections() {
         for code in ErrorCode::all() {
-            let headings: Vec<&str> =
-                code.page().lines().skip(1).filter(|line| !line.is_empty() && !line.starts_with("  ")).collect();
+            let headings: Vec<&str> = code
+                .page()
+                .lines()
+                .skip(1)
+                .filter(|line| !line.is_empty() && !line.starts_with("  "))
+                .collect();
             assert_eq!(headings, SECTIONS.map(|(heading, _)| heading), "{code}");
-            assert!(SECTIONS.iter().all(|(heading, _)| !code.section(heading).is_empty()), "{code}");
+            assert!(
+                SECTIONS.iter().all(|(heading, _)| !code.section(heading).is_empty()),
+                "{code}"
+            );
         }
     }
 
@@ -172,12 +189,20 @@ mod tests {
         for code in ErrorCode::all() {
             let lines: Vec<&str> = code.page().lines().collect();
             let wide: Vec<&&str> = lines.iter().filter(|line| line.chars().count() > 100).collect();
-            assert!(lines.len() <= 40 && wide.is_empty(), "{code}: {} lines, {wide:?}", lines.len());
+            assert!(
+                lines.len() <= 40 && wide.is_empty(),
+                "{code}: {} lines, {wide:?}",
+                lines.len()
+            );
         }
     }
 
     #[test]
     fn removes_the_indentation_of_a_section() {
-        assert!(ErrorCode::Consent.section("What to do").contains("\n  mqctl install prodmq --dry-run\n"));
+        assert!(
+            ErrorCode::Consent
+                .section("What to do")
+                .contains("\n  mqctl install prodmq --dry-run\n")
+        );
     }
 }

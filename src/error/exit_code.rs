@@ -38,7 +38,6 @@ impl ExitCode {
         Self::Interrupted,
     ];
 
-    /// Returns the number with which the process ends.
     pub fn code(self) -> u8 {
         match self {
             Self::Success => 0,
@@ -58,12 +57,15 @@ impl ExitCode {
         }
     }
 
-    /// Returns the meaning of the exit code, in the words of `docs/reference/exit-codes-and-json.md`.
+    /// Returns the meaning of the exit code, in the words of
+    /// `docs/reference/exit-codes-and-json.md`.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Success => "done or healthy",
             Self::Failed => "failed",
-            Self::ChangesFound => "difference or warning, with `--detailed-exitcode` or from `diff`",
+            Self::ChangesFound => {
+                "difference or warning, with `--detailed-exitcode` or from `diff`"
+            }
             Self::PartialFailure => "partly done",
             Self::ErrorsFound => "unhealthy, as `doctor` found",
             Self::Usage => "usage error or missing confirmation",

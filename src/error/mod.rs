@@ -1,43 +1,92 @@
-//! Errors for the user: a message, at most two hints, an exit code, and the code of a page in `mqctl explain`.
+//! Errors for the user: a message, at most two hints, an exit code, and the code of a page in
+//! `mqctl explain`.
+
+use std::fmt;
+
+use crate::text::Text;
+use code::ErrorCode;
+use exit_code::ExitCode;
 
 pub mod code;
 pub mod exit_code;
 
-use std::fmt;
+/// Why a command has failed. Code that handles an error asks for this, never for the exit code or
+/// the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// None of the other kinds.
+    Failed,
+    /// The user has answered a prompt with no.
+    Declined,
+    /// The steps have run, but a part of their work is left undone.
+    PartialFailure,
+    /// A mistake on the command line, or a confirmation that mqctl cannot ask for.
+    Usage,
+    /// A mistake in the profile or in a file that it names.
+    InvalidProfile,
+    /// A cluster, a broker or a program did not answer, so the state is unknown.
+    Unreachable,
+    /// A bug in mqctl.
+    Internal,
+    TimedOut,
+    PermissionDenied,
+    /// The profile and the cluster do not match.
+    Mismatch,
+    Interrupted,
+}
 
-use code::ErrorCode;
-use exit_code::ExitCode;
+impl ErrorKind {
+    pub fn exit_code(self) -> ExitCode {
+        match self {
+            Self::Failed | Self::Declined => ExitCode::Failed,
+            Self::PartialFailure => ExitCode::PartialFailure,
+            Self::Usage => ExitCode::Usage,
+            Self::InvalidProfile => ExitCode::InvalidProfile,
+            Self::Unreachable => ExitCode::Unreachable,
+            Self::Internal => ExitCode::InternalError,
+            Self::TimedOut => ExitCode::TimedOut,
+            Self::PermissionDenied => ExitCode::PermissionDenied,
+            Self::Mismatch => ExitCode::Mismatch,
+            Self::Interrupted => ExitCode::Interrupted,
+        }
+    }
 
-/// An error with its exit code and hints for the user. Functions return it inside an `anyhow::Error`.
+    /// Whether the same call may succeed a moment later.
+    pub fn is_transient(self) -> bool {
+        matches!(self, Self::TimedOut | Self::Unreachable)
+    }
+}
+
+/// An error with its kind and hints for the user. Functions return it inside an `anyhow::Error`.
 #[derive(Debug)]
 pub struct Failure {
-    pub exit_code: ExitCode,
+    pub kind: ErrorKind,
     pub message: String,
-    pub hints: Vec<String>,
+    pub hints: Vec<Text>,
     /// The page of `mqctl explain` about this error, if there is one.
     pub code: Option<ErrorCode>,
-    /// mqctl had changed nothing when the error occurred. The printed message says so at the end of its first line.
+    /// mqctl had changed nothing when the error occurred. The printed message says so at the end of
+    /// its first line.
     pub unchanged: bool,
 }
 
 impl Failure {
-    pub fn new(exit_code: ExitCode, text: impl Into<String>) -> Self {
-        Self { exit_code, message: text.into(), hints: Vec::new(), code: None, unchanged: false }
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), hints: Vec::new(), code: None, unchanged: false }
     }
 
-    /// Returns an error that occurred before mqctl changed anything.
-    pub fn before_changes(exit_code: ExitCode, text: impl Into<String>) -> Self {
-        Self { unchanged: true, ..Self::new(exit_code, text) }
+    /// An error that occurred before mqctl changed anything.
+    pub fn before_changes(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { unchanged: true, ..Self::new(kind, message) }
     }
 
     /// Adds a hint: a command to paste, or a value to change.
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn hint(mut self, hint: impl Into<Text>) -> Self {
         self.hints.push(hint.into());
         self
     }
 
-    /// Sets the page of `mqctl explain` about this error.
     #[must_use]
     pub fn code(mut self, code: ErrorCode) -> Self {
         self.code = Some(code);
@@ -50,23 +99,25 @@ impl fmt::Display for Failure {
         if !self.unchanged {
             return f.write_str(&self.message);
         }
-        let (first, rest) = self.message.split_at(self.message.find('\n').unwrap_or(self.message.len()));
-        write!(f, "{first}; nothing was changed{rest}")
+
+        match self.message.split_once('\n') {
+            Some((first_line, rest)) => write!(f, "{first_line}; nothing was changed\n{rest}"),
+            None => write!(f, "{}; nothing was changed", self.message),
+        }
     }
 }
 
 impl std::error::Error for Failure {}
 
 pub(crate) fn failure_of(error: &anyhow::Error) -> Option<&Failure> {
-    error.chain().find_map(|e| e.downcast_ref())
+    error.chain().find_map(|cause| cause.downcast_ref())
 }
 
-/// Returns the exit code of an error, or `Failed` if the error contains no [`Failure`].
-pub fn outcome_of(error: &anyhow::Error) -> ExitCode {
-    failure_of(error).map_or(ExitCode::Failed, |f| f.exit_code)
+/// Returns the kind of an error, or `Failed` if the error contains no [`Failure`].
+pub fn kind_of(error: &anyhow::Error) -> ErrorKind {
+    failure_of(error).map_or(ErrorKind::Failed, |failure| failure.kind)
 }
 
-/// Returns the page of `mqctl explain` about this error.
 pub fn error_code_of(error: &anyhow::Error) -> Option<ErrorCode> {
     failure_of(error)?.code
 }
@@ -77,8 +128,12 @@ mod tests {
 
     #[test]
     fn context_keeps_code_and_hints() {
-        let failure = Failure::new(ExitCode::TimedOut, "not ready").hint("run it again").code(ErrorCode::NotReady);
+        let failure = Failure::new(ErrorKind::TimedOut, "not ready")
+            .hint("run it again")
+            .code(ErrorCode::NotReady);
         let error = anyhow::Error::new(failure).context("install");
-        assert_eq!((outcome_of(&error), error_code_of(&error)), (ExitCode::TimedOut, Some(ErrorCode::NotReady)));
+
+        assert_eq!(kind_of(&error), ErrorKind::TimedOut);
+        assert_eq!(error_code_of(&error), Some(ErrorCode::NotReady));
     }
 }

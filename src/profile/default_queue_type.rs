@@ -1,10 +1,10 @@
-//! The type of durable queues that clients declare without one. Pure.
+//! The type of durable queues that clients declare without one.
 
 use std::str::FromStr;
 
 use super::{Profile, Warning};
 use crate::chart::ChartRef;
-use crate::tools::units::ParseError;
+use crate::system::units::ParseError;
 
 /// The field of the profile, and the value of the built-in chart that it stands for.
 pub(crate) const KEY: &str = "defaultQueueType";
@@ -12,8 +12,9 @@ pub(crate) const KEY: &str = "defaultQueueType";
 pub(super) const EXPECTED: &str = "`classic` or `quorum`";
 
 /// What clients notice if their queues become quorum queues.
-pub(crate) const QUORUM_EFFECTS: &str = "quorum queues refuse `x-max-priority` and a global prefetch; \
-    on RabbitMQ 4 they drop a message after 20 redeliveries, unless it has a dead-letter exchange";
+pub(crate) const QUORUM_EFFECTS: &str = "quorum queues refuse `x-max-priority` and a global \
+    prefetch; on RabbitMQ 4 they drop a message after 20 redeliveries, unless it has a dead-letter \
+    exchange";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DefaultQueueType {
@@ -43,7 +44,7 @@ impl FromStr for DefaultQueueType {
     }
 }
 
-/// Returns the type that these lines of rabbitmq.conf set.
+/// The type that these lines of rabbitmq.conf set.
 pub(crate) fn in_configuration(lines: &str) -> Option<&str> {
     let settings = lines.lines().filter_map(|line| line.split_once('='));
     let (_, value) = settings.rev().find(|(key, _)| key.trim() == "default_queue_type")?;
@@ -51,9 +52,13 @@ pub(crate) fn in_configuration(lines: &str) -> Option<&str> {
 }
 
 impl Profile {
-    /// Returns the type that the profile chooses for the built-in chart. Without one, a release keeps its type.
+    /// The type that the profile chooses for the built-in chart. Without one, a release keeps its
+    /// type.
     pub(crate) fn default_queue_type(&self) -> Option<DefaultQueueType> {
-        self.values.get(KEY)?.as_str()?.parse().ok().filter(|_| self.chart == ChartRef::Builtin)
+        if self.chart != ChartRef::Builtin {
+            return None;
+        }
+        self.values.get(KEY)?.as_str()?.parse().ok()
     }
 }
 
@@ -61,6 +66,10 @@ impl Profile {
 pub(super) fn mqtt_warning(profile: &Profile) -> Option<Warning> {
     let is_quorum = profile.default_queue_type() == Some(DefaultQueueType::Quorum);
     let has_mqtt = profile.builtin_plugins().iter().any(|plugin| plugin.contains("mqtt"));
+    if !is_quorum || !has_mqtt {
+        return None;
+    }
+
     let text = "with quorum, the brokers refuse MQTT subscriptions with QoS 1 and a clean session";
-    (is_quorum && has_mqtt).then(|| Warning { path: KEY.to_owned(), text: text.to_owned() })
+    Some(Warning { path: KEY.to_owned(), text: text.to_owned() })
 }

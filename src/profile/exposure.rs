@@ -1,12 +1,19 @@
-//! The Service for clients outside the cluster, as a profile requests it: its type, its ports, and the networks that
-//! may connect. Pure.
+//! The Service for clients outside the cluster, as a profile requests it: its type, its ports, and
+//! the networks that may connect.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use crate::tools::units::{self, ParseError};
+use schemars::JsonSchema;
+
+use crate::system::units::{self, ParseError};
+
+const IP_PATTERN: &str = concat!(
+    r"^((25[0-5]|2[0-4]\d|1?\d?\d)(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}",
+    "|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$",
+);
 
 /// The type of the Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +44,8 @@ impl FromStr for ServiceType {
     }
 }
 
-/// A port of the broker for clients. The ports between brokers (epmd, distribution) are missing on purpose: anyone who
-/// reaches them and has the Erlang cookie controls the cluster.
+/// A port of the broker for clients. The ports between brokers (epmd, distribution) are missing on
+/// purpose: anyone who reaches them and has the Erlang cookie controls the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExposedPort {
     name: &'static str,
@@ -51,7 +58,8 @@ impl ExposedPort {
     pub const AMQPS: Self = Self { name: "amqps", number: 5671, scheme: "amqps" };
     pub const MANAGEMENT: Self = Self { name: "management", number: 15672, scheme: "http" };
 
-    /// The numbers are the defaults of RabbitMQ. The names are those in the Services of the RabbitMQ Cluster Operator.
+    /// The numbers are the defaults of RabbitMQ. The names are those in the Services of the
+    /// RabbitMQ Cluster Operator.
     pub const ALL: [Self; 15] = [
         Self::AMQP,
         Self::AMQPS,
@@ -83,12 +91,11 @@ impl ExposedPort {
     }
 
     pub(crate) fn is_encrypted(self) -> bool {
-        let scheme = self.scheme;
-        scheme.ends_with('s') && scheme != "ws" || scheme.ends_with("+tls")
+        (self.scheme.ends_with('s') && self.scheme != "ws") || self.scheme.ends_with("+tls")
     }
 
-    /// Returns the connection string without the password. The URL of a web page has no user name either, because the
-    /// page asks for it.
+    /// Returns the connection string without the password. The URL of a web page has no user name
+    /// either, because the page asks for it.
     pub fn url(self, user: &str, address: &str, port: u16) -> String {
         let scheme = self.scheme;
         let user = if scheme.starts_with("http") { String::new() } else { format!("{user}@") };
@@ -118,12 +125,22 @@ impl FromStr for SourceRange {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let expected = || ParseError("a network such as 192.168.0.0/16; write a single address with /32".to_owned());
-        let (address, bits) = text.split_once('/').ok_or_else(expected)?;
-        let longest = if address.parse::<IpAddr>().map_err(|_| expected())?.is_ipv4() { 32 } else { 128 };
-        let plain = !bits.starts_with('+') && bits.parse::<u8>().is_ok_and(|bits| bits <= longest);
-        if plain { Ok(Self(text.to_owned())) } else { Err(expected()) }
+        if !is_network(text) {
+            let expected = "a network such as 192.168.0.0/16; write a single address with /32";
+            return Err(ParseError(expected.to_owned()));
+        }
+        Ok(Self(text.to_owned()))
     }
+}
+
+fn is_network(text: &str) -> bool {
+    let Some((address, bits)) = text.split_once('/') else { return false };
+    let max_bits = match address.parse() {
+        Ok(IpAddr::V4(_)) => 32,
+        Ok(IpAddr::V6(_)) => 128,
+        Err(_) => return false,
+    };
+    !bits.starts_with('+') && bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits)
 }
 
 impl fmt::Display for SourceRange {
@@ -140,7 +157,8 @@ pub fn ip(text: &str) -> Result<IpAddr, ParseError> {
     text.parse().map_err(|_| ParseError("an IP address such as 192.168.1.39".to_owned()))
 }
 
-/// Checks the key of an annotation: a name of at most 63 characters, after an optional DNS name and a slash.
+/// Checks the key of an annotation: a name of at most 63 characters, after an optional DNS name and
+/// a slash.
 ///
 /// # Errors
 /// The key is not valid, or belongs to mqctl. The error says what was expected.
@@ -154,17 +172,39 @@ pub fn annotation_key(key: &str) -> Result<(), ParseError> {
     Ok(())
 }
 
-/// The Service for clients outside the cluster, as a profile requests it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The section `expose`. The JSON Schema shows the comments of its fields to users.
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+#[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exposure {
-    /// Default: `LoadBalancer`.
+    /// LoadBalancer: the load balancer assigns an address. NodePort: every node opens a port.
+    #[schemars(rename = "type", with = "Option<String>")]
+    #[schemars(extend("enum" = ServiceType::ALL.map(ServiceType::name)))]
+    #[schemars(extend("default" = "LoadBalancer", "examples" = ["NodePort"]))]
     pub kind: ServiceType,
-    /// The address that the load balancer should use. `None` for any address.
+
+    /// Address to request from the load balancer.
+    #[schemars(with = "Option<String>", pattern(IP_PATTERN))]
+    #[schemars(extend("examples" = ["192.168.1.39"]))]
     pub ip: Option<IpAddr>,
-    /// Default: `amqp`.
+
+    /// Ports that clients outside the cluster can use.
+    #[schemars(with = "Option<Vec<String>>", length(min = 1), extend("uniqueItems" = true))]
+    #[schemars(extend("items" = {"enum": ExposedPort::ALL.map(ExposedPort::name)}))]
+    #[schemars(extend("default" = ["amqp"], "examples" = [["amqp", "management"]]))]
     pub ports: Vec<ExposedPort>,
-    /// The networks that may connect through the load balancer. If empty, all clients may connect.
+
+    /// Networks that may connect through the load balancer. Default: all networks, with a warning.
+    #[schemars(with = "Option<Vec<String>>", inner(pattern("^[0-9a-fA-F.:]+/[0-9]{1,3}$")))]
+    #[schemars(extend("examples" = [["192.168.0.0/16"]]))]
     pub source_ranges: Vec<SourceRange>,
+
+    /// Annotations of the Service, for the load balancer of the cluster.
+    #[schemars(with = "Option<BTreeMap<String, String>>")]
+    #[schemars(extend("propertyNames" = {
+        "pattern": "^([a-z0-9.-]+/)?[A-Za-z0-9][A-Za-z0-9._-]*$",
+        "not": {"pattern": "^mqctl/"},
+    }))]
+    #[schemars(extend("default" = {}, "examples" = [{"metallb.io/address-pool": "inside"}]))]
     pub annotations: BTreeMap<String, String>,
 }
 
@@ -188,9 +228,15 @@ impl Exposure {
 
     /// Returns why a port leads nowhere with `tls.plainListeners: false`.
     pub(crate) fn plain_port_problem(&self) -> Option<String> {
-        let name = self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?.name;
-        let with_tls = ExposedPort::ALL.into_iter().find(|port| port.is_encrypted() && port.name.starts_with(name))?;
-        Some(format!("`tls.plainListeners` is false: use the port `{}` instead of `{name}`", with_tls.name))
+        let plain =
+            self.ports.iter().find(|port| !port.is_encrypted() && port.name != "prometheus")?;
+        let encrypted = ExposedPort::ALL
+            .into_iter()
+            .find(|port| port.is_encrypted() && port.name.starts_with(plain.name))?;
+        Some(format!(
+            "`tls.plainListeners` is false: use the port `{}` instead of `{}`",
+            encrypted.name, plain.name
+        ))
     }
 
     /// Returns a field that only a load balancer supports, if the Service has another type.
@@ -202,16 +248,20 @@ impl Exposure {
         }
     }
 
-    /// Returns warnings about settings that are allowed, but may be a risk. Each has the name of its field.
+    /// Returns warnings about settings that are allowed, but may be a risk. Each has the name of
+    /// its field.
     pub fn warnings(&self) -> Vec<(&'static str, String)> {
         let mut warnings = Vec::new();
         if self.kind == ServiceType::LoadBalancer && self.source_ranges.is_empty() {
             let text = "missing, so everyone who reaches the load balancer can try to log in";
             warnings.push(("sourceRanges", text.to_owned()));
         }
-        let clear: Vec<&str> = self.ports.iter().filter(|port| !port.is_encrypted()).map(|port| port.name()).collect();
-        if !clear.is_empty() {
-            let text = format!("passwords and messages are sent unencrypted through {}", clear.join(" and "));
+
+        let plain: Vec<&str> =
+            self.ports.iter().filter(|port| !port.is_encrypted()).map(|port| port.name()).collect();
+        if !plain.is_empty() {
+            let ports = plain.join(" and ");
+            let text = format!("passwords and messages are sent unencrypted through {ports}");
             warnings.push(("ports", text));
         }
         warnings
@@ -225,17 +275,35 @@ mod tests {
     #[test]
     fn validates_the_prefix_length_of_networks() {
         for text in ["10.0.0.0/8", "192.168.1.39/32", "fd00::/64", "0.0.0.0/0"] {
-            assert_eq!(text.parse::<SourceRange>().map(|range| range.to_string()), Ok(text.to_owned()));
+            assert_eq!(
+                text.parse::<SourceRange>().map(|range| range.to_string()),
+                Ok(text.to_owned())
+            );
         }
-        for text in ["10.0.0.0", "10.0.0.0/33", "10.0.0/8", "fd00::/129", "a/8", "10.0.0.0/", "10.0.0.0/+8", ""] {
+        for text in [
+            "10.0.0.0",
+            "10.0.0.0/33",
+            "10.0.0/8",
+            "fd00::/129",
+            "a/8",
+            "10.0.0.0/",
+            "10.0.0.0/+8",
+            "",
+        ] {
             assert!(text.parse::<SourceRange>().is_err(), "{text}");
         }
     }
 
     #[test]
     fn connection_strings_contain_no_password() {
-        assert_eq!(ExposedPort::AMQP.url("user", "192.168.1.39", 5672), "amqp://user@192.168.1.39:5672");
-        assert_eq!(ExposedPort::MANAGEMENT.url("user", "lb.example", 31567), "http://lb.example:31567");
+        assert_eq!(
+            ExposedPort::AMQP.url("user", "192.168.1.39", 5672),
+            "amqp://user@192.168.1.39:5672"
+        );
+        assert_eq!(
+            ExposedPort::MANAGEMENT.url("user", "lb.example", 31567),
+            "http://lb.example:31567"
+        );
         assert_eq!(ExposedPort::AMQPS.url("user", "fd00::9", 5671), "amqps://user@[fd00::9]:5671");
     }
 
@@ -243,7 +311,13 @@ mod tests {
     fn finds_each_port_once_by_its_name() {
         for port in ExposedPort::ALL {
             assert_eq!(port.name().parse(), Ok(port));
-            assert_eq!(ExposedPort::ALL.into_iter().filter(|other| other.number() == port.number()).count(), 1);
+            assert_eq!(
+                ExposedPort::ALL
+                    .into_iter()
+                    .filter(|other| other.number() == port.number())
+                    .count(),
+                1
+            );
             assert!(port.name().len() <= 15, "a Service's port has no longer name");
         }
         assert!("dist".parse::<ExposedPort>().is_err() && "epmd".parse::<ExposedPort>().is_err());
@@ -251,7 +325,11 @@ mod tests {
 
     #[test]
     fn validates_annotation_keys() {
-        for key in ["a", "metallb.io/address-pool", "service.beta.kubernetes.io/aws-load-balancer-internal"] {
+        for key in [
+            "a",
+            "metallb.io/address-pool",
+            "service.beta.kubernetes.io/aws-load-balancer-internal",
+        ] {
             assert_eq!(annotation_key(key), Ok(()), "{key}");
         }
         for key in ["", "-a", "a b", "A.B/c d", "/a", "UPPER.example/a", "mqctl/exposed"] {

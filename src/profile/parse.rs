@@ -2,22 +2,25 @@
 
 use std::path::Path;
 
+use super::errors::Diagnostics;
+use super::validate::placeholders;
+use super::validate::raw::RawProfile;
+use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, validate};
 use crate::chart::{ChartRequest, LookupError};
-use crate::profile::errors::Diagnostics;
-use crate::profile::validate::raw::RawProfile;
-use crate::profile::validate::{self, placeholders};
-use crate::profile::{ChartLookupFn, InvalidProfile, LoadError, Profile};
-use crate::tools::yaml;
+use crate::system::yaml;
 
-/// Parses and checks the text of a profile. `path` gives the profile its name, and relative paths in the text start at
-/// its folder. This function does not look at the chart, so it refuses a profile that does not say enough about its
-/// chart.
+/// Parses and checks the text of a profile. `path` gives the profile its name, and relative paths
+/// in the text start at its folder. This function does not look at the chart, so it refuses a
+/// profile that does not say enough about its chart.
 ///
 /// # Errors
 /// The text has mistakes. The error lists all of them.
 pub fn read(text: &str, path: &Path) -> Result<Profile, InvalidProfile> {
     let no_lookup = |request: &ChartRequest| {
-        request.inferred.clone().ok_or_else(|| LookupError::InvalidReference("not looked at".to_owned()))
+        request
+            .inferred
+            .clone()
+            .ok_or_else(|| LookupError::InvalidReference("not looked at".to_owned()))
     };
     read_with(text, path, &no_lookup).map_err(|error| error.into_invalid(path))
 }
@@ -27,15 +30,18 @@ pub fn read(text: &str, path: &Path) -> Result<Profile, InvalidProfile> {
 /// # Errors
 /// The text has mistakes, or `lookup` failed.
 pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<Profile, LoadError> {
-    let (document, found) = yaml::parse_with_diagnostics(text);
+    let (document, yaml_mistakes) = yaml::parse_with_diagnostics(text);
     let Some(document) = document else {
-        return Err(InvalidProfile::new(path, found).into());
+        return Err(InvalidProfile::new(path, yaml_mistakes).into());
     };
-    let mut errors = Diagnostics::new(&document, text, found);
+
+    let mut errors = Diagnostics::new(&document, text, yaml_mistakes);
     let file = RawProfile::read(&document, path, &mut errors);
     let profile = validate::check(&file, path, lookup, &mut errors);
     placeholders::refuse(&document, &mut errors);
     errors.add_ambiguous();
+
+    // A failed lookup is reported only if the profile itself has no mistake.
     match (profile, errors.chart_error.take()) {
         (Some(profile), None) if errors.is_empty() => Ok(profile),
         (_, Some(error)) if errors.is_empty() => Err(LoadError::ChartLookup(error)),

@@ -1,21 +1,38 @@
-//! Finds settings that close the ports to which Services, probes and mqctl connect. Pure.
+//! Finds settings that close the ports to which Services, probes and mqctl connect.
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 use serde_json::{Map, Value};
 
 use super::exposure::ExposedPort;
 use super::listeners::{Listeners, has_number};
-use crate::chart::version::from;
-use crate::chart::{ChartFamily, ChartRef};
-use crate::tools::erlang::without_comments;
-use crate::tools::pattern::pattern;
+use crate::chart::{ChartRef, ExternalChart};
+use crate::system::erlang::without_comments;
+use crate::system::pattern::pattern;
 
 const AMQP: u16 = 5672;
 const MANAGEMENT: u16 = 15672;
 const PROMETHEUS: u16 = 15692;
 const DISTRIBUTION: u16 = 25672;
+
+const NEEDS_AMQP: &str = "the chart's Services and mqctl use port 5672; delete this";
+const NEEDS_MANAGEMENT: &str = "the chart's Services use port 15672; delete this";
+
+/// Matches terms such as `{rabbit, [{tcp_listeners, [5673]}]}`, and arguments such as
+/// `-rabbitmq_management tcp_config [{port, 15673}]`.
+static TERM: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?x)
+        [{-]\s*'?(?<application>kernel|rabbit|rabbitmq_\w+)'?[\s,]
+        | \b(?<key>
+              tcp_listeners
+            | inet_dist_listen_min
+            | (?:tcp_config|listener)'?[\s,]+\[[^\]]*?\bport
+          )'?[\s,]+
+          (?<value>\[[^\]]*\]|\d+)",
+    )
+});
 
 /// A setting that closes a port, or opens another one instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,55 +44,60 @@ pub(crate) struct PortSetting {
     port: u16,
 }
 
-/// Returns the settings of rabbitmq.conf, and the Erlang terms and arguments, that close a port.
+/// The settings of rabbitmq.conf, and the Erlang terms and arguments, that close a port.
 pub(crate) fn closed(text: &str) -> Vec<PortSetting> {
-    let mut found = Vec::new();
-    for (line, text) in text.lines().enumerate() {
-        let Some((setting, value)) = text.split_once('=') else { continue };
-        let (setting, value) = (setting.trim(), value.split('#').next().unwrap_or_default().trim());
-        let Some(port) = port(setting) else { continue };
-        // If a setting occurs more than once, its last line counts.
-        found.retain(|other: &PortSetting| other.setting != setting);
-        found.push(PortSetting { line, setting: setting.to_owned(), value: value.to_owned(), port });
+    let mut settings = in_configuration(text);
+
+    // `listeners.tcp = none` turns the other listeners for AMQP off too.
+    if settings.iter().any(PortSetting::is_off) {
+        settings.retain(|entry| entry.port != AMQP || entry.is_off());
     }
-    if found.iter().any(PortSetting::is_off) {
-        found.retain(|entry| entry.port != AMQP || entry.is_off());
-    }
-    let open: Vec<u16> = found.iter().filter(|entry| entry.is_open()).map(|entry| entry.port).collect();
-    found.retain(|entry| !open.contains(&entry.port));
-    found.extend(in_terms(&without_comments(text)).filter(|entry| !entry.is_open()));
-    found
+
+    // One listener is enough to keep a port open.
+    let open: Vec<u16> =
+        settings.iter().filter(|entry| entry.is_open()).map(|entry| entry.port).collect();
+    settings.retain(|entry| !open.contains(&entry.port));
+
+    settings.extend(in_terms(&without_comments(text)).filter(|entry| !entry.is_open()));
+    settings
 }
 
-/// Returns the default port that a setting of rabbitmq.conf replaces.
-fn port(setting: &str) -> Option<u16> {
+fn in_configuration(text: &str) -> Vec<PortSetting> {
+    let mut settings: Vec<PortSetting> = Vec::new();
+    for (line, text) in text.lines().enumerate() {
+        let Some((setting, value)) = text.split_once('=') else { continue };
+        let setting = setting.trim().to_owned();
+        let value = value.split('#').next().unwrap_or_default().trim().to_owned();
+        let Some(port) = replaced_port(&setting) else { continue };
+
+        // If a setting occurs more than once, its last line counts.
+        settings.retain(|earlier| earlier.setting != setting);
+        settings.push(PortSetting { line, setting, value, port });
+    }
+    settings
+}
+
+/// The default port that a setting of rabbitmq.conf replaces.
+fn replaced_port(setting: &str) -> Option<u16> {
     match setting {
         "management.tcp.port" | "management.listener.port" => Some(MANAGEMENT),
         "prometheus.tcp.port" => Some(PROMETHEUS),
         "distribution.listener.port_range.min" => Some(DISTRIBUTION),
-        _ => (setting == "listeners.tcp" || setting.starts_with("listeners.tcp.")).then_some(AMQP),
+        "listeners.tcp" => Some(AMQP),
+        _ if setting.starts_with("listeners.tcp.") => Some(AMQP),
+        _ => None,
     }
 }
 
-/// Matches terms such as `{rabbit, [{tcp_listeners, [5673]}]}`, and arguments such as
-/// `-rabbitmq_management tcp_config [{port, 15673}]`.
-static TERM: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        r"(?x)
-        [{-]\s*'?(?<application>kernel|rabbit|rabbitmq_\w+)'?[\s,]
-        | \b(?<key>tcp_listeners|inet_dist_listen_min|(?:tcp_config|listener)'?[\s,]+\[[^\]]*?\bport)'?[\s,]+
-          (?<value>\[[^\]]*\]|\d+)",
-    )
-});
-
 fn in_terms(text: &str) -> impl Iterator<Item = PortSetting> {
     let mut application = "";
-    TERM.captures_iter(text).filter_map(move |found| {
-        if let Some(named) = found.name("application") {
+    TERM.captures_iter(text).filter_map(move |captures| {
+        if let Some(named) = captures.name("application") {
             application = named.as_str();
             return None;
         }
-        let (key, value) = (found.name("key")?, found.name("value")?);
+
+        let key = captures.name("key")?;
         let setting = key.as_str().split(|c: char| !c.is_alphanumeric() && c != '_').next()?;
         let port = match (application, setting) {
             ("rabbit", "tcp_listeners") => AMQP,
@@ -84,74 +106,110 @@ fn in_terms(text: &str) -> impl Iterator<Item = PortSetting> {
             ("kernel", "inet_dist_listen_min") => DISTRIBUTION,
             _ => return None,
         };
-        let line = text[..key.start()].matches('\n').count();
-        Some(PortSetting { line, setting: setting.to_owned(), value: value.as_str().to_owned(), port })
+
+        Some(PortSetting {
+            line: text[..key.start()].matches('\n').count(),
+            setting: setting.to_owned(),
+            value: captures.name("value")?.as_str().to_owned(),
+            port,
+        })
     })
 }
 
-/// Returns why the brokers of this chart must not have this value in an environment variable.
-pub(crate) fn closed_by_variable(name: &str, value: &str, chart: &ChartRef) -> Option<&'static str> {
+/// Why the brokers of this chart must not have this value in an environment variable.
+pub(crate) fn closed_by_variable(
+    name: &str,
+    value: &str,
+    chart: &ChartRef,
+) -> Option<&'static str> {
     let port = match name {
         "RABBITMQ_NODE_PORT" | "RABBITMQ_NODE_PORT_NUMBER" | "NODE_PORT" => AMQP,
         "RABBITMQ_DIST_PORT" | "DIST_PORT" => DISTRIBUTION,
         _ => return None,
     };
+    if value == port.to_string() {
+        return None;
+    }
+
     let closed = PortSetting { line: 0, setting: name.to_owned(), value: value.to_owned(), port };
-    if value == port.to_string() { None } else { closed.refusal(chart, &Map::new()) }
+    closed.refusal(chart, &Map::new())
 }
 
 impl PortSetting {
-    /// Returns whether the setting turns a listener off, as `listeners.tcp = none` does.
+    /// Whether the setting turns a listener off, as `listeners.tcp = none` does.
     fn is_off(&self) -> bool {
         self.value == "none"
     }
 
-    /// Returns the ports in the value. Numbers below 1024 are parts of an address.
+    /// The ports in the value. Numbers below 1024 are parts of an address.
     fn numbers(&self) -> impl Iterator<Item = u16> {
         let numbers = self.value.split(|c: char| !c.is_ascii_digit());
         numbers.filter_map(|number| number.parse().ok()).filter(|number| *number >= 1024)
     }
 
-    /// Returns whether other pods can reach the port. A template or a variable counts as open, because it may contain
-    /// the port.
+    /// Whether other pods can reach the port. A template or a variable counts as open, because it
+    /// may contain the port.
     fn is_open(&self) -> bool {
         let address = self.value.trim_start_matches(['[', '{', '"']);
-        let is_local = ["127.", "::1:", "::1\"", "localhost"].iter().any(|local| address.starts_with(local));
+        let is_local =
+            ["127.", "::1:", "::1\"", "localhost"].iter().any(|local| address.starts_with(local));
         let is_unknown = self.value.starts_with(['$', '{']);
         is_unknown || (!is_local && self.numbers().any(|number| number == self.port))
     }
 
-    /// Returns why a release of this chart needs the port, or `None` if the setting is allowed. The values may direct
-    /// the chart's Services to another port.
-    pub(crate) fn refusal(&self, chart: &ChartRef, values: &Map<String, Value>) -> Option<&'static str> {
-        let family = match chart {
-            ChartRef::Builtin => None,
-            ChartRef::External(chart) => Some(chart.family()?),
-        };
-        let has_service_ports =
-            || matches!(chart, ChartRef::External(chart) if from(9, 0, 0).contains(chart.parsed_version()));
-        let has_service = || self.numbers().any(|number| has_number(values, number));
-        let is_another = || self.setting.starts_with("listeners.tcp.") && self.setting != "listeners.tcp.default";
-        match (self.port, family) {
-            (AMQP, None) if self.is_off() => Some(
-                "the chart's Services and readiness probe use port 5672; write `plainListeners: false` under `tls` instead",
+    /// Why a release of this chart needs the port, or `None` if the setting is allowed. The values
+    /// may direct the chart's Services to another port.
+    pub(crate) fn refusal(
+        &self,
+        chart: &ChartRef,
+        values: &Map<String, Value>,
+    ) -> Option<&'static str> {
+        match chart {
+            ChartRef::Builtin => self.builtin_refusal(),
+            ChartRef::External(chart) => self.external_refusal(chart, values),
+        }
+    }
+
+    fn builtin_refusal(&self) -> Option<&'static str> {
+        match self.port {
+            AMQP if self.is_off() => Some(
+                "the chart's Services and readiness probe use port 5672; \
+                 write `plainListeners: false` under `tls` instead",
             ),
-            (AMQP, Some(_)) if self.is_off() => {
+            AMQP => Some(NEEDS_AMQP),
+            MANAGEMENT => Some(NEEDS_MANAGEMENT),
+            PROMETHEUS => Some("the chart's Services use port 15692; delete this"),
+            DISTRIBUTION => Some("the chart's preStop hook waits for port 25672; delete this"),
+            _ => None,
+        }
+    }
+
+    /// A custom chart may have any setting, because mqctl does not know its ports.
+    fn external_refusal(
+        &self,
+        chart: &ExternalChart,
+        values: &Map<String, Value>,
+    ) -> Option<&'static str> {
+        let family = chart.family()?.table();
+        let adds_listener =
+            self.setting.starts_with("listeners.tcp.") && self.setting != "listeners.tcp.default";
+
+        match self.port {
+            AMQP if self.is_off() => {
                 let has_tls = Listeners::from_values(values).amqp().0 == ExposedPort::AMQPS;
-                (!has_tls)
-                    .then_some("this closes the only port for AMQP; turn on TLS in the chart's values, or delete this")
+                (!has_tls).then_some(
+                    "this closes the only port for AMQP; \
+                     turn on TLS in the chart's values, or delete this",
+                )
             }
-            (_, Some(_)) if has_service() => None,
-            // These charts set `listeners.tcp.default`, which keeps port 5672 open.
-            (AMQP, Some(ChartFamily::CloudPirates | ChartFamily::Groundhog2k)) if is_another() => None,
-            (AMQP, Some(ChartFamily::Bitnami)) if has_service_ports() => Some(
-                "the chart's Services lead to port 5672 of the brokers; delete this, and set the port for clients by \
-                 `values.service.ports.amqp`",
+            _ if self.numbers().any(|number| has_number(values, number)) => None,
+            AMQP if adds_listener && family.sets_default_listener => None,
+            AMQP if family.hints.amqp_service_port.contains(chart.parsed_version()) => Some(
+                "the chart's Services lead to port 5672 of the brokers; \
+                 delete this, and set the port for clients by `values.service.ports.amqp`",
             ),
-            (AMQP, _) => Some("the chart's Services and mqctl use port 5672; delete this"),
-            (MANAGEMENT, _) => Some("the chart's Services use port 15672; delete this"),
-            (PROMETHEUS, None) => Some("the chart's Services use port 15692; delete this"),
-            (DISTRIBUTION, None) => Some("the chart's preStop hook waits for port 25672; delete this"),
+            AMQP => Some(NEEDS_AMQP),
+            MANAGEMENT => Some(NEEDS_MANAGEMENT),
             _ => None,
         }
     }

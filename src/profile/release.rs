@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use super::Profile;
 use crate::chart::ResourceNames;
-use crate::profile::Profile;
-use crate::tools::target::Target;
-use crate::tools::units::DnsLabel;
+use crate::kube::target::Target;
+use crate::system::units::DnsLabel;
 
-/// A release as its profile describes it, with its place in a cluster and the names of its objects. It may not be
-/// installed yet.
+/// A release as its profile describes it, with its place in a cluster and the names of its objects.
+/// It may not be installed yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Release {
     pub profile: Profile,
@@ -28,7 +28,8 @@ impl Release {
 }
 
 impl Profile {
-    /// Returns the target of this profile in a cluster. Without a namespace, it has that of the profile.
+    /// Returns the target of this profile in a cluster. Without a namespace, it has that of the
+    /// profile.
     pub(crate) fn target(
         &self,
         kubeconfig: Option<PathBuf>,

@@ -1,50 +1,175 @@
-//! The JSON Schema of a profile, for editors. It accepts the same profiles as `RawProfile::read` and `validate::check`,
-//! as far as a schema can express their rules.
+//! The JSON Schema of a profile, for editors. It is generated from the types that the file is read
+//! into, beginning with `RawProfile`: their doc comments are its descriptions, and their `schemars`
+//! attributes are its limits, defaults and examples. This module adds the rules between fields.
 
-use serde_json::Value;
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, Schema};
+use serde_json::{Value, json};
 
-/// Returns the JSON Schema, draft 2020-12. It cannot express the limits of sizes and times, and does not refuse words
-/// that YAML readers interpret differently.
+use super::validate::raw::RawProfile;
+use crate::chart::{self, CUSTOM, ChartFamily, ChartRef};
+
+// Patterns that several fields use.
+pub(super) const DNS_NAME: &str =
+    r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$";
+pub(super) const FILE_PATH: &str = "^[^~]";
+pub(super) const NOT_BLANK: &str = r"\S";
+pub(super) const USERNAME: &str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$";
+
+// The three forms of `chart.ref`.
+pub(super) const EMBEDDED_CHART: &str = "^(builtin|operator)$";
+pub(super) const LOCAL_CHART: &str = r"^\.{0,2}/";
+pub(super) fn remote_chart() -> String {
+    const WORD: &str = "[A-Za-z0-9][A-Za-z0-9._-]*";
+    let short = ChartFamily::short_references().collect::<Vec<_>>().join("|");
+    format!("^({short}|{WORD}/{WORD}|oci://{WORD}(:[0-9]{{1,5}})?(/{WORD})+)$")
+}
+
+const EXACT_VERSION: &str =
+    r"^v?(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$";
+
+/// The JSON Schema, draft 2020-12. It cannot express the limits of sizes and times, and does not
+/// refuse words that YAML readers interpret differently.
 pub fn schema() -> Value {
-    // A test parses these files.
-    let mut schema: Value = serde_json::from_str(include_str!("schema.json")).unwrap_or_default();
-    schema["properties"]["users"] = serde_json::from_str(include_str!("users.schema.json")).unwrap_or_default();
+    let settings = SchemaSettings::draft2020_12().with_transform(RecursiveTransform(tidy));
+    let mut schema = settings.into_generator().into_root_schema_for::<RawProfile>().to_value();
+
+    add_rules(&mut schema, profile_rules());
+    add_rules(&mut schema["properties"]["chart"], chart_rules());
+    add_rules(&mut schema["properties"]["tls"], tls_rules());
+    add_rules(&mut schema["properties"]["expose"], expose_rules());
     schema
+}
+
+/// The keys of the mapping that `T` stands for, in the order of its fields. Messages list them in
+/// this order.
+pub(super) fn keys_of<T: JsonSchema>() -> Vec<String> {
+    // `properties` is sorted by name, but `required` is not. A schema for writing requires every
+    // field, also an `Option`.
+    let generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
+    let mut schema = generator.into_root_schema_for::<T>();
+    serde_json::from_value(schema.remove("required").unwrap_or_default()).unwrap_or_default()
+}
+
+/// Removes from one part of the schema what only the Rust source has caused.
+fn tidy(schema: &mut Schema) {
+    // Such as `int64`.
+    schema.remove("format");
+
+    if let Some(Value::String(description)) = schema.get_mut("description") {
+        *description = description.replace('\n', " ");
+    }
+
+    // An `Option` means that the key may be missing, not that its value may be `null`. Only
+    // mappings and lists of them may be, because YAML reads them so if all their lines are
+    // commented out.
+    let has_mappings = schema.pointer("/items/type").is_some_and(|kind| kind == "object");
+    if let Some(Value::Array(types)) = schema.get("type").cloned()
+        && let [kind, null] = types.as_slice()
+        && null == "null"
+        && kind != "object"
+        && !has_mappings
+    {
+        schema.insert("type".to_owned(), kind.clone());
+    }
+}
+
+fn add_rules(schema: &mut Value, rules: Value) {
+    if let (Value::Object(schema), Value::Object(rules)) = (schema, rules) {
+        schema.extend(rules);
+    }
+}
+
+/// `version` excludes `image.tag`. An external chart needs an image, and mqctl's own charts refuse
+/// the values that mqctl sets.
+fn profile_rules() -> Value {
+    let external_chart = json!({
+        "type": "object",
+        "required": ["ref"],
+        "properties": {"ref": {"not": {"enum": ["builtin", "operator"]}}},
+    });
+    let with_image = json!({
+        "required": ["image"],
+        "properties": {"image": {"type": "object", "required": ["repository", "tag"]}},
+    });
+    let with_folder = json!({
+        "$comment": "A folder may contain an exported chart, which needs no image.",
+        "properties": {"chart": {"properties": {
+            "ref": {"pattern": LOCAL_CHART, "not": {"pattern": "gz$"}},
+            "dialect": false,
+        }}},
+    });
+
+    let mut without_own_values = json!({});
+    for (path, _) in ChartRef::Builtin.own_values() {
+        let path: Vec<&str> = path.into_iter().flat_map(|key| ["properties", key]).collect();
+        chart::set(&mut without_own_values, &path, false.into());
+    }
+
+    json!({
+        "dependentSchemas": {"version": {"properties": {"image": {"properties": {"tag": false}}}}},
+        "if": {"required": ["chart"], "properties": {"chart": external_chart}},
+        "then": {"anyOf": [with_image, {"required": ["version"]}, with_folder]},
+        "else": {"properties": {
+            "chart": {"properties": {"dialect": false, "custom": false}},
+            "values": without_own_values,
+        }},
+    })
+}
+
+/// A remote chart needs an exact version, and `custom` belongs to `dialect: custom`.
+fn chart_rules() -> Value {
+    json!({"allOf": [
+        {
+            "if": {
+                "type": "object",
+                "required": ["ref"],
+                "properties": {"ref": {"pattern": remote_chart()}},
+            },
+            "then": {
+                "required": ["version"],
+                "properties": {"version": {"pattern": EXACT_VERSION}},
+            },
+        },
+        {
+            "if": has_value("dialect", CUSTOM),
+            "then": {"required": ["custom"], "properties": {"custom": {"type": "object"}}},
+            "else": {"properties": {"custom": false}},
+        },
+    ]})
+}
+
+/// The certificate is either generated or in a Secret.
+fn tls_rules() -> Value {
+    json!({
+        "if": has_value("generate", true),
+        "then": {"not": {"required": ["secret"]}},
+        "else": {"required": ["secret"]},
+    })
+}
+
+/// Only a load balancer has an address of its own and filters clients.
+fn expose_rules() -> Value {
+    json!({
+        "if": has_value("type", "NodePort"),
+        "then": {"properties": {"ip": false, "sourceRanges": false}},
+    })
+}
+
+/// The condition that a mapping has this key with this value.
+fn has_value(key: &str, value: impl Into<Value>) -> Value {
+    let value: Value = value.into();
+    json!({"type": "object", "required": [key], "properties": {key: {"const": value}}})
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::chart::{CUSTOM, ChartFamily, ChartRef};
-    use crate::profile::exposure::{ExposedPort, ServiceType};
-    use crate::profile::{Credentials, FORMAT, Image, Storage, Timeouts};
-    use crate::tools::units::format_duration;
+    use crate::profile::exposure::Exposure;
 
     #[test]
-    fn contains_the_same_defaults_and_words_as_the_program() {
-        let schema = schema();
-        let families: Vec<&str> = ChartFamily::ALL.map(ChartFamily::as_str).into_iter().chain([CUSTOM]).collect();
-        let timeout = format_duration(Timeouts::DEFAULT);
-        for (field, keyword, expected) in [
-            ("format", "const", json!(FORMAT)),
-            ("chart/properties/dialect", "enum", json!(families)),
-            ("image/properties/repository", "default", json!(Image::REPOSITORY)),
-            ("image/properties/tag", "default", json!(Image::TAG)),
-            ("storage/properties/size", "default", json!(Storage::SIZE)),
-            ("credentials/properties/username", "default", json!(Credentials::USERNAME)),
-            ("expose/properties/type", "enum", json!(ServiceType::ALL.map(ServiceType::name))),
-            ("expose/properties/ports/items", "enum", json!(ExposedPort::ALL.map(ExposedPort::name))),
-            ("timeouts/properties/install", "default", json!(timeout)),
-            ("timeouts/properties/boot", "default", json!(timeout)),
-        ] {
-            let found = schema.pointer(&format!("/properties/{field}/{keyword}"));
-            assert_eq!(found, Some(&expected), "{field}");
-        }
-        for (path, _) in ChartRef::Builtin.own_values() {
-            let refused = path.iter().fold(&schema["else"]["properties"]["values"], |at, key| &at["properties"][*key]);
-            assert_eq!(*refused, false, "{path:?}");
-        }
+    fn lists_keys_in_the_order_of_the_fields() {
+        assert_eq!(keys_of::<Exposure>(), ["type", "ip", "ports", "sourceRanges", "annotations"]);
     }
 }

@@ -1,5 +1,5 @@
-//! Shortcuts: the fields `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls`, each of which stands
-//! for a value of the chart. Pure.
+//! Shortcuts: the fields `resources`, `plugins`, `configuration`, `defaultQueueType` and `tls`,
+//! each of which stands for a value of the chart.
 
 use serde_json::Value;
 
@@ -18,7 +18,8 @@ pub struct Shortcut {
     pub(crate) value: Path,
 }
 
-/// Returns the path in the profile that sets this value of the chart: a shortcut, or a key under `values:`.
+/// Returns the path in the profile that sets this value of the chart: a shortcut, or a key under
+/// `values:`.
 pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -> Vec<&'a str> {
     let value: Vec<&str> = value.iter().map(String::as_str).collect();
     match shortcuts.iter().find(|shortcut| value.starts_with(shortcut.value)) {
@@ -27,10 +28,13 @@ pub(crate) fn path_in_profile<'a>(shortcuts: &[Shortcut], value: &'a [String]) -
     }
 }
 
-/// Returns whether `version` accepts this text.
+/// Whether `version` accepts this text: three numbers of up to three digits.
 pub(super) fn is_version(text: &str) -> bool {
-    let is_number = |part: &str| (1..=3).contains(&part.len()) && part.chars().all(|c| c.is_ascii_digit());
-    text.split('.').count() == 3 && text.split('.').all(is_number)
+    let parts: Vec<&str> = text.split('.').collect();
+    parts.len() == 3
+        && parts
+            .iter()
+            .all(|part| (1..=3).contains(&part.len()) && part.chars().all(|c| c.is_ascii_digit()))
 }
 
 impl Profile {
@@ -39,10 +43,13 @@ impl Profile {
         self.shortcuts.iter().any(|shortcut| shortcut.field[0] == key)
     }
 
-    /// Returns the line that sets this image tag. A profile with `version` must not have `image.tag` too.
+    /// Returns the line that sets this image tag. A profile with `version` must not have
+    /// `image.tag` too.
     pub(crate) fn line_for_tag(&self, tag: &str) -> String {
+        if !self.has_version {
+            return format!("image: {{tag: {tag}}}");
+        }
         match tag.strip_suffix("-management") {
-            _ if !self.has_version => format!("image: {{tag: {tag}}}"),
             Some(version) if is_version(version) => format!("version: {version}"),
             _ => format!("replace `version` with image: {{tag: {tag}}}"),
         }
@@ -51,7 +58,9 @@ impl Profile {
     /// Moves a line for `values.resources` to the top level, if the profile has `resources` there.
     pub(crate) fn adapt_line<'a>(&self, line: &'a str) -> &'a str {
         match line.strip_prefix("values: {").and_then(|rest| rest.strip_suffix('}')) {
-            Some(inner) if inner.starts_with("resources:") && self.has_shortcut("resources") => inner,
+            Some(inner) if inner.starts_with("resources:") && self.has_shortcut("resources") => {
+                inner
+            }
             _ => line,
         }
     }
@@ -66,24 +75,36 @@ impl Profile {
 
     /// Returns all plugins that the built-in chart enables for this profile.
     pub(crate) fn builtin_plugins(&self) -> Vec<&str> {
-        let list = |key: &str| -> Option<Vec<&str>> {
-            let list = self.values.get(key).or_else(|| self.exported.as_ref()?.contents.defaults.get(key))?;
-            Some(list.as_array().into_iter().flatten().filter_map(Value::as_str).collect())
-        };
-        [list("plugins").unwrap_or_else(|| BUILTIN_PLUGINS.to_vec()), list("extraPlugins").unwrap_or_default()].concat()
+        let mut plugins = self.plugins_at("plugins").unwrap_or_else(|| BUILTIN_PLUGINS.to_vec());
+        plugins.extend(self.plugins_at("extraPlugins").unwrap_or_default());
+        plugins
+    }
+
+    /// A list of plugins in the values, or in the defaults of an exported chart.
+    fn plugins_at(&self, key: &str) -> Option<Vec<&str>> {
+        let list =
+            self.values.get(key).or_else(|| self.exported.as_ref()?.contents.defaults.get(key))?;
+        Some(list.as_array().into_iter().flatten().filter_map(Value::as_str).collect())
     }
 }
 
-/// Returns a warning if `values.plugins` turns off default plugins of the built-in chart.
+/// Warns if `values.plugins` turns off default plugins of the built-in chart.
 pub(super) fn dropped_plugins(profile: &Profile) -> Option<Warning> {
     if profile.chart != ChartRef::Builtin || !profile.values.contains_key("plugins") {
         return None;
     }
+
     let enabled = profile.builtin_plugins();
-    let dropped: Vec<&str> = BUILTIN_PLUGINS.into_iter().filter(|plugin| !enabled.contains(plugin)).collect();
+    let dropped: Vec<&str> =
+        BUILTIN_PLUGINS.into_iter().filter(|plugin| !enabled.contains(plugin)).collect();
+    if dropped.is_empty() {
+        return None;
+    }
+
     let text = format!(
-        "this list replaces the default plugins and lacks {}; `plugins` at the top level adds to the defaults",
+        "this list replaces the default plugins and lacks {}; `plugins` at the top level adds to \
+         the defaults",
         dropped.join(" and ")
     );
-    (!dropped.is_empty()).then(|| Warning { path: "values.plugins".to_owned(), text })
+    Some(Warning::new("values.plugins", text))
 }

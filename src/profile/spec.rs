@@ -1,19 +1,23 @@
 //! A profile after all of its fields were checked.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
+use super::exposure::Exposure;
+use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
 use crate::chart::{ChartRef, EmbeddedChart, ExportedChart};
-use crate::profile::exposure::Exposure;
-use crate::profile::shortcuts::Shortcut;
-use crate::tools::rabbitmq::users::ApplicationUser;
-use crate::tools::units::{DnsLabel, Quantity, ReleaseName};
+use crate::rabbitmq::users::ApplicationUser;
+use crate::system::units::{DnsLabel, Quantity, ReleaseName, format_duration};
 
 /// The version of the file format that this program reads: `format: 1`.
 pub const FORMAT: i64 = 1;
+
+const DURATION_PATTERN: &str = "^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$";
 
 /// A checked profile.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,13 +30,14 @@ pub struct Profile {
     pub namespace: DnsLabel,
     /// The only kube context in which mqctl uses this profile. `None` allows any context.
     pub context: Option<String>,
-    /// Whether the user must type the name of the release at a terminal before mqctl deletes data. `--confirm` does not
-    /// replace this. Default: no.
+    /// Whether the user must type the name of the release at a terminal before mqctl deletes data.
+    /// `--confirm` does not replace this. Default: no.
     pub protected: bool,
     pub chart: ChartRef,
     /// Which of mqctl's own charts `ChartRef::Builtin` stands for.
     pub embedded: EmbeddedChart,
-    /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded files.
+    /// The copy of the built-in chart that `chart.ref` names. Helm gets it instead of the embedded
+    /// files.
     pub exported: Option<ExportedChart>,
     pub image: Image,
     /// Whether the image tag comes from `version`.
@@ -46,8 +51,8 @@ pub struct Profile {
     pub users: Vec<ApplicationUser>,
     /// The Service for clients outside the cluster. Default: none.
     pub expose: Option<Exposure>,
-    /// The definitions file that mqctl imports after the first installation. Its path is joined to the profile's
-    /// folder. Default: none.
+    /// The definitions file that mqctl imports after the first installation. Its path is joined to
+    /// the profile's folder. Default: none.
     pub definitions: Option<PathBuf>,
     /// The content of `values:`, and the values that the shortcuts stand for.
     pub values: Map<String, Value>,
@@ -85,8 +90,8 @@ impl Storage {
     pub const SIZE: &str = "8Gi";
 }
 
-/// The broker's first user, and the sources of its password and of the Erlang cookie. Without a source, mqctl takes
-/// them from the profile's secrets file or from the cluster.
+/// The broker's first user, and the sources of its password and of the Erlang cookie. Without a
+/// source, mqctl takes them from the profile's secrets file or from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
     /// Default: [`Credentials::USERNAME`].
@@ -112,23 +117,31 @@ pub enum SecretSource {
     Secret { name: String, key: String },
 }
 
-impl std::fmt::Display for SecretSource {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for SecretSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Env(name) => write!(f, "${name}"),
             Self::File(path) => write!(f, "{}", path.display()),
-            Self::Command(words) => write!(f, "command `{}`", words.first().map_or("", String::as_str)),
+            Self::Command(words) => {
+                write!(f, "command `{}`", words.first().map_or("", String::as_str))
+            }
             Self::Secret { name, .. } => write!(f, "Secret {name}"),
         }
     }
 }
 
-/// The time limits for Helm and for the brokers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The section `timeouts`. The JSON Schema shows the comments of its fields to users.
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
 pub struct Timeouts {
-    /// The limit for Helm. Default: [`Timeouts::DEFAULT`].
+    /// Limit for Helm.
+    #[schemars(with = "Option<String>", pattern(DURATION_PATTERN), length(min = 2))]
+    #[schemars(extend("default" = format_duration(Timeouts::DEFAULT), "examples" = ["15m"]))]
     pub install: Duration,
-    /// The limit from the start of the pods until the brokers form one cluster. Default: [`Timeouts::DEFAULT`].
+
+    /// Limit until the started brokers form one cluster, and until a broker stops.
+    #[schemars(with = "Option<String>", pattern(DURATION_PATTERN), length(min = 2))]
+    #[schemars(extend("default" = format_duration(Timeouts::DEFAULT), "examples" = ["15m"]))]
     pub boot: Duration,
 }
 
@@ -143,4 +156,10 @@ pub struct Warning {
     /// The path of the field, such as `replicas`.
     pub path: String,
     pub text: String,
+}
+
+impl Warning {
+    pub(super) fn new(path: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { path: path.into(), text: text.into() }
+    }
 }

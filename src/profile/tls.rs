@@ -1,4 +1,4 @@
-//! What a profile says about TLS with the built-in chart. Pure.
+//! What a profile says about TLS with the built-in chart.
 
 use serde_json::Value;
 
@@ -20,7 +20,10 @@ pub(crate) fn generated_secret(release: &str) -> String {
 
 impl Profile {
     fn builtin_value(&self, path: &[&str]) -> Option<&Value> {
-        chart::find_in(&self.values, path).filter(|_| self.chart == ChartRef::Builtin)
+        if self.chart != ChartRef::Builtin {
+            return None;
+        }
+        chart::find_in(&self.values, path)
     }
 
     /// Returns the Secret with the brokers' certificate, if the built-in chart serves TLS.
@@ -50,12 +53,14 @@ impl Profile {
         self.builtin_value(&["clusterDomain"]).and_then(Value::as_str).unwrap_or("cluster.local")
     }
 
-    /// Returns the names in a generated certificate. Stream clients connect to single pods, and `mqctl connect` uses
-    /// `localhost`.
+    /// Returns the names in a generated certificate. Stream clients connect to single pods, and
+    /// `mqctl connect` uses `localhost`.
     pub(crate) fn generated_names(&self) -> Vec<String> {
         let Self { release, namespace, .. } = self;
-        let (service, domain) = (self.service_host(), self.cluster_domain());
+        let service = self.service_host();
+        let domain = self.cluster_domain();
         let headless = self.names().headless_service().to_owned();
+
         let mut names = vec![
             release.to_string(),
             format!("{release}.{namespace}"),
@@ -64,13 +69,24 @@ impl Profile {
             format!("*.{headless}.{namespace}.svc.{domain}"),
             "localhost".to_owned(),
         ];
+
         // The operator's brokers advertise this shorter name.
-        names.extend(self.uses_operator().then(|| format!("*.{headless}.{namespace}")));
-        names.extend(self.expose.as_ref().and_then(|exposure| exposure.ip).map(|ip| ip.to_string()));
-        let advertised = self.builtin_value(&["stream", "brokers"]).and_then(Value::as_array);
-        for host in advertised.into_iter().flatten().filter_map(|broker| broker["host"].as_str()) {
-            names.extend((!host.is_empty()).then(|| host.to_lowercase()));
+        if self.uses_operator() {
+            names.push(format!("*.{headless}.{namespace}"));
         }
+        if let Some(ip) = self.expose.as_ref().and_then(|exposure| exposure.ip) {
+            names.push(ip.to_string());
+        }
+
+        let advertised = self.builtin_value(&["stream", "brokers"]).and_then(Value::as_array);
+        for broker in advertised.into_iter().flatten() {
+            if let Some(host) = broker["host"].as_str()
+                && !host.is_empty()
+            {
+                names.push(host.to_lowercase());
+            }
+        }
+
         names.extend_from_slice(&self.certificate.names);
         names
     }

@@ -1,11 +1,12 @@
-//! End to end: real Helm 3 and Helm 4, real kubectl, real RabbitMQ and real clients, on a real cluster.
+//! End to end: real Helm 3 and Helm 4, real kubectl, real RabbitMQ and real clients, on a real
+//! cluster.
 //!
-//! The suite shows each mechanism once. Chart family, version of RabbitMQ, version of Helm and the operator vary from
-//! test to test, instead of repeating a test for each of them. The transcripts in `tests/it` have every refusal and every
-//! kill point.
+//! The suite shows each mechanism once. Chart family, version of RabbitMQ, version of Helm and the
+//! operator vary from test to test, instead of repeating a test for each of them. The transcripts
+//! in `tests/it` have every refusal and every kill point.
 //!
-//! The arguments are those of any Rust test: `cargo test --test e2e -- drill::` runs one folder, and `--include-ignored`
-//! adds the long tests. `harness/environment.rs` lists the variables.
+//! The arguments are those of any Rust test: `cargo test --test e2e -- drill::` runs one folder,
+//! and `--include-ignored` adds the long tests. `harness/environment.rs` lists the variables.
 
 #![allow(
     clippy::disallowed_methods,

@@ -12,13 +12,15 @@ pub(crate) fn example(name: &str) -> String {
     std::fs::read_to_string(Path::new(program::REPOSITORY).join("examples").join(name)).unwrap()
 }
 
-/// Returns the steps of a job as one script: `run` of GitHub's, `script` of GitLab's. Steps with a condition are left out.
+/// Returns the steps of a job as one script: `run` of GitHub's, `script` of GitLab's. Steps with a
+/// condition are left out.
 pub(crate) fn script(template: &str, job: &str) -> String {
     let file: Value = serde_yaml::from_str(&example(template)).unwrap();
     let job = &file.get("jobs").unwrap_or(&file)[job];
     let github = job["steps"].as_array().into_iter().flatten().filter(|step| step["if"].is_null());
     let gitlab = job["script"].as_array().into_iter().flatten();
-    let lines: Vec<&str> = github.map(|step| &step["run"]).chain(gitlab).filter_map(Value::as_str).collect();
+    let lines: Vec<&str> =
+        github.map(|step| &step["run"]).chain(gitlab).filter_map(Value::as_str).collect();
     assert!(!lines.is_empty(), "{template} runs nothing");
     format!("set -e\n{}", lines.join("\n"))
 }

@@ -1,8 +1,10 @@
-//! Made-up input for everything that mqctl reads from outside: profiles, logs, and the JSON of kubectl, helm and brokers.
+//! Made-up input for everything that mqctl reads from outside: profiles, logs, and the JSON of
+//! kubectl, helm and brokers.
 //!
-//! `tests/fuzz INPUTS` builds and runs it. Each reader gets mutations of real texts: of their bytes, their lines and
-//! words, or their JSON values. Nothing may panic, take more than a second, or give an answer that contradicts itself.
-//! What does is written to a file, which belongs into `tests/fuzzing/corpus/READER`: all of those are read first.
+//! `tests/fuzz INPUTS` builds and runs it. Each reader gets mutations of real texts: of their
+//! bytes, their lines and words, or their JSON values. Nothing may panic, take more than a second,
+//! or give an answer that contradicts itself. What does is written to a file, which belongs into
+//! `tests/fuzzing/corpus/READER`: all of those are read first.
 
 #![allow(
     clippy::disallowed_methods,
@@ -43,7 +45,10 @@ fn main() -> ExitCode {
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
     println!("MQCTL_FUZZ_SEED={seed} makes the same inputs again");
     std::panic::set_hook(Box::new(|_| {}));
-    let good = READERS.iter().filter(|reader| Run::new(reader, inputs / reader.share, seed).passes()).count();
+    let good = READERS
+        .iter()
+        .filter(|reader| Run::new(reader, inputs / reader.share, seed).passes())
+        .count();
     if good == READERS.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -90,8 +95,10 @@ impl Run {
     fn work(&self, number: usize) {
         // Each thread makes others, and the same ones in the next run with this seed.
         let number = u64::try_from(number).unwrap_or_default();
-        let mut mutator = Mutator::new(self.seed.wrapping_add(number), &self.seeds, self.reader.words);
-        while self.made.fetch_add(BATCH, Ordering::SeqCst) + BATCH <= self.inputs && !self.broken.load(Ordering::SeqCst)
+        let mut mutator =
+            Mutator::new(self.seed.wrapping_add(number), &self.seeds, self.reader.words);
+        while self.made.fetch_add(BATCH, Ordering::SeqCst) + BATCH <= self.inputs
+            && !self.broken.load(Ordering::SeqCst)
         {
             for _ in 0..BATCH {
                 self.read(&mutator.next());
@@ -146,7 +153,8 @@ fn words(panic: &(dyn std::any::Any + Send)) -> String {
 /// The reader's own texts, and everything that once broke it.
 fn seeds(reader: &Reader) -> Vec<Vec<u8>> {
     let folder = Path::new(HERE).join("corpus").join(reader.name);
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut files: Vec<PathBuf> =
+        std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let corpus = files.iter().map(|file| std::fs::read(file).unwrap());
     reader.texts.iter().map(|text| text.as_bytes().to_vec()).chain(corpus).collect()

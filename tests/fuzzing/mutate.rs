@@ -1,4 +1,5 @@
-//! Makes inputs out of others: a real text with a few changes gets further into a reader than noise does.
+//! Makes inputs out of others: a real text with a few changes gets further into a reader than noise
+//! does.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
@@ -71,7 +72,8 @@ impl<'a> Mutator<'a> {
 
     /// A line twice, elsewhere, indented, gone, or from another text.
     fn lines(&mut self, input: &mut Vec<u8>) {
-        let mut lines: Vec<Vec<u8>> = input.split_inclusive(|&byte| byte == b'\n').map(<[u8]>::to_vec).collect();
+        let mut lines: Vec<Vec<u8>> =
+            input.split_inclusive(|&byte| byte == b'\n').map(<[u8]>::to_vec).collect();
         if lines.is_empty() {
             return;
         }

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use mqctl::cluster::external_service::ExternalAddress;
-use mqctl::cluster::{Pod, StatefulSet};
 use mqctl::commands::logs::lines::{Cursor, Line, LogFilter, PodLog};
-use mqctl::tools::process::CommandOutput;
-use mqctl::tools::{helm, kubectl, rabbitmq};
-use mqctl::{chart, profile};
+use mqctl::kube::{kubectl, objects, permissions};
+use mqctl::release::external_service::ExternalAddress;
+use mqctl::release::state::{Pod, StatefulSet};
+use mqctl::system::process::CommandOutput;
+use mqctl::{chart, helm, profile, rabbitmq};
 
 pub(crate) struct Reader {
     pub(crate) name: &'static str,
@@ -22,7 +22,13 @@ pub(crate) struct Reader {
 }
 
 pub(crate) const READERS: [Reader; 3] = [
-    Reader { name: "profile", texts: &PROFILES, words: &PROFILE_WORDS, share: 1, read: read_profile },
+    Reader {
+        name: "profile",
+        texts: &PROFILES,
+        words: &PROFILE_WORDS,
+        share: 1,
+        read: read_profile,
+    },
     Reader { name: "log", texts: &LOGS, words: &LOG_WORDS, share: 10, read: read_log },
     Reader { name: "json", texts: &ANSWERS, words: &ANSWER_WORDS, share: 10, read: read_answer },
 ];
@@ -121,7 +127,10 @@ fn read_profile(input: &[u8]) -> bool {
             assert!((1..=9).contains(&profile.replicas), "{} replicas", profile.replicas);
             let names = profile.names();
             assert_eq!(names.pods.len(), usize::try_from(profile.replicas).unwrap());
-            assert!(names.pods.iter().chain([&names.secret]).all(|name| name.len() <= 63), "{names:?}");
+            assert!(
+                names.pods.iter().chain([&names.secret]).all(|name| name.len() <= 63),
+                "{names:?}"
+            );
             assert!(profile.chart_values().is_object());
             true
         }
@@ -165,7 +174,8 @@ const LOG_WORDS: [&str; 18] = [
     "Starting RabbitMQ ",
 ];
 
-/// As `logs` reads it, line by line with a restart in the middle, and as a wait reads it, all at once.
+/// As `logs` reads it, line by line with a restart in the middle, and as a wait reads it, all at
+/// once.
 fn read_log(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let view = LogFilter { level: None, json: input.len().is_multiple_of(2), secrets: Vec::new() };
@@ -238,13 +248,15 @@ fn read_answer(input: &[u8]) -> bool {
         if let Ok(set) = StatefulSet::read(&object) {
             set.all_ready();
         }
-        if let Ok(service) = kubectl::objects::read(&object) {
+        if let Ok(service) = objects::read(&object) {
             ExternalAddress::from_service(&service, &["10.0.0.1".to_owned()]);
         }
     }
-    let denied = kubectl::permissions::denied(&plain).len();
-    let release = helm::read_list(&plain).is_ok_and(|release| release.is_none_or(|r| !(r.pending() && r.deployed())));
+    let denied = permissions::denied(&plain).len();
+    let release = helm::read_list(&plain)
+        .is_ok_and(|release| release.is_none_or(|r| !(r.pending() && r.deployed())));
     let manifest = helm::read_rendered(&plain).is_ok();
-    let answer = rabbitmq::read(&reply(format!("noise\nmqctl {}", text.replace('\n', " ")))).is_ok();
+    let answer =
+        rabbitmq::read(&reply(format!("noise\nmqctl {}", text.replace('\n', " ")))).is_ok();
     denied > 0 || release || manifest || answer
 }

@@ -1,8 +1,20 @@
-//! Runs the real binary with fake versions of helm and kubectl. All tests are one binary, which links only once.
-#![allow(clippy::disallowed_methods, reason = "tests are at their own doors: they make files and start the program")]
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
+//! Runs the real binary with fake versions of helm and kubectl. All tests are one binary, which
+//! links only once.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "tests are at their own doors: they make files and start the program"
+)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 #![allow(clippy::too_many_lines, reason = "an inline transcript is as long as its story")]
-#![allow(clippy::needless_for_each, reason = "a short list of names reads better in front of what is done with them")]
+#![allow(
+    clippy::needless_for_each,
+    reason = "a short list of names reads better in front of what is done with them"
+)]
 #![allow(clippy::print_stdout, reason = "figures are for those who run the tests with --nocapture")]
 #![allow(unreachable_pub, reason = "a test binary has no outside")]
 

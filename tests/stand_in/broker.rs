@@ -18,7 +18,11 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     }
 
     if call.is_probe() {
-        return Some(cluster.text(&format!("probe.{pod}")).map_or_else(|| Reply::failure("no probe"), Reply::success));
+        return Some(
+            cluster
+                .text(&format!("probe.{pod}"))
+                .map_or_else(|| Reply::failure("no probe"), Reply::success),
+        );
     }
     if call.has("force_standalone_khepri_boot") || call.stdin == "kill -TERM 1" {
         cluster.start_all_brokers();
@@ -27,7 +31,12 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
     Some(Reply::default())
 }
 
-fn call_function(cluster: &Cluster, pod: &str, function: &str, input: &Value) -> Option<Result<Value, Reply>> {
+fn call_function(
+    cluster: &Cluster,
+    pod: &str,
+    function: &str,
+    input: &Value,
+) -> Option<Result<Value, Reply>> {
     let (release, _ordinal) = pod.rsplit_once('-').unwrap();
     let ok = json!("ok");
 
@@ -44,7 +53,8 @@ fn call_function(cluster: &Cluster, pod: &str, function: &str, input: &Value) ->
         }
         "mqctl_credentials:change_password" => {
             let password = STANDARD.encode(input["password"].as_str().unwrap());
-            cluster.change_json("runs-with", |credentials| credentials["password"] = password.into());
+            cluster
+                .change_json("runs-with", |credentials| credentials["password"] = password.into());
             ok
         }
 
@@ -58,11 +68,14 @@ fn call_function(cluster: &Cluster, pod: &str, function: &str, input: &Value) ->
             ok
         }
 
-        "mqctl_migration:inventory" => cluster.json(&format!("inventory.{release}")).unwrap_or_default(),
+        "mqctl_migration:inventory" => {
+            cluster.json(&format!("inventory.{release}")).unwrap_or_default()
+        }
         "mqctl_migration:create_user" | "mqctl_migration:delete_user" => {
             for file in [cluster.files("prodmq."), vec!["inventory.prodmq".to_owned()]].concat() {
-                cluster
-                    .change_json(&file, |inventory| inventory["hasMigrationUser"] = function.contains("create").into());
+                cluster.change_json(&file, |inventory| {
+                    inventory["hasMigrationUser"] = function.contains("create").into();
+                });
             }
             ok
         }
@@ -92,37 +105,54 @@ fn call_function(cluster: &Cluster, pod: &str, function: &str, input: &Value) ->
     }))
 }
 
-/// The file `answer.POD`. The placeholders `COOKIE` and `LOGIN` stand for what follows from the broker's credentials.
+/// The file `answer.POD`. The placeholders `COOKIE` and `LOGIN` stand for what follows from the
+/// broker's credentials.
 fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
     if !cluster.has(&format!("pod.{pod}")) {
-        return Err(Reply::failure(format!("Error from server (NotFound): pods \"{pod}\" not found")));
+        return Err(Reply::failure(format!(
+            "Error from server (NotFound): pods \"{pod}\" not found"
+        )));
     }
-    let unreachable =
-        format!("Error: unable to perform an operation on node 'rabbit@{pod}'. Please see diagnostics information");
-    let mut status = cluster.json(&format!("answer.{pod}")).ok_or(Reply { code: 69, ..Reply::failure(unreachable) })?;
+    let unreachable = format!(
+        "Error: unable to perform an operation on node 'rabbit@{pod}'. Please see diagnostics information"
+    );
+    let mut status = cluster
+        .json(&format!("answer.{pod}"))
+        .ok_or(Reply { code: 69, ..Reply::failure(unreachable) })?;
 
-    let decode = |key| credential(cluster, key).map(|text| STANDARD.decode(text).unwrap()).unwrap_or_default();
+    let decode = |key| {
+        credential(cluster, key).map(|text| STANDARD.decode(text).unwrap()).unwrap_or_default()
+    };
     if status["cookie"] == "COOKIE" {
         status["cookie"] = hex::encode(Sha256::digest(decode("erlang-cookie"))).into();
     }
     if status["login"] == "LOGIN" {
-        status["login"] = json!(input["password"].as_str().map(|password| password.as_bytes() == decode("password")));
+        status["login"] = json!(
+            input["password"].as_str().map(|password| password.as_bytes() == decode("password"))
+        );
     }
     Ok(status)
 }
 
-/// As base64: from the file `runs-with`, where a test has written what the brokers have, or else from the Secret.
+/// As base64: from the file `runs-with`, where a test has written what the brokers have, or else
+/// from the Secret.
 fn credential(cluster: &Cluster, key: &str) -> Option<String> {
-    let of_brokers = cluster.json("runs-with").and_then(|file| file[key].as_str().map(str::to_owned));
+    let of_brokers =
+        cluster.json("runs-with").and_then(|file| file[key].as_str().map(str::to_owned));
     of_brokers.or_else(|| {
-        let mut secrets = cluster.files("secret.").into_iter().filter(|file| file.ends_with("-mqctl-credentials"));
+        let mut secrets = cluster
+            .files("secret.")
+            .into_iter()
+            .filter(|file| file.ends_with("-mqctl-credentials"));
         secrets.find_map(|file| cluster.object(&file)?.data.remove(key))
     })
 }
 
-/// Each pod has a broker that answers, and no queue lacks anything. There are 37 queues with 1204 messages to count.
+/// Each pod has a broker that answers, and no queue lacks anything. There are 37 queues with 1204
+/// messages to count.
 fn queues(cluster: &Cluster, with_counts: bool) -> Value {
-    let brokers: Vec<String> = cluster.files("pod.").iter().map(|file| file.replacen("pod.", "rabbit@", 1)).collect();
+    let brokers: Vec<String> =
+        cluster.files("pod.").iter().map(|file| file.replacen("pod.", "rabbit@", 1)).collect();
     let first = &brokers[..brokers.len().min(1)];
 
     let queue = |number: u32| {
@@ -153,7 +183,9 @@ fn advance_migration(cluster: &Cluster, stage: &str) {
 
 /// If the script writes the file of feature flags, the probe finds these from now on.
 pub(crate) fn write_feature_flags(cluster: &Cluster, pod: &str, script: &str) {
-    let Some((flags, _)) = script.split_once("<<'FLAGS'").and_then(|(_, rest)| rest.split_once("FLAGS")) else {
+    let Some((flags, _)) =
+        script.split_once("<<'FLAGS'").and_then(|(_, rest)| rest.split_once("FLAGS"))
+    else {
         return;
     };
 

@@ -47,7 +47,8 @@ impl Call {
             std::io::stdin().read_to_string(&mut stdin).unwrap();
         }
 
-        let mut call = Self { program, args: args.collect(), stdin: stdin.trim_end_matches('\n').to_owned() };
+        let mut call =
+            Self { program, args: args.collect(), stdin: stdin.trim_end_matches('\n').to_owned() };
         if call.function().is_some() {
             call.stdin = unpack_input(&call.stdin);
         }
@@ -58,7 +59,9 @@ impl Call {
     pub(crate) fn record(&self, world: &Path) {
         let draft = world.join(format!("call-{}", std::process::id()));
         fs::write(&draft, serde_json::to_vec(self).unwrap()).unwrap();
-        (1..100_000).find(|number| fs::hard_link(&draft, world.join(format!("calls/{number}"))).is_ok()).unwrap();
+        (1..100_000)
+            .find(|number| fs::hard_link(&draft, world.join(format!("calls/{number}"))).is_ok())
+            .unwrap();
         fs::remove_file(draft).unwrap();
     }
 
@@ -66,10 +69,12 @@ impl Call {
         format!("{} {}", self.program, self.args.join(" "))
     }
 
-    /// Whether the pattern fits `PROGRAM ARGUMENTS`, or `PROGRAM ARGUMENTS < INPUT`. `*` stands for any text.
+    /// Whether the pattern fits `PROGRAM ARGUMENTS`, or `PROGRAM ARGUMENTS < INPUT`. `*` stands for
+    /// any text.
     pub fn fits(&self, pattern: &str) -> bool {
         let pattern = wildmatch::WildMatch::new(pattern);
-        pattern.matches(&self.line()) || pattern.matches(&format!("{} < {}", self.line(), self.stdin))
+        pattern.matches(&self.line())
+            || pattern.matches(&format!("{} < {}", self.line(), self.stdin))
     }
 
     /// The arguments after the global flags.
@@ -98,7 +103,10 @@ impl Call {
 
     /// The function that runs in a broker, such as `mqctl_status:read`.
     pub fn function(&self) -> Option<&str> {
-        self.args.last().map(String::as_str).filter(|word| self.verb() == "exec" && word.starts_with("mqctl_"))
+        self.args
+            .last()
+            .map(String::as_str)
+            .filter(|word| self.verb() == "exec" && word.starts_with("mqctl_"))
     }
 
     /// The input as JSON, or null.
@@ -123,7 +131,10 @@ impl Call {
         match self.function() {
             Some(function) => READING_FUNCTIONS.contains(&function),
             None => {
-                READING_VERBS.contains(&self.verb()) || self.is_probe() || self.is_access_review() || self.is_dry_run()
+                READING_VERBS.contains(&self.verb())
+                    || self.is_probe()
+                    || self.is_access_review()
+                    || self.is_dry_run()
             }
         }
     }
@@ -132,7 +143,8 @@ impl Call {
     pub fn is_lease_call(&self) -> bool {
         let removes = self.verb() == "delete" && self.has("--raw");
         let renews = self.verb() == "patch" && self.has("lease");
-        let creates = self.stdin.contains(r#""kind":"Lease""#) && !self.stdin.contains(r#""kind":"Secret""#);
+        let creates =
+            self.stdin.contains(r#""kind":"Lease""#) && !self.stdin.contains(r#""kind":"Secret""#);
         removes || renews || creates
     }
 

@@ -44,7 +44,8 @@ impl Object {
     /// The items of a List, or the one object.
     pub(crate) fn all_in(mut input: Value) -> Vec<Self> {
         let items = input.get_mut("items").map(Value::take);
-        serde_json::from_value(items.unwrap_or_else(|| Value::Array(vec![input]))).unwrap_or_default()
+        serde_json::from_value(items.unwrap_or_else(|| Value::Array(vec![input])))
+            .unwrap_or_default()
     }
 
     /// The name of its file, such as `pod.prodmq-0`.
@@ -68,18 +69,22 @@ impl Cluster {
     }
 
     pub(crate) fn in_world(&self, file: &str) -> Option<String> {
-        fs::read(self.world.join(file)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        fs::read(self.world.join(file))
+            .ok()
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
     pub(crate) fn append_to_world(&self, file: &str, text: &str) {
-        let mut file = fs::File::options().create(true).append(true).open(self.world.join(file)).unwrap();
+        let mut file =
+            fs::File::options().create(true).append(true).open(self.world.join(file)).unwrap();
         file.write_all(text.as_bytes()).unwrap();
     }
 
     /// The sorted names in a folder of the world that begin with this text.
     pub(crate) fn files_in(&self, folder: &str, prefix: &str) -> Vec<String> {
         let entries = fs::read_dir(self.world.join(folder)).into_iter().flatten();
-        let mut names: Vec<String> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<String> =
+            entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.retain(|name| name.starts_with(prefix));
         names.sort();
         names

@@ -23,7 +23,8 @@ fn describe_stdin(call: &Call) -> String {
     }
     let Ok(json) = serde_json::from_str::<Value>(&call.stdin) else { return call.stdin.clone() };
     if call.stdin.contains("recovery.json") {
-        let note: Value = serde_json::from_str(json["data"]["recovery.json"].as_str().unwrap()).unwrap();
+        let note: Value =
+            serde_json::from_str(json["data"]["recovery.json"].as_str().unwrap()).unwrap();
         return format!(
             "(ConfigMap {}: {}, first {})",
             json["metadata"]["name"], note["strategy"], note["way"]["first"]
@@ -42,10 +43,15 @@ fn describe_stdin(call: &Call) -> String {
     if json["kind"] == "Pod" {
         let (spec, name) = (&json["spec"], json["metadata"]["name"].as_str().unwrap());
         let claim = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str().unwrap();
-        return format!("(pod {name} on {claim}) {}", spec["containers"][0]["command"][4].as_str().unwrap());
+        return format!(
+            "(pod {name} on {claim}) {}",
+            spec["containers"][0]["command"][4].as_str().unwrap()
+        );
     }
     match json["items"].as_array() {
-        Some(items) if call.stdin.contains("mqctl/reader") => format!("({} pods that read volumes)", items.len()),
+        Some(items) if call.stdin.contains("mqctl/reader") => {
+            format!("({} pods that read volumes)", items.len())
+        }
         Some(items) if call.is_access_review() => format!("({} access reviews)", items.len()),
         _ => serde_json::to_string_pretty(&json).unwrap(),
     }

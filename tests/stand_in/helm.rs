@@ -17,23 +17,32 @@ const OBJECTS: [(&str, &str); 7] = [
 ];
 
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
-    let file_or = |file, default: &str| Reply::success(cluster.text(file).unwrap_or_else(|| default.to_owned()));
+    let file_or = |file, default: &str| {
+        Reply::success(cluster.text(file).unwrap_or_else(|| default.to_owned()))
+    };
 
     Some(match call.words()[..] {
         ["version", ..] => Reply::success("v3.19.0\n"),
         ["list", ..] => {
-            let release = cluster.text(&format!("release{}", second_release(call))).unwrap_or_default();
+            let release =
+                cluster.text(&format!("release{}", second_release(call))).unwrap_or_default();
             Reply::success(format!("[{}]\n", release.trim_end()))
         }
         ["get", ..] => file_or("manifest", ""),
         ["status", ..] => file_or("status", r#"{"version":2}"#),
         ["template", release, ..] => {
-            let objects =
-                OBJECTS.map(|(kind, suffix)| format!("---\nkind: {kind}\nmetadata:\n  name: {release}{suffix}\n"));
+            let objects = OBJECTS.map(|(kind, suffix)| {
+                format!("---\nkind: {kind}\nmetadata:\n  name: {release}{suffix}\n")
+            });
             file_or("template", &objects.concat())
         }
         ["show", part, chart, ..] => cluster.in_world(&format!("shown.{part}")).map_or_else(
-            || Reply::failure(format!("Error: repo {} not found", chart.split('/').next().unwrap())),
+            || {
+                Reply::failure(format!(
+                    "Error: repo {} not found",
+                    chart.split('/').next().unwrap()
+                ))
+            },
             Reply::success,
         ),
         ["upgrade", ..] if call.is_dry_run() => {
@@ -60,9 +69,16 @@ fn refuse_foreign_objects(cluster: &Cluster) -> Option<Reply> {
         return None;
     }
 
-    let files = OBJECTS[1..6].iter().rev().map(|(kind, suffix)| format!("{}.prodmq{suffix}", kind.to_lowercase()));
+    let files = OBJECTS[1..6]
+        .iter()
+        .rev()
+        .map(|(kind, suffix)| format!("{}.prodmq{suffix}", kind.to_lowercase()));
     let foreign = files.filter_map(|file| cluster.object(&file)).find(|object| {
-        object.metadata.annotations.get("meta.helm.sh/release-name").is_none_or(|name| name != "prodmq")
+        object
+            .metadata
+            .annotations
+            .get("meta.helm.sh/release-name")
+            .is_none_or(|name| name != "prodmq")
     })?;
     Some(Reply::failure(format!(
         "Error: Unable to continue with install: {} \"{}\" in namespace \"rabbitmq\" exists and cannot be imported into \
@@ -72,7 +88,8 @@ fn refuse_foreign_objects(cluster: &Cluster) -> Option<Reply> {
     )))
 }
 
-/// Copies the files of the chart. Its brokers run the version of the tag, and its claims get the size in the values.
+/// Copies the files of the chart. Its brokers run the version of the tag, and its claims get the
+/// size in the values.
 fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     let values = call.input();
     let is_number = |text: &&str| text.starts_with(|first: char| first.is_ascii_digit());
@@ -81,16 +98,17 @@ fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     let version = tag.split(['-', '@']).next().unwrap();
     let size = find(&values, &["size", "requestedSize"]).filter(is_number).unwrap_or("8Gi");
 
-    let side = second_release(call);
-    let release = cluster.json(&format!("release{side}")).unwrap_or_default();
-    let revision = release["revision"].as_str().map_or(0, |number| number.parse::<u32>().unwrap()) + 1;
+    let suffix = second_release(call);
+    let release = cluster.json(&format!("release{suffix}")).unwrap_or_default();
+    let revision =
+        release["revision"].as_str().map_or(0, |number| number.parse::<u32>().unwrap()) + 1;
 
-    for file in cluster.files_in(&format!("chart{side}"), "") {
+    for file in cluster.files_in(&format!("chart{suffix}"), "") {
         if file.starts_with("persistentvolumeclaim.") && cluster.has(&file) {
             continue;
         }
 
-        let template = cluster.in_world(&format!("chart{side}/{file}")).unwrap();
+        let template = cluster.in_world(&format!("chart{suffix}/{file}")).unwrap();
         let text = template
             .replacen("DIGEST", digest, 1)
             .replacen("REVISION", &revision.to_string(), 1)
@@ -101,7 +119,8 @@ fn upgrade(cluster: &Cluster, call: &Call) -> Reply {
     Reply::default()
 }
 
-/// The first text under one of these keys, at any depth. Each family has its values in other places.
+/// The first text under one of these keys, at any depth. Each family has its values in other
+/// places.
 fn find<'a>(values: &'a Value, keys: &[&str]) -> Option<&'a str> {
     values.as_object()?.iter().find_map(|(key, value)| match value {
         Value::String(text) if keys.contains(&key.as_str()) => Some(text.as_str()),
@@ -111,8 +130,11 @@ fn find<'a>(values: &'a Value, keys: &[&str]) -> Option<&'a str> {
 
 fn uninstall(cluster: &Cluster, release: &str) -> Reply {
     cluster.remove("release");
-    for file in [format!("statefulset.{release}"), format!("service.{release}"), format!("service.{release}-headless")]
-    {
+    for file in [
+        format!("statefulset.{release}"),
+        format!("service.{release}"),
+        format!("service.{release}-headless"),
+    ] {
         cluster.remove(&file);
     }
     for (_, file) in crate::kubectl::pods_of(cluster, "cluster", release) {

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Object};
 use crate::{Call, Reply, broker, lease, logs};
 
-const VERSION: &str = r#"{"clientVersion":{"gitVersion":"v1.34.0"},"serverVersion":{"gitVersion":"v1.34.1"}}"#;
+const VERSION: &str =
+    r#"{"clientVersion":{"gitVersion":"v1.34.0"},"serverVersion":{"gitVersion":"v1.34.1"}}"#;
 
 /// What `create --dry-run=client` makes of the operator's manifest.
 const OPERATOR: &str = r#"{"kind":"ClusterRoleBinding","metadata":{"name":"operator"},"roleRef":{"name":"operator-role"}}
@@ -22,7 +23,9 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["exec", ..] => broker::answer(cluster, call)?,
 
         ["create", ..] if call.is_dry_run() => Reply::success(OPERATOR),
-        ["apply", ..] if call.is_dry_run() => cluster.text("conflicts").map(Reply::failure).unwrap_or_default(),
+        ["apply", ..] if call.is_dry_run() => {
+            cluster.text("conflicts").map(Reply::failure).unwrap_or_default()
+        }
         _ if call.is_dry_run() => Reply::default(),
 
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
@@ -46,27 +49,45 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
 /// Objects by name, or all of some kinds, always as a List.
 fn get(cluster: &Cluster, call: &Call, words: &[&str]) -> Reply {
     let mut files = Vec::new();
-    for word in words.iter().filter(|word| !word.starts_with('-') && !word.contains('=') && **word != "json") {
+    for word in words
+        .iter()
+        .filter(|word| !word.starts_with('-') && !word.contains('=') && **word != "json")
+    {
         if word.contains('/') {
             files.push(word.replacen('/', ".", 1));
             continue;
         }
         for kinds in word.split(',') {
-            let kind =
-                if kinds == "storageclasses" { "storageclass" } else { kinds.strip_suffix('s').unwrap_or(kinds) };
-            files.extend(cluster.files(&format!("{kind}.")).into_iter().filter(|file| is_selected(call, file)));
+            let kind = if kinds == "storageclasses" {
+                "storageclass"
+            } else {
+                kinds.strip_suffix('s').unwrap_or(kinds)
+            };
+            files.extend(
+                cluster
+                    .files(&format!("{kind}."))
+                    .into_iter()
+                    .filter(|file| is_selected(call, file)),
+            );
         }
     }
 
     let items: Vec<String> = files.iter().filter_map(|file| cluster.text(file)).collect();
     let items: Vec<&str> = items.iter().map(|item| item.trim_end()).collect();
-    Reply::success(format!("{{\"apiVersion\":\"v1\",\"kind\":\"List\",\"items\":[{}]}}\n", items.join(",")))
+    Reply::success(format!(
+        "{{\"apiVersion\":\"v1\",\"kind\":\"List\",\"items\":[{}]}}\n",
+        items.join(",")
+    ))
 }
 
 /// Objects of tests have no labels, so their names tell the two releases of a migration apart.
 fn is_selected(call: &Call, file: &str) -> bool {
     let is_of_new_release = file.contains("prodmq-next");
-    if call.fits("*=prodmq-next *") { is_of_new_release } else { !(call.fits("*=prodmq *") && is_of_new_release) }
+    if call.fits("*=prodmq-next *") {
+        is_of_new_release
+    } else {
+        !(call.fits("*=prodmq *") && is_of_new_release)
+    }
 }
 
 /// Prints what it has created, one object after the other. Every permission is granted.
@@ -74,8 +95,11 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
     let mut reply = Reply::default();
     for mut object in Object::all_in(call.input()) {
         if cluster.has(&object.file()) {
-            let resource =
-                if object.kind == "Lease" { "leases.coordination.k8s.io" } else { &format!("{}s", object.kind) };
+            let resource = if object.kind == "Lease" {
+                "leases.coordination.k8s.io"
+            } else {
+                &format!("{}s", object.kind)
+            };
             reply.code = 1;
             reply.stderr += &format!(
                 "Error from server (AlreadyExists): error when creating \"STDIN\": {} \"{}\" already exists\n",
@@ -145,7 +169,8 @@ fn run_helper_pod(cluster: &Cluster, mut pod: Object) {
     cluster.store(&pod);
 }
 
-/// The Service gets the address in the file `balancer` and the port in `nodeport`, where a test has written them.
+/// The Service gets the address in the file `balancer` and the port in `nodeport`, where a test has
+/// written them.
 fn expose(cluster: &Cluster, mut service: Object) {
     if let Some(address) = cluster.in_world("balancer") {
         service.status = json!({"loadBalancer": {"ingress": [{"ip": address.trim()}]}});
@@ -228,7 +253,8 @@ fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
     for name in names.iter().take_while(|word| !word.starts_with('-')) {
         for field in ["publishNotReadyAddresses", "resources"] {
             if let Some(value) = patch["spec"].get(field) {
-                cluster.change(&format!("{kind}.{name}"), |object| object.spec[field] = value.clone());
+                cluster
+                    .change(&format!("{kind}.{name}"), |object| object.spec[field] = value.clone());
             }
         }
     }
@@ -249,7 +275,9 @@ fn scale(cluster: &Cluster, name: &str, replicas: usize) -> Reply {
         return Reply::default();
     }
 
-    for (_, pod) in pods_of(cluster, "cluster", name).iter().filter(|(ordinal, _)| *ordinal >= replicas) {
+    for (_, pod) in
+        pods_of(cluster, "cluster", name).iter().filter(|(ordinal, _)| *ordinal >= replicas)
+    {
         cluster.remove(pod);
     }
     for (ordinal, pod) in pods_of(cluster, "chart", name) {
@@ -274,9 +302,11 @@ fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
     Reply::default()
 }
 
-/// The StatefulSet creates the pod again, unless it wants none. A broker that does not run does not answer the probe.
+/// The StatefulSet creates the pod again, unless it wants none. A broker that does not run does not
+/// answer the probe.
 fn replace_pod(cluster: &Cluster, pod: &str) {
-    let mut sets = cluster.files("statefulset.").into_iter().filter_map(|file| cluster.object(&file));
+    let mut sets =
+        cluster.files("statefulset.").into_iter().filter_map(|file| cluster.object(&file));
     if !sets.any(|set| set.spec["replicas"] == 0 && set.spec.get("ordinals").is_none()) {
         cluster.create_pod(&format!("pod.{pod}"));
     } else if let Some(probe) = cluster.text(&format!("probe.{pod}")) {

@@ -4,7 +4,8 @@ use crate::cluster::{Cluster, Object};
 use crate::{Call, Reply};
 
 pub(crate) fn replace(cluster: &Cluster, mut lease: Object) -> Result<Reply, Reply> {
-    let current = as_seen(cluster, &lease.metadata.name, lease.metadata.resource_version.as_deref())?;
+    let current =
+        as_seen(cluster, &lease.metadata.name, lease.metadata.resource_version.as_deref())?;
     lease.metadata.uid = Some("u1".to_owned());
     Ok(store_next_version(cluster, lease, &current))
 }
@@ -29,7 +30,8 @@ pub(crate) fn delete(cluster: &Cluster, path: &str, call: &Call) -> Result<Reply
 }
 
 fn existing(cluster: &Cluster, name: &str) -> Result<Object, Reply> {
-    let error = format!("Error from server (NotFound): leases.coordination.k8s.io \"{name}\" not found");
+    let error =
+        format!("Error from server (NotFound): leases.coordination.k8s.io \"{name}\" not found");
     cluster.object(&format!("lease.{name}")).ok_or_else(|| Reply::failure(error))
 }
 

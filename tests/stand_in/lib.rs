@@ -1,5 +1,5 @@
-//! A stand-in for helm and kubectl, for fast tests of mqctl's logic. It is no second Kubernetes: every controller has done
-//! its work by the next call.
+//! A stand-in for helm and kubectl, for fast tests of mqctl's logic. It is no second Kubernetes:
+//! every controller has done its work by the next call.
 //!
 //! The program is started through a link in `WORLD/bin`, and keeps all its state in that world:
 //!
@@ -8,13 +8,19 @@
 //! | `calls/N` | each [`Call`], in the order of their start |
 //! | `rules/N` | a [`Rule`] that answers instead of the cluster; the first that fits counts |
 //! | `kill/before`, `kill/after` | a pattern, or the number of a change, at which the caller is killed |
+//! | `hold` | a pattern: calls that fit wait until the file is gone |
 //! | `cluster/KIND.NAME` | one object each |
 //! | `cluster/release` | what `helm list` prints |
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, what the probe finds, its logs |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
 //! | `unforeseen` | the calls that the stand-in does not know |
 
-#![expect(clippy::disallowed_methods, clippy::unwrap_used, clippy::missing_panics_doc, reason = "a part of the tests")]
+#![expect(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    reason = "a part of the tests"
+)]
 
 mod broker;
 mod call;
@@ -75,8 +81,13 @@ pub fn run() -> ExitCode {
     let world = find_world(&call);
     call.record(&world);
 
+    while fs::read_to_string(world.join("hold")).is_ok_and(|pattern| call.fits(&pattern)) {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+
     // mqctl makes calls side by side.
-    let lock = lock(&world, if call.is_read() { FlockArg::LockShared } else { FlockArg::LockExclusive });
+    let lock =
+        lock(&world, if call.is_read() { FlockArg::LockShared } else { FlockArg::LockExclusive });
 
     kill_caller_if_arranged(&world.join("kill/before"), &call);
     let reply = match take_rule(&world, &call) {
@@ -84,7 +95,9 @@ pub fn run() -> ExitCode {
         rule => {
             let mut reply = answer(&Cluster::of(&world), &call);
             if rule.is_some() {
-                reply.stdout = String::from_utf8_lossy(&reply.stdout.as_bytes()[..reply.stdout.len() / 2]).into();
+                reply.stdout =
+                    String::from_utf8_lossy(&reply.stdout.as_bytes()[..reply.stdout.len() / 2])
+                        .into();
             }
             kill_caller_if_arranged(&world.join("kill/after"), &call);
             reply
@@ -93,7 +106,10 @@ pub fn run() -> ExitCode {
     drop(lock);
 
     // The caller may be gone.
-    std::io::stdout().write_all(reply.stdout.as_bytes()).and_then(|()| std::io::stdout().flush()).ok();
+    std::io::stdout()
+        .write_all(reply.stdout.as_bytes())
+        .and_then(|()| std::io::stdout().flush())
+        .ok();
     std::io::stderr().write_all(reply.stderr.as_bytes()).ok();
     logs::stay_if_followed(&world, &call, &reply);
     reply.code.into()
@@ -105,7 +121,10 @@ fn find_world(call: &Call) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let links = std::env::split_paths(&path).map(|folder| folder.join(&call.program));
 
-    let worlds = [started_as].into_iter().chain(links).filter_map(|link| Some(link.parent()?.parent()?.to_owned()));
+    let worlds = [started_as]
+        .into_iter()
+        .chain(links)
+        .filter_map(|link| Some(link.parent()?.parent()?.to_owned()));
     worlds.into_iter().find(|world| world.join("rules").is_dir()).unwrap()
 }
 
@@ -128,7 +147,9 @@ fn lock(folder: &Path, kind: FlockArg) -> Flock<fs::File> {
 
 fn take_rule(world: &Path, call: &Call) -> Option<Rule> {
     let _lock = lock(&world.join("rules"), FlockArg::LockExclusive);
-    for file in (0..).map(|number| world.join(format!("rules/{number}"))).take_while(|file| file.exists()) {
+    for file in
+        (0..).map(|number| world.join(format!("rules/{number}"))).take_while(|file| file.exists())
+    {
         let mut rule: Rule = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         if rule.times == Some(0) || !call.fits(&rule.pattern) {
             continue;
@@ -143,8 +164,8 @@ fn take_rule(world: &Path, call: &Call) -> Option<Rule> {
     None
 }
 
-/// Sends SIGKILL, so that nothing of mqctl runs on, as on a machine that loses power. A number in the file counts down the
-/// changes, and 0 is the next one.
+/// Sends SIGKILL, so that nothing of mqctl runs on, as on a machine that loses power. A number in
+/// the file counts down the changes, and 0 is the next one.
 fn kill_caller_if_arranged(file: &Path, call: &Call) {
     let Ok(text) = fs::read_to_string(file) else { return };
     let is_due = match text.trim().parse::<usize>() {

@@ -29,14 +29,19 @@ fn of_helper_pods(cluster: &Cluster) -> Reply {
     let mut output = String::new();
     for file in cluster.files("pod.") {
         let Some((_, ordinal)) = file.split_once("-mqctl-reader-") else { continue };
-        for line in cluster.text(&format!("probe.prodmq-{ordinal}")).unwrap_or_default().split_inclusive('\n') {
+        for line in cluster
+            .text(&format!("probe.prodmq-{ordinal}"))
+            .unwrap_or_default()
+            .split_inclusive('\n')
+        {
             output += &format!("[pod/{}/reader] {line}", &file["pod.".len()..]);
         }
     }
     Reply::success(output)
 }
 
-/// The first container of a pod has written `said.POD.1`, the next one `said.POD.2`. Each `--follow` reads one of them.
+/// The first container of a pod has written `said.POD.1`, the next one `said.POD.2`. Each
+/// `--follow` reads one of them.
 fn of_one_pod(cluster: &Cluster, call: &Call) -> Reply {
     let pod = call.words()[1];
     let Some(log) = cluster.text(&next_log(cluster, pod)) else {
@@ -54,7 +59,8 @@ fn next_log(cluster: &Cluster, pod: &str) -> String {
     format!("said.{pod}.{}", followed + 1)
 }
 
-/// The log of the last container does not end. The file `followers` has the processes that wait for it.
+/// The log of the last container does not end. The file `followers` has the processes that wait for
+/// it.
 pub(crate) fn stay_if_followed(world: &Path, call: &Call, reply: &Reply) {
     let cluster = Cluster::of(world);
     if !call.has("--follow") || reply.code != 0 {

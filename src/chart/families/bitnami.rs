@@ -1,64 +1,46 @@
-//! The chart bitnami/rabbitmq, 7.0.0 to 16.0.16. The data on the volumes have the same layout in every version: 12.14.0
-//! only changed the mount path in the container.
+//! The chart bitnami/rabbitmq, 7.0.0 to 16.0.16. The data on the volumes have the same layout in
+//! every version: 12.14.0 only changed the mount path in the container.
 
 use serde_json::{Value, json};
 
 use super::ProfileField;
+use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
-    OverrideValue, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
+    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
+    OWN_SECRET, OWN_VOLUMES, OverrideValue, PasswordRule, PluginFormat, ShortcutValues,
+    VolumePaths, ignored, key, repository, reserved,
 };
+use super::translation::Rule::{Configuration, EnvironmentFrom, Line, To};
+use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
-/// The versions whose liveness probe fails until the broker has booted. In all other versions it only checks that the
-/// Erlang VM runs.
-const PROBE_NEEDS_BOOT: [VersionRange; 3] = [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
-
-const fn liveness_delay(versions: VersionRange) -> DefaultOverride {
-    DefaultOverride {
-        versions,
-        brokers: ALL,
-        path: &["livenessProbe", "initialDelaySeconds"],
-        value: LIVENESS_DELAY,
-        unless: None,
-        why: "a broker may wait 300 s for its peers, but the default probe kills it after 270 s",
-    }
-}
+/// The versions whose liveness probe fails until the broker has booted. In all other versions it
+/// only checks that the Erlang VM runs.
+const PROBE_NEEDS_BOOT: [VersionRange; 3] =
+    [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
 /// The versions whose probes log in with a shell command that contains the password without quotes.
-const PROBE_LOGS_IN: [VersionRange; 3] = [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
-
-const fn unquoted_password(versions: VersionRange) -> PasswordRule {
-    PasswordRule {
-        versions,
-        fits: is_shell_safe,
-        why: "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\",
-    }
-}
-
-const fn is_shell_safe(c: char) -> bool {
-    !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
-}
-
-/// Returns the default preset `micro` with the memory of the built-in chart. As there, the CPU has no limit, because a
-/// throttled broker misses the ticks of its peers.
-/// Source: bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
-fn preset_with_more_memory() -> Value {
-    json!({
-        "requests": {"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"},
-        "limits": {"memory": "1Gi", "ephemeral-storage": "2Gi"},
-    })
-}
+const PROBE_LOGS_IN: [VersionRange; 3] =
+    [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
 /// 9.0.0 renamed the keys whose rows use these two ranges.
 const OLD: VersionRange = before(9, 0, 0);
 const NEW: VersionRange = from(9, 0, 0);
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
+    name: "bitnami",
     known: between((7, 0, 0), (17, 0, 0)),
+    newest_checked: "16.0.16",
     older: "have the keys of `stable`",
+
+    repositories: &[
+        repository(from(7, 0, 0), "bitnami"),
+        repository(from(7, 0, 0), "bitnamicharts"),
+    ],
+    has_short_reference: false,
     identifying_keys: &[&["auth", "username"], &["clustering", "forceBoot"]],
     origin: "bitnami",
+
     name_label: "app.kubernetes.io/name",
     release_label: "app.kubernetes.io/instance",
     headless: "-headless",
@@ -76,6 +58,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         },
     ],
     user: 1001,
+
     mapped: &[
         key(ALL, &["image", "registry"], ProfileField::Registry),
         key(ALL, &["image", "repository"], ProfileField::Repository),
@@ -88,8 +71,13 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["auth", "username"], ProfileField::Username),
         key(ALL, &["auth", "existingPasswordSecret"], ProfileField::Secret),
         key(ALL, &["auth", "existingErlangSecret"], ProfileField::Secret),
-        // From 15.2.0 on, the chart fails to render with an image of another vendor unless this value is set.
-        key(from(15, 2, 0), &["global", "security", "allowInsecureImages"], ProfileField::AllowAnyImage),
+        // From 15.2.0 on, the chart fails to render with an image of another vendor unless this
+        // value is set.
+        key(
+            from(15, 2, 0),
+            &["global", "security", "allowInsecureImages"],
+            ProfileField::AllowAnyImage,
+        ),
     ],
     shortcuts: ShortcutValues {
         resources: &["resources"],
@@ -99,6 +87,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         tls_secret: Err("`auth: {tls: {enabled: true, existingSecret: NAME}}`"),
         runs_official_image: false,
     },
+
     passwords: &[
         unquoted_password(PROBE_LOGS_IN[0]),
         unquoted_password(PROBE_LOGS_IN[1]),
@@ -109,7 +98,10 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     parallel: NONE,
     writes_cookie_once: false,
     waits_for_quorum: from(8, 2, 0),
+    sets_default_listener: false,
+    tls_switch: Some(&["auth", "tls", "enabled"]),
     other_user: None,
+
     overrides: &[
         liveness_delay(PROBE_NEEDS_BOOT[0]),
         liveness_delay(PROBE_NEEDS_BOOT[1]),
@@ -117,7 +109,8 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         DefaultOverride {
             versions: from(13, 0, 0),
             brokers: ALL,
-            // `resourcesPreset: none` would remove the requests too, and Kubernetes evicts such a pod first.
+            // `resourcesPreset: none` would remove the requests too, and Kubernetes evicts such a
+            // pod first.
             path: &["resources"],
             value: OverrideValue::Mapping(preset_with_more_memory),
             unless: Some(&["resourcesPreset"]),
@@ -135,6 +128,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(from(9, 0, 0), &["namespaceOverride"], "use `namespace`"),
         reserved(from(11, 2, 0), &["servicenameOverride"], NEEDS_DEFAULT),
     ],
+    defaults,
     ignored: &[
         ignored(before(15, 5, 0), &["usePasswordFiles"], NOTHING),
         ignored(ALL, &["rabbitmq"], "auth"),
@@ -168,4 +162,105 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         ignored(before(12, 5, 0), &["persistentVolumeClaimRetentionPolicy"], NOTHING),
         ignored(before(12, 11, 0), &["resourcesPreset"], "resources"),
     ],
+
+    hints: HintValues {
+        user: &["containerSecurityContext"],
+        pod_security_context: &["podSecurityContext"],
+        container_security_context: Some(&["containerSecurityContext"]),
+        pull_secrets: Some(&["image", "pullSecrets"]),
+        variables: Some("extraEnvVars"),
+        amqp_service_port: NEW,
+        has_extra_ports: true,
+        fixes: LintFixes {
+            parallel: Some("podManagementPolicy: Parallel"),
+            rolling_update: Some("updateStrategy: {type: RollingUpdate}"),
+            volume: Some("persistence: {enabled: true}"),
+            peer_discovery: Some("clustering: {enabled: true}"),
+            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
+            startup_failures: Some("startupProbe: {failureThreshold: #}"),
+            retain_when_deleted: Some(
+                "persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain}",
+            ),
+            retain_when_scaled: Some("persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}"),
+            grace_period: Some("terminationGracePeriodSeconds: #"),
+            disruption_budget: Some("pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}"),
+            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
+            certificate: Some("auth: {tls: {enabled: true, existingSecret: NAME}}"),
+        },
+    },
+    translation: TranslationSpec {
+        rows: TRANSLATED,
+        annotates_for_prometheus: true,
+        assumes_network_policy: true,
+        has_basic_ldap: false,
+    },
 };
+
+const TRANSLATED: Rows = &[
+    ("configuration", Configuration),
+    ("clustering.name", Line("cluster_name")),
+    ("clustering.partitionHandling", Line("cluster_partition_handling")),
+    ("queue_leader_locator", Line("queue_leader_locator")),
+    ("extraConfiguration", Configuration),
+    ("advancedConfiguration", To("advancedConfiguration")),
+    ("tcpListenOptions.backlog", Line("tcp_listen_options.backlog")),
+    ("tcpListenOptions.nodelay", Line("tcp_listen_options.nodelay")),
+    ("tcpListenOptions.keepalive", Line("tcp_listen_options.keepalive")),
+    ("tcpListenOptions.linger.lingerOn", Line("tcp_listen_options.linger.on")),
+    ("tcpListenOptions.linger.timeout", Line("tcp_listen_options.linger.timeout")),
+    ("ldap.userDnPattern", Line("auth_ldap.user_dn_pattern")),
+    ("ldap.basedn", Line("auth_ldap.dn_lookup_base")),
+    ("ldap.uidField", Line("auth_ldap.dn_lookup_attribute")),
+    ("extraEnvVarsCM", EnvironmentFrom("configMapRef")),
+    ("extraEnvVarsSecret", EnvironmentFrom("secretRef")),
+    ("initContainers", To("initContainers")),
+    ("sidecars", To("sidecars")),
+    ("ingress.hostname", To("ingress.host")),
+    ("ingress.ingressClassName", To("ingress.className")),
+    ("metrics.serviceMonitor.default.enabled", To("serviceMonitor.enabled")),
+    ("metrics.serviceMonitor.default.interval", To("serviceMonitor.interval")),
+];
+
+fn defaults(volume: &str) -> Value {
+    json!({
+        "image": {"registry": "docker.io", "repository": "bitnami/rabbitmq"},
+        "replicaCount": 1,
+        "auth": {"username": "user"},
+        "persistence": {"size": "8Gi", "mountPath": volume},
+        "global": {"security": {"allowInsecureImages": false}},
+    })
+}
+
+const fn liveness_delay(versions: VersionRange) -> DefaultOverride {
+    DefaultOverride {
+        versions,
+        brokers: ALL,
+        path: &["livenessProbe", "initialDelaySeconds"],
+        value: LIVENESS_DELAY,
+        unless: None,
+        why: "a broker may wait 300 s for its peers, but the default probe kills it after 270 s",
+    }
+}
+
+const fn unquoted_password(versions: VersionRange) -> PasswordRule {
+    PasswordRule {
+        versions,
+        fits: is_shell_safe,
+        why: "the chart's probes pass it to a shell without quotes; \
+              it must not contain blanks or any of * ? [ ] \\",
+    }
+}
+
+const fn is_shell_safe(c: char) -> bool {
+    !c.is_whitespace() && !matches!(c, '*' | '?' | '[' | ']' | '\\')
+}
+
+/// The default preset `micro` with the memory of the built-in chart. As there, the CPU has no
+/// limit, because a throttled broker misses the ticks of its peers.
+/// Source: bitnami/rabbitmq 16.0.16, `charts/common/templates/_resources.tpl`.
+fn preset_with_more_memory() -> Value {
+    json!({
+        "requests": {"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"},
+        "limits": {"memory": "1Gi", "ephemeral-storage": "2Gi"},
+    })
+}

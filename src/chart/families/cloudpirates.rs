@@ -1,27 +1,49 @@
-//! The chart rabbitmq of `CloudPirates`, 0.3.0 to 0.21.18, for the official image. Before 1.0 keys may change with a
-//! minor version. The chart does not restart the pods when its Secret or its configuration changes.
+//! The chart rabbitmq of `CloudPirates`, 0.3.0 to 0.21.18, for the official image. Before 1.0 keys
+//! may change with a minor version. The chart does not restart the pods when its Secret or its
+//! configuration changes.
+
+use serde_json::{Value, json};
 
 use super::ProfileField;
+use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_SECRET, OWN_VOLUMES,
-    OverrideValue, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
+    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
+    OWN_SECRET, OWN_VOLUMES, OverrideValue, PluginFormat, ShortcutValues, VolumePaths, ignored,
+    key, repository, reserved,
 };
+use super::translation::Rule::{Configuration, Environment, Line, Ports, To};
+use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 
-/// The versions whose keys were checked. A later version may support keys that none of these versions reads.
-const READ: VersionRange = before(0, 22, 0);
+/// The versions whose keys were checked. A later version may support keys that none of these
+/// versions reads.
+const CHECKED: VersionRange = before(0, 22, 0);
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
+    name: "cloudpirates",
     known: between((0, 3, 0), (1, 0, 0)),
+    newest_checked: "0.21.18",
     older: "lack keys that mqctl sets",
-    identifying_keys: &[&["peerDiscoveryK8sPlugin", "enabled"], &["auth", "existingErlangCookieKey"]],
+
+    repositories: &[repository(ALL, "cloudpirates")],
+    has_short_reference: true,
+    identifying_keys: &[
+        &["peerDiscoveryK8sPlugin", "enabled"],
+        &["auth", "existingErlangCookieKey"],
+    ],
     origin: "CloudPirates-io/",
+
     name_label: "app.kubernetes.io/name",
     release_label: "app.kubernetes.io/instance",
     headless: "-headless",
     claim: "data",
-    volume_paths: &[VolumePaths { versions: ALL, volume: "/var/lib/rabbitmq", data_dir: "/var/lib/rabbitmq/mnesia" }],
+    volume_paths: &[VolumePaths {
+        versions: ALL,
+        volume: "/var/lib/rabbitmq",
+        data_dir: "/var/lib/rabbitmq/mnesia",
+    }],
     user: 999,
+
     mapped: &[
         key(ALL, &["image", "registry"], ProfileField::Registry),
         key(ALL, &["image", "repository"], ProfileField::Repository),
@@ -37,16 +59,22 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         plugins: &["additionalPlugins"],
         plugin_format: PluginFormat::List,
         configuration: &["config", "extraConfiguration"],
-        tls_secret: Err("a volume and its mount for the Secret; set the listeners in `configuration`"),
+        tls_secret: Err(
+            "a volume and its mount for the Secret; set the listeners in `configuration`",
+        ),
         runs_official_image: true,
     },
+
     passwords: &[],
     force_boot: ForceBoot::Useless("has no value for a force boot"),
     publishes_unready: ALL,
     parallel: from(0, 15, 11),
     writes_cookie_once: false,
     waits_for_quorum: NONE,
+    sets_default_listener: true,
+    tls_switch: None,
     other_user: None,
+
     overrides: &[
         DefaultOverride {
             versions: ALL,
@@ -70,7 +98,8 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["livenessProbe", "initialDelaySeconds"],
             value: LIVENESS_DELAY,
             unless: None,
-            why: "a broker may wait 300 s for its peers, but the default probe kills it after 180 s",
+            why: "a broker may wait 300 s for its peers, \
+                  but the default probe kills it after 180 s",
         },
     ],
     reserved: &[
@@ -84,12 +113,13 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["peerDiscoveryK8sPlugin", "useLongname"], NEEDS_DEFAULT),
         reserved(ALL, &["namespaceOverride"], "use `namespace`"),
     ],
+    defaults,
     ignored: &[
         ignored(ALL, &["rabbitmq"], "auth"),
         ignored(ALL, &["replicas"], "replicaCount"),
         ignored(ALL, &["clustering"], "peerDiscoveryK8sPlugin"),
-        ignored(READ, &["forceBoot"], NOTHING),
-        ignored(READ, &["auth", "tls"], NOTHING),
+        ignored(CHECKED, &["forceBoot"], NOTHING),
+        ignored(CHECKED, &["auth", "tls"], NOTHING),
         ignored(ALL, &["global", "storageClass"], "persistence.storageClass"),
         ignored(ALL, &["imagePullSecrets"], "image.pullSecrets"),
         ignored(ALL, &["loadDefinition"], "definitions"),
@@ -103,18 +133,91 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         ignored(before(0, 7, 0), &["extraEnvVars"], "extraEnv"),
         ignored(ALL, &["image", "pullPolicy"], "image.imagePullPolicy"),
         ignored(ALL, &["persistence", "accessMode"], "persistence.accessModes"),
-        ignored(READ, &["terminationGracePeriodSeconds"], NOTHING),
-        ignored(READ, &["updateStrategy"], NOTHING),
-        ignored(READ, &["updateStrategyType"], NOTHING),
+        ignored(CHECKED, &["terminationGracePeriodSeconds"], NOTHING),
+        ignored(CHECKED, &["updateStrategy"], NOTHING),
+        ignored(CHECKED, &["updateStrategyType"], NOTHING),
         ignored(ALL, &["startupProbe"], "livenessProbe"),
-        ignored(READ, &["service", "loadBalancerIP"], NOTHING),
-        ignored(READ, &["service", "loadBalancerSourceRanges"], NOTHING),
-        ignored(READ, &["service", "nodePort"], NOTHING),
-        ignored(READ, &["service", "managerNodePort"], NOTHING),
-        ignored(READ, &["service", "epmdPortEnabled"], NOTHING),
-        ignored(READ, &["service", "distPortEnabled"], NOTHING),
+        ignored(CHECKED, &["service", "loadBalancerIP"], NOTHING),
+        ignored(CHECKED, &["service", "loadBalancerSourceRanges"], NOTHING),
+        ignored(CHECKED, &["service", "nodePort"], NOTHING),
+        ignored(CHECKED, &["service", "managerNodePort"], NOTHING),
+        ignored(CHECKED, &["service", "epmdPortEnabled"], NOTHING),
+        ignored(CHECKED, &["service", "distPortEnabled"], NOTHING),
         ignored(ALL, &["rbacEnabled"], "rbac.create"),
         ignored(ALL, &["podDisruptionBudget"], "pdb"),
         ignored(ALL, &["resourcesPreset"], "resources"),
     ],
+
+    hints: HintValues {
+        user: &["containerSecurityContext"],
+        pod_security_context: &["podSecurityContext"],
+        container_security_context: Some(&["containerSecurityContext"]),
+        pull_secrets: None,
+        variables: Some("extraEnvVars"),
+        amqp_service_port: NONE,
+        has_extra_ports: false,
+        fixes: LintFixes {
+            parallel: Some("podManagementPolicy: Parallel"),
+            rolling_update: None,
+            volume: Some("persistence: {enabled: true}"),
+            peer_discovery: Some("peerDiscoveryK8sPlugin: {enabled: true}"),
+            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
+            startup_failures: None,
+            retain_when_deleted: Some(
+                "persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain}",
+            ),
+            retain_when_scaled: Some("persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}"),
+            grace_period: None,
+            // The chart takes these numbers as strings.
+            disruption_budget: Some(
+                "pdb: {create: true, minAvailable: \"\", maxUnavailable: \"1\"}",
+            ),
+            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
+            certificate: None,
+        },
+    },
+    translation: TranslationSpec {
+        rows: TRANSLATED,
+        annotates_for_prometheus: false,
+        assumes_network_policy: true,
+        has_basic_ldap: false,
+    },
 };
+
+const TRANSLATED: Rows = &[
+    ("image.imagePullPolicy", To("image.pullPolicy")),
+    ("config.logging.level", Line("log.console.level")),
+    ("queueBalancing.queueLeaderLocator", Line("queue_leader_locator")),
+    (
+        "queueBalancing.quorumQueues.continuousMembershipReconciliation.enabled",
+        Line("quorum_queue.continuous_membership_reconciliation.enabled"),
+    ),
+    (
+        "queueBalancing.quorumQueues.continuousMembershipReconciliation.targetGroupSize",
+        Line("quorum_queue.continuous_membership_reconciliation.target_group_size"),
+    ),
+    ("config.extraConfiguration", Configuration),
+    ("config.advancedConfiguration", To("advancedConfiguration")),
+    ("extraEnv", Environment),
+    ("extraPorts", Ports),
+    ("customScripts.initContainers", To("initContainers")),
+    ("gatewayAPI.httpRoute.enabled", To("httpRoute.enabled")),
+    ("gatewayAPI.httpRoute.annotations", To("httpRoute.annotations")),
+    ("gatewayAPI.httpRoute.hostnames", To("httpRoute.hostnames")),
+    ("gatewayAPI.httpRoute.parentRefs", To("httpRoute.parentRefs")),
+];
+
+fn defaults(volume: &str) -> Value {
+    json!({
+        "image": {"registry": "docker.io", "repository": "rabbitmq"},
+        "replicaCount": 1,
+        "auth": {
+            "enabled": true,
+            "username": "admin",
+            "existingPasswordKey": "password",
+            "existingErlangCookieKey": "erlang-cookie",
+        },
+        "persistence": {"size": "8Gi", "mountPath": volume},
+        "peerDiscoveryK8sPlugin": {"useLongname": true},
+    })
+}

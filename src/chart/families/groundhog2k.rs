@@ -1,24 +1,41 @@
-//! The chart rabbitmq of groundhog2k, 1.0.0 to 2.3.6, for the official image. It creates no Secret, and without
-//! `storage.requestedSize` no volumes either. It writes the Erlang cookie to a volume once and never changes it there.
+//! The chart rabbitmq of groundhog2k, 1.0.0 to 2.3.6, for the official image. It creates no Secret,
+//! and without `storage.requestedSize` no volumes either. It writes the Erlang cookie to a volume
+//! once and never changes it there.
+
+use serde_json::{Value, json};
 
 use super::ProfileField;
+use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES, OverrideValue,
-    PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
+    DefaultOverride, FamilySpec, ForceBoot, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES,
+    OverrideValue, PluginFormat, ShortcutValues, VolumePaths, ignored, key, repository, reserved,
 };
+use super::translation::Rule::{Configuration, Environment, EnvironmentFrom, Line, Mounts, To};
+use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, between};
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
+    name: "groundhog2k",
     known: between((1, 0, 0), (3, 0, 0)),
+    newest_checked: "2.3.6",
     older: "read no Secret and store the password in a ConfigMap",
+
+    repositories: &[repository(ALL, "groundhog2k")],
+    has_short_reference: true,
     identifying_keys: &[&["k8sPeerDiscoveryPlugin", "enabled"], &["storage", "requestedSize"]],
     origin: "groundhog2k/",
+
     name_label: "app.kubernetes.io/name",
     release_label: "app.kubernetes.io/instance",
     headless: "-internal",
     claim: "rabbitmq-volume",
-    volume_paths: &[VolumePaths { versions: ALL, volume: "/var/lib/rabbitmq", data_dir: "/var/lib/rabbitmq/mnesia" }],
+    volume_paths: &[VolumePaths {
+        versions: ALL,
+        volume: "/var/lib/rabbitmq",
+        data_dir: "/var/lib/rabbitmq/mnesia",
+    }],
     user: 999,
+
     mapped: &[
         key(ALL, &["image", "registry"], ProfileField::Registry),
         key(ALL, &["image", "repository"], ProfileField::Repository),
@@ -29,7 +46,11 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         key(ALL, &["authentication", "existingSecret"], ProfileField::Secret),
         key(ALL, &["authentication", "user", "secretKey"], ProfileField::SecretKey("username")),
         key(ALL, &["authentication", "password", "secretKey"], ProfileField::SecretKey("password")),
-        key(ALL, &["authentication", "erlangCookie", "secretKey"], ProfileField::SecretKey("erlang-cookie")),
+        key(
+            ALL,
+            &["authentication", "erlangCookie", "secretKey"],
+            ProfileField::SecretKey("erlang-cookie"),
+        ),
     ],
     shortcuts: ShortcutValues {
         resources: &["resources"],
@@ -39,6 +60,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         tls_secret: Err("`options.ssl`, and `extraSecrets` for the Secret"),
         runs_official_image: true,
     },
+
     passwords: &[],
     force_boot: ForceBoot::Useless(
         "forces a boot by a postStart hook, which runs too late and kills the pod if it fails",
@@ -47,7 +69,10 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     parallel: NONE,
     writes_cookie_once: true,
     waits_for_quorum: ALL,
+    sets_default_listener: true,
+    tls_switch: Some(&["options", "ssl", "enabled"]),
     other_user: Some((&["authentication", "user", "value"], "guest")),
+
     overrides: &[
         DefaultOverride {
             versions: ALL,
@@ -57,15 +82,16 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             unless: None,
             why: "without it, the brokers form no cluster",
         },
-        // 750 s, as for the other families. The liveness and readiness probes begin only after this probe has
-        // succeeded.
+        // 750 s, as for the other families. The liveness and readiness probes begin only after this
+        // probe has succeeded.
         DefaultOverride {
             versions: ALL,
             brokers: ALL,
             path: &["startupProbe", "failureThreshold"],
             value: OverrideValue::Number(75),
             unless: None,
-            why: "a broker may wait 300 s for its peers, but the default probe kills it after that time",
+            why: "a broker may wait 300 s for its peers, \
+                  but the default probe kills it after that time",
         },
         DefaultOverride {
             versions: ALL,
@@ -73,7 +99,8 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
             path: &["terminationGracePeriodSeconds"],
             value: OverrideValue::Number(120),
             unless: None,
-            why: "a stopping broker waits until other brokers have copies of its queues; the default is 50 s",
+            why: "a stopping broker waits until other brokers have copies of its queues; \
+                  the default is 50 s",
         },
     ],
     reserved: &[
@@ -84,6 +111,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["storage", "volumeName"], NEEDS_DEFAULT),
         reserved(ALL, &["clustering", "useLongName"], NEEDS_DEFAULT),
     ],
+    defaults,
     ignored: &[
         ignored(ALL, &["rabbitmq"], "authentication"),
         ignored(ALL, &["auth"], "authentication"),
@@ -113,4 +141,74 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         ignored(ALL, &["peerDiscoveryK8sPlugin"], "k8sPeerDiscoveryPlugin"),
         ignored(ALL, &["resourcesPreset"], "resources"),
     ],
+
+    hints: HintValues {
+        user: &["securityContext"],
+        pod_security_context: &["podSecurityContext"],
+        container_security_context: Some(&["securityContext"]),
+        pull_secrets: None,
+        variables: Some("env"),
+        amqp_service_port: NONE,
+        has_extra_ports: false,
+        fixes: LintFixes {
+            parallel: Some("podManagementPolicy: Parallel"),
+            rolling_update: Some("updateStrategyType: RollingUpdate"),
+            volume: Some("storage: {requestedSize: 8Gi}"),
+            peer_discovery: Some("k8sPeerDiscoveryPlugin: {enabled: true}"),
+            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
+            startup_failures: Some("startupProbe: {failureThreshold: #}"),
+            retain_when_deleted: None,
+            retain_when_scaled: None,
+            grace_period: Some("terminationGracePeriodSeconds: #"),
+            disruption_budget: Some("podDisruptionBudget: {maxUnavailable: 1}"),
+            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
+            certificate: None,
+        },
+    },
+    translation: TranslationSpec {
+        rows: TRANSLATED,
+        annotates_for_prometheus: false,
+        assumes_network_policy: true,
+        has_basic_ldap: false,
+    },
 };
+
+const TRANSLATED: Rows = &[
+    ("imagePullSecrets", To("image.pullSecrets")),
+    ("storage.accessModes", To("storage.accessModes")),
+    ("customAnnotations", To("annotations")),
+    ("options.memory.calculationStrategy", Line("vm_memory_calculation_strategy")),
+    ("options.memory.totalAvailableOverrideValue", Line("total_memory_available_override_value")),
+    ("options.memoryHighWatermark.pagingRatio", Line("vm_memory_high_watermark_paging_ratio")),
+    ("options.ssl.port", Line("listeners.ssl.default")),
+    ("options.ssl.depth", Line("ssl_options.depth")),
+    ("options.ssl.failIfNoPeerCert", Line("ssl_options.fail_if_no_peer_cert")),
+    ("options.ssl.certPaths.cacert", Line("ssl_options.cacertfile")),
+    ("options.ssl.certPaths.cert", Line("ssl_options.certfile")),
+    ("options.ssl.certPaths.key", Line("ssl_options.keyfile")),
+    ("customConfig", Configuration),
+    ("customAdvancedConfig", To("advancedConfiguration")),
+    ("env", Environment),
+    ("extraEnvSecrets", EnvironmentFrom("secretRef")),
+    ("extraSecrets", Mounts("secret")),
+    ("extraConfigs", Mounts("configMap")),
+    ("extraStorage", Mounts("persistentVolumeClaim")),
+    ("extraInitContainers", To("initContainers")),
+    ("extraContainers", To("sidecars")),
+    ("serviceMonitor.enabled", To("serviceMonitor.enabled")),
+    ("serviceMonitor.additionalLabels", To("serviceMonitor.labels")),
+    ("serviceMonitor.default.interval", To("serviceMonitor.interval")),
+    ("httpRoute.enabled", To("httpRoute.enabled")),
+    ("httpRoute.annotations", To("httpRoute.annotations")),
+    ("httpRoute.hostnames", To("httpRoute.hostnames")),
+    ("httpRoute.parentRefs", To("httpRoute.parentRefs")),
+];
+
+fn defaults(_volume: &str) -> Value {
+    json!({
+        "image": {"registry": "docker.io", "repository": "rabbitmq"},
+        "replicaCount": 1,
+        "storage": {"volumeName": "rabbitmq-volume"},
+        "clustering": {"useLongName": true},
+    })
+}

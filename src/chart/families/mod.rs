@@ -1,49 +1,48 @@
-//! The known families of external charts. Pure.
+//! The known families of external charts. All facts about a family are in its own file, as a
+//! [`FamilySpec`]. A new family needs such a file, and a variant of [`ChartFamily`] that points to
+//! it.
 
-pub(crate) mod bitnami;
-pub(crate) mod cloudpirates;
-pub(crate) mod groundhog2k;
-pub(crate) mod profile_field;
-#[cfg(test)]
-pub(crate) mod recorded_keys;
-pub(crate) mod stable;
-pub(crate) mod table;
-
-use serde_json::{Value, json};
+use serde_json::Value;
+use strum::VariantArray;
 
 use super::custom::CustomChart;
 use super::default_values::find;
 use super::version::Version;
-use crate::tools::yaml::sanitize;
+use crate::system::yaml::sanitize;
 use table::FamilySpec;
 
-pub use crate::chart::families::profile_field::ProfileField;
+pub use profile_field::ProfileField;
 
-/// A family of charts with the same values keys and object names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) mod hints;
+mod profile_field;
+#[cfg(test)]
+pub(crate) mod recorded_keys;
+pub(crate) mod table;
+pub(crate) mod translation;
+
+mod bitnami;
+mod cloudpirates;
+mod groundhog2k;
+mod stable;
+
+/// The name of the family of the charts inside mqctl.
+pub(crate) const BUILTIN: &str = "builtin";
+
+/// The value of `chart.dialect` for a chart that the profile describes itself.
+pub(crate) const CUSTOM: &str = "custom";
+
+/// A family of charts with the same values keys and object names. Messages list the families in
+/// this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum ChartFamily {
-    /// stable/rabbitmq, and bitnami/rabbitmq 6.
     Stable,
-    /// bitnami/rabbitmq 7 to 16.
     Bitnami,
-    /// rabbitmq of `CloudPirates`.
     CloudPirates,
-    /// rabbitmq of groundhog2k.
     Groundhog2k,
 }
 
 impl ChartFamily {
-    pub const ALL: [Self; 4] = [Self::Stable, Self::Bitnami, Self::CloudPirates, Self::Groundhog2k];
-
-    /// Returns the value of `chart.dialect` in a profile.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Stable => "stable",
-            Self::Bitnami => "bitnami",
-            Self::CloudPirates => "cloudpirates",
-            Self::Groundhog2k => "groundhog2k",
-        }
-    }
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.first_chunk().unwrap();
 
     pub(crate) const fn table(self) -> &'static FamilySpec {
         match self {
@@ -54,8 +53,26 @@ impl ChartFamily {
         }
     }
 
+    /// The value of `chart.dialect` in a profile.
+    pub const fn as_str(self) -> &'static str {
+        self.table().name
+    }
+
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|family| family.as_str() == name)
+    }
+
+    /// The words that stand for `WORD/rabbitmq` as `chart.ref`.
+    pub(crate) fn short_references() -> impl Iterator<Item = &'static str> {
+        Self::ALL.into_iter().filter(|family| family.table().has_short_reference).map(Self::as_str)
+    }
+
+    /// Detects the family of the chart `rabbitmq` in a repository, without reading the chart.
+    pub(crate) fn detect_from_repository(repository: &str, version: Version) -> Option<Self> {
+        Self::ALL.into_iter().find(|family| {
+            let mut rows = family.table().repositories.iter();
+            rows.any(|row| row.name == repository && row.versions.contains(version))
+        })
     }
 
     /// Detects the family from the values of a release, if the chart itself is not available.
@@ -63,38 +80,40 @@ impl ChartFamily {
         Self::detect_from_chart(&Value::Null, values)
     }
 
-    /// Detects the family from the chart's default values, which contain keys that no other family has. Returns nothing
-    /// if Chart.yaml names the publisher of another family instead.
+    /// Detects the family from the chart's default values, which contain keys that no other family
+    /// has. Returns nothing if Chart.yaml names the publisher of another family instead.
     pub(crate) fn detect_from_chart(chart_yaml: &Value, values: &Value) -> Option<Self> {
-        let has = |path: &&[&str]| find(values, path).is_some();
-        let detected = Self::ALL.into_iter().find(|family| family.table().identifying_keys.iter().all(has))?;
-        let origins = [&chart_yaml["home"], &chart_yaml["sources"]].map(Value::to_string).concat();
+        let detected = Self::ALL.into_iter().find(|family| {
+            family.table().identifying_keys.iter().all(|path| find(values, path).is_some())
+        })?;
+
+        let origins = format!("{}{}", chart_yaml["home"], chart_yaml["sources"]);
         let is_publisher = |family: &Self| origins.contains(family.table().origin);
-        (is_publisher(&detected) || !Self::ALL.iter().any(is_publisher)).then_some(detected)
+        let names_another_publisher =
+            !is_publisher(&detected) && Self::ALL.iter().any(is_publisher);
+
+        (!names_another_publisher).then_some(detected)
     }
 
-    /// Returns why the family's table does not fit a chart of this version. `declared` means that the profile names the
-    /// family: then versions that are later than the table are accepted.
+    /// Says why the family's table does not fit a chart of this version. `declared` means that the
+    /// profile names the family: then versions that are later than the table are accepted.
     pub(crate) fn unsupported_version(self, version: &str, declared: bool) -> Option<String> {
-        let (name, table) = (self.as_str(), self.table());
-        let known = table.known;
+        let FamilySpec { name, known, older, .. } = self.table();
         let Some(number) = Version::parse(version) else {
             return Some(format!(
                 "`{}` is not a version, so mqctl cannot tell which keys the chart has",
                 sanitize(version)
             ));
         };
-        if table.known.starts_after(number) {
-            return Some(format!(
-                "mqctl knows {known} of `{name}`, and this chart is {version}: older versions {}",
-                table.older
-            ));
-        }
-        (!table.known.contains(number) && !declared).then(|| {
-            format!(
-                "mqctl knows {known} of `{name}`, and this chart is {version}: if its keys are the same, add `dialect: {name}`"
-            )
-        })
+
+        let advice = if known.starts_after(number) {
+            format!("older versions {older}")
+        } else if !known.contains(number) && !declared {
+            format!("if its keys are the same, add `dialect: {name}`")
+        } else {
+            return None;
+        };
+        Some(format!("mqctl knows {known} of `{name}`, and this chart is {version}: {advice}"))
     }
 }
 
@@ -107,7 +126,7 @@ pub enum ValuesLayout {
 }
 
 impl ValuesLayout {
-    /// Returns the value of `chart.dialect` in a profile.
+    /// The value of `chart.dialect` in a profile.
     pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Family(family) => family.as_str(),
@@ -116,31 +135,24 @@ impl ValuesLayout {
     }
 }
 
-/// The value of `chart.dialect` for a chart that the profile describes itself.
-pub(crate) const CUSTOM: &str = "custom";
-
-/// Sets one value, and creates the mappings that contain it.
-pub(crate) fn set(values: &mut Value, path: &[&str], value: Value) {
-    let mut at = values;
-    for key in path {
-        if !at.is_object() {
-            *at = json!({});
-        }
-        at = &mut at[*key];
-    }
-    *at = value;
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn detects_the_family_from_default_values() {
         let detect = |values: Value| ChartFamily::detect_from_chart(&Value::Null, &values);
-        assert_eq!(detect(json!({"rabbitmq": {"username": "user"}, "replicas": 1})), Some(ChartFamily::Stable));
+        assert_eq!(
+            detect(json!({"rabbitmq": {"username": "user"}, "replicas": 1})),
+            Some(ChartFamily::Stable)
+        );
         assert_eq!(detect(bitnami()), Some(ChartFamily::Bitnami));
-        let cloudpirates = json!({"auth": {"username": "admin", "existingErlangCookieKey": ""}, "peerDiscoveryK8sPlugin": {"enabled": false}});
+        let cloudpirates = json!({
+            "auth": {"username": "admin", "existingErlangCookieKey": ""},
+            "peerDiscoveryK8sPlugin": {"enabled": false},
+        });
         assert_eq!(detect(cloudpirates), Some(ChartFamily::CloudPirates));
         let groundhog2k = json!({
             "authentication": {"user": null}, "clustering": {"forceBoot": false},
@@ -156,10 +168,22 @@ mod tests {
 
     #[test]
     fn does_not_guess_the_family_of_an_unknown_repository() {
-        let detect = |source: &str| ChartFamily::detect_from_chart(&json!({"sources": [source]}), &bitnami());
-        assert_eq!(detect("https://github.com/bitnami/charts/tree/main/bitnami/rabbitmq"), Some(ChartFamily::Bitnami));
-        assert_eq!(detect("https://git.example/mq"), Some(ChartFamily::Bitnami), "a fork that says nothing");
-        assert_eq!(detect("https://github.com/CloudPirates-io/helm-charts/tree/main/charts/rabbitmq"), None);
+        let detect = |source: &str| {
+            ChartFamily::detect_from_chart(&json!({"sources": [source]}), &bitnami())
+        };
+        assert_eq!(
+            detect("https://github.com/bitnami/charts/tree/main/bitnami/rabbitmq"),
+            Some(ChartFamily::Bitnami)
+        );
+        assert_eq!(
+            detect("https://git.example/mq"),
+            Some(ChartFamily::Bitnami),
+            "a fork that says nothing"
+        );
+        assert_eq!(
+            detect("https://github.com/CloudPirates-io/helm-charts/tree/main/charts/rabbitmq"),
+            None
+        );
     }
 
     #[test]
@@ -168,11 +192,13 @@ mod tests {
         assert_eq!(refused(ChartFamily::Bitnami, "16.0.16"), None);
         assert_eq!(
             refused(ChartFamily::Bitnami, "6.28.1").unwrap(),
-            "mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: older versions have the keys of `stable`"
+            "mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: \
+             older versions have the keys of `stable`"
         );
         assert_eq!(
             refused(ChartFamily::CloudPirates, "1.0.0").unwrap(),
-            "mqctl knows 0.3.0 and later of `cloudpirates`, and this chart is 1.0.0: if its keys are the same, add `dialect: cloudpirates`"
+            "mqctl knows 0.3.0 and later of `cloudpirates`, and this chart is 1.0.0: \
+             if its keys are the same, add `dialect: cloudpirates`"
         );
         assert_eq!(ChartFamily::CloudPirates.unsupported_version("1.0.0", true), None);
         assert!(

@@ -1,6 +1,6 @@
 //! The fields of a profile that mqctl passes to a chart as values.
 
-use crate::tools::secret::SecretKind;
+use crate::system::secret::SecretKind;
 
 /// The content of a chart's value that mqctl sets from the profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,24 +26,30 @@ pub enum ProfileField {
 }
 
 impl ProfileField {
-    /// Returns the field of the profile that the value comes from.
+    /// The field of the profile that the value comes from.
     pub(crate) const fn field(self) -> &'static str {
         match self {
-            Self::Registry | Self::Repository | Self::RepositoryWithRegistry | Self::Image | Self::AllowAnyImage => {
-                "image.repository"
-            }
+            Self::Registry
+            | Self::Repository
+            | Self::RepositoryWithRegistry
+            | Self::Image
+            | Self::AllowAnyImage => "image.repository",
             Self::Tag => "image.tag",
             Self::Replicas => "replicas",
             Self::Class => "storage.class",
             Self::Size => "storage.size",
             Self::Username => "credentials.username",
             Self::Secret | Self::SecretKey(_) => "credentials",
-            Self::SecretValue(SecretKind::Password | SecretKind::NextPassword) => "credentials.password",
-            Self::SecretValue(SecretKind::ErlangCookie | SecretKind::NextErlangCookie) => "credentials.erlangCookie",
+            Self::SecretValue(SecretKind::Password | SecretKind::NextPassword) => {
+                "credentials.password"
+            }
+            Self::SecretValue(SecretKind::ErlangCookie | SecretKind::NextErlangCookie) => {
+                "credentials.erlangCookie"
+            }
         }
     }
 
-    /// Returns what the value is made from, or nothing if it is the content of a field itself.
+    /// What the value is made from, or nothing if it is the content of a field itself.
     pub(crate) const fn derived_from(self) -> Option<&'static str> {
         match self {
             Self::Registry | Self::AllowAnyImage => Some("image.repository"),
@@ -53,14 +59,14 @@ impl ProfileField {
         }
     }
 
-    /// Returns the kind of secret, or nothing if the value is not the text of a secret.
+    /// `None` if the value is not the text of a secret.
     pub(crate) const fn secret(self) -> Option<SecretKind> {
-        if let Self::SecretValue(name) = self { Some(name) } else { None }
+        if let Self::SecretValue(kind) = self { Some(kind) } else { None }
     }
 
-    /// Returns whether the value contains this field of the profile.
+    /// Whether the value contains this field of the profile.
     pub(crate) fn contains(self, field: &str) -> bool {
-        let both = self == Self::Image && field == "image.tag";
-        self.derived_from().is_none() && (self.field() == field || both)
+        let is_tag_of_image = self == Self::Image && field == "image.tag";
+        self.derived_from().is_none() && (self.field() == field || is_tag_of_image)
     }
 }

@@ -1,26 +1,17 @@
-//! Compares mqctl's own tables with `tests/charts/dialect-rows`, whose lines were checked with Helm. The charts must
-//! read each key that mqctl sets, reserves or recommends. mqctl must refuse each key that they ignore.
+//! Compares mqctl's own tables with `tests/charts/dialect-rows`, whose lines were checked with
+//! Helm. The charts must read each key that mqctl sets, reserves or recommends. mqctl must refuse
+//! each key that they ignore.
 
 use super::ChartFamily;
 use super::table::{ForceBoot, Path};
 use crate::chart::POLICY;
 use crate::chart::version::{ALL, Version, VersionRange};
 
-/// Returns the newest known version of the family. The test chart that imitates the family has the same version.
-pub(crate) fn newest(dialect: ChartFamily) -> &'static str {
-    match dialect {
-        ChartFamily::Stable => "6.18.2",
-        ChartFamily::Bitnami => "16.0.16",
-        ChartFamily::CloudPirates => "0.21.18",
-        ChartFamily::Groundhog2k => "2.3.6",
-    }
-}
-
 const LINES: &str = include_str!("../../../tests/charts/dialect-rows");
 
-/// The topics of `dialect-rows`. Each family has a line for each topic, with a key that it reads or one that it
-/// ignores.
-const TABLE: [&str; 41] = [
+/// The topics of `dialect-rows`. Each family has a line for each topic, with a key that it reads or
+/// one that it ignores.
+const TOPICS: [&str; 41] = [
     "replicas",
     "clustering",
     "user name",
@@ -64,17 +55,12 @@ const TABLE: [&str; 41] = [
     "RBAC",
 ];
 
-#[derive(Debug, PartialEq, Eq)]
-enum Verb {
-    /// The key has an effect, even if it only makes the chart fail to render.
-    Read,
-    Unread,
-}
-
+/// A line of `dialect-rows`: `row|refuses|unread TOPIC FAMILY[@VERSION] KEY=VALUE,… …`.
 #[derive(Debug)]
 struct Row {
-    verb: Verb,
-    name: String,
+    /// Whether the keys have an effect, even if they only make the chart fail to render.
+    is_read: bool,
+    topic: String,
     family: ChartFamily,
     version: Version,
     keys: Vec<Vec<String>>,
@@ -83,23 +69,31 @@ struct Row {
 impl Row {
     fn parse(line: &str) -> Option<Self> {
         let words = shell_words::split(line).unwrap();
-        let verb = match words.first()?.as_str() {
-            "row" | "refuses" => Verb::Read,
-            "unread" => Verb::Unread,
+        let is_read = match words.first()?.as_str() {
+            "row" | "refuses" => true,
+            "unread" => false,
             other => panic!("`{other}` begins no line: {line}"),
         };
+
         let (family, version) = words[2].split_once('@').unwrap_or((&words[2], ""));
         let family = ChartFamily::from_name(family).unwrap();
         let version = if version.is_empty() { newest(family) } else { version };
-        let key = |set: &str| set.split_once('=').unwrap().0.replace("[0]", "").split('.').map(str::to_owned).collect();
-        let keys = words[3].split(',').map(key).collect();
-        Some(Self { verb, name: words[1].clone(), family, version: Version::parse(version).unwrap(), keys })
+        let version = Version::parse(version).unwrap();
+
+        let mut keys = Vec::new();
+        for assignment in words[3].split(',') {
+            let (key, _) = assignment.split_once('=').unwrap();
+            keys.push(key.replace("[0]", "").split('.').map(str::to_owned).collect());
+        }
+
+        Some(Self { is_read, topic: words[1].clone(), family, version, keys })
     }
 
-    /// Returns whether one of the row's keys is this path or lies below it.
+    /// Whether one of the row's keys is this path or lies below it.
     fn has_key(&self, path: &[impl AsRef<str>]) -> bool {
-        let below = |key: &Vec<String>| key.len() >= path.len() && key.iter().zip(path).all(|(a, b)| a == b.as_ref());
-        self.keys.iter().any(below)
+        self.keys.iter().any(|key| {
+            key.len() >= path.len() && key.iter().zip(path).all(|(own, step)| own == step.as_ref())
+        })
     }
 }
 
@@ -108,23 +102,28 @@ fn rows() -> Vec<Row> {
     lines.filter_map(Row::parse).collect()
 }
 
-/// Returns whether a version of the family reads this key. `family` is the value of `chart.dialect`.
-pub(crate) fn is_read(family: &str, path: &[String]) -> bool {
-    rows().iter().any(|row| row.verb == Verb::Read && row.family.as_str() == family && row.has_key(path))
+/// The version of a line that names none.
+pub(crate) fn newest(family: ChartFamily) -> &'static str {
+    family.table().newest_checked
 }
 
-/// Returns the values of a family that mqctl sets, overrides or reserves, each with its versions.
+/// Whether any version of the family reads this key.
+pub(crate) fn is_read(family: ChartFamily, path: &[String]) -> bool {
+    rows().iter().any(|row| row.is_read && row.family == family && row.has_key(path))
+}
+
+/// The values of a family that mqctl sets, overrides or reserves, each with its versions.
 fn used_keys(family: ChartFamily) -> Vec<(VersionRange, Path)> {
     let table = family.table();
-    let mapped = table.mapped.iter().map(|key| (key.versions, key.path));
-    let corrected = table.overrides.iter().map(|one| (one.versions, one.path));
-    let reserved = table.reserved.iter().map(|reserved| (reserved.versions, reserved.path));
-    let mut all: Vec<_> = mapped.chain(corrected).chain(reserved).collect();
-    all.push((ALL, &[POLICY]));
+
+    let mut keys: Vec<(VersionRange, Path)> = vec![(ALL, &[POLICY])];
+    keys.extend(table.mapped.iter().map(|row| (row.versions, row.path)));
+    keys.extend(table.overrides.iter().map(|row| (row.versions, row.path)));
+    keys.extend(table.reserved.iter().map(|row| (row.versions, row.path)));
     if let ForceBoot::Key(key) = table.force_boot {
-        all.push((ALL, key));
+        keys.push((ALL, key));
     }
-    all
+    keys
 }
 
 #[test]
@@ -132,17 +131,20 @@ fn all_used_keys_have_an_effect() {
     let rows = rows();
     for family in ChartFamily::ALL {
         for (versions, path) in used_keys(family) {
-            let seen = |row: &Row| {
-                row.verb == Verb::Read && row.family == family && versions.contains(row.version) && row.has_key(path)
-            };
-            assert!(rows.iter().any(seen), "{family:?}: no row shows what {path:?} does");
+            let is_recorded = rows.iter().any(|row| {
+                row.is_read
+                    && row.family == family
+                    && versions.contains(row.version)
+                    && row.has_key(path)
+            });
+            assert!(is_recorded, "{family:?}: no row shows what {path:?} does");
         }
     }
 }
 
 #[test]
 fn rejects_all_keys_that_a_chart_ignores() {
-    for row in rows().iter().filter(|row| row.verb == Verb::Unread) {
+    for row in rows().iter().filter(|row| !row.is_read) {
         let refused = row.family.table().refused(row.version).any(|(path, _)| row.has_key(path));
         assert!(refused, "{row:?} is taken");
     }
@@ -153,15 +155,17 @@ fn rejected_keys_were_recorded_as_ignored() {
     let rows = rows();
     for family in ChartFamily::ALL {
         for ignored in family.table().ignored {
-            let applies = |row: &&Row| row.family == family && ignored.versions.contains(row.version);
-            let seen = |row: &Row| row.verb == Verb::Unread && row.has_key(ignored.path);
+            let applies =
+                |row: &&Row| row.family == family && ignored.versions.contains(row.version);
+            let seen = |row: &Row| !row.is_read && row.has_key(ignored.path);
             assert!(
                 rows.iter().filter(applies).any(seen),
                 "{family:?}: no row shows that {:?} is unread",
                 ignored.path
             );
+
             let instead: Vec<&str> = ignored.instead.split('.').collect();
-            let read = |row: &Row| row.verb == Verb::Read && row.has_key(&instead);
+            let read = |row: &Row| row.is_read && row.has_key(&instead);
             let advised = ignored.instead.is_empty() || rows.iter().filter(applies).any(read);
             assert!(advised, "{family:?}: no row shows what {} does", ignored.instead);
         }
@@ -171,7 +175,7 @@ fn rejected_keys_were_recorded_as_ignored() {
 /// mqctl may reject such a key, but must not say that the chart ignores it.
 #[test]
 fn keys_with_an_effect_are_rejected_only_for_other_reasons() {
-    for row in rows().iter().filter(|row| row.verb == Verb::Read) {
+    for row in rows().iter().filter(|row| row.is_read) {
         let ignored = row.family.table().ignored(row.version).any(|path| row.has_key(path));
         assert!(!ignored, "{row:?} has an effect, and is refused as if it had none");
     }
@@ -180,9 +184,12 @@ fn keys_with_an_effect_are_rejected_only_for_other_reasons() {
 #[test]
 fn each_family_has_a_line_for_each_row() {
     let rows = rows();
-    for name in TABLE {
+    for topic in TOPICS {
         for family in ChartFamily::ALL {
-            assert!(rows.iter().any(|row| row.name == name && row.family == family), "{family:?} has no line `{name}`");
+            assert!(
+                rows.iter().any(|row| row.topic == topic && row.family == family),
+                "{family:?} has no line `{topic}`"
+            );
         }
     }
 }

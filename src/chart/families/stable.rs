@@ -1,23 +1,35 @@
-//! The charts stable/rabbitmq 6 (last 6.18.2) and bitnami/rabbitmq 6 (last 6.28.1), which are one family. Their
-//! headless Service publishes only ready pods, so that brokers that wait for each other cannot connect. A recovery
-//! makes it publish all pods.
+//! The charts stable/rabbitmq 6 (last 6.18.2) and bitnami/rabbitmq 6 (last 6.28.1), which are one
+//! family. Their headless Service publishes only ready pods, so that brokers that wait for each
+//! other cannot connect. A recovery makes it publish all pods.
+
+use serde_json::{Value, json};
 
 use super::ProfileField;
+use super::hints::{HintValues, LintFixes};
 use super::table::{
-    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING, OWN_VOLUMES,
-    PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, reserved,
+    DefaultOverride, FamilySpec, ForceBoot, LIVENESS_DELAY, NEEDS_DEFAULT, NO_SECRET, NOTHING,
+    OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, repository,
+    reserved,
 };
-use crate::chart::version::{ALL, NONE, between};
-
-const fn is_url_safe(c: char) -> bool {
-    c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | '~')
-}
+use super::translation::Rule::{Configuration, Environment, Line, To};
+use super::translation::{Rows, TranslationSpec};
+use crate::chart::version::{ALL, NONE, before, between};
 
 pub(super) const TABLE: FamilySpec = FamilySpec {
+    name: "stable",
     known: between((6, 0, 0), (7, 0, 0)),
+    newest_checked: "6.18.2",
     older: "are not known",
+
+    repositories: &[
+        repository(ALL, "stable"),
+        repository(before(7, 0, 0), "bitnami"),
+        repository(before(7, 0, 0), "bitnamicharts"),
+    ],
+    has_short_reference: false,
     identifying_keys: &[&["rabbitmq", "username"]],
     origin: "bitnami",
+
     name_label: "app",
     release_label: "release",
     headless: "-headless",
@@ -28,6 +40,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         data_dir: "/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia",
     }],
     user: 1001,
+
     mapped: &[
         key(ALL, &["image", "registry"], ProfileField::Registry),
         key(ALL, &["image", "repository"], ProfileField::Repository),
@@ -49,17 +62,22 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         tls_secret: Err("`rabbitmq: {tls: {enabled: true, existingSecret: NAME}}`"),
         runs_official_image: false,
     },
+
     passwords: &[PasswordRule {
         versions: ALL,
         fits: is_url_safe,
-        why: "the chart puts it into a URL and a sed script without escaping; use letters, digits and -._~",
+        why: "the chart puts it into a URL and a sed script without escaping; \
+              use letters, digits and -._~",
     }],
     force_boot: ForceBoot::Key(&["forceBoot", "enabled"]),
     publishes_unready: NONE,
     parallel: NONE,
     writes_cookie_once: false,
     waits_for_quorum: NONE,
+    sets_default_listener: false,
+    tls_switch: Some(&["rabbitmq", "tls", "enabled"]),
     other_user: None,
+
     overrides: &[DefaultOverride {
         versions: ALL,
         brokers: ALL,
@@ -74,6 +92,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         reserved(ALL, &["persistence", "existingClaim"], OWN_VOLUMES),
         reserved(ALL, &["persistence", "path"], NEEDS_DEFAULT),
     ],
+    defaults,
     ignored: &[
         ignored(ALL, &["auth"], "rabbitmq"),
         ignored(ALL, &["replicaCount"], "replicas"),
@@ -100,4 +119,61 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         ignored(ALL, &["persistentVolumeClaimRetentionPolicy"], NOTHING),
         ignored(ALL, &["resourcesPreset"], "resources"),
     ],
+
+    hints: HintValues {
+        user: &["securityContext"],
+        pod_security_context: &["securityContext"],
+        container_security_context: None,
+        pull_secrets: None,
+        // `rabbitmq.env` accepts only text.
+        variables: None,
+        amqp_service_port: NONE,
+        has_extra_ports: false,
+        fixes: LintFixes {
+            parallel: Some("podManagementPolicy: Parallel"),
+            rolling_update: Some("updateStrategy: {type: RollingUpdate}"),
+            volume: Some("persistence: {enabled: true}"),
+            peer_discovery: None,
+            liveness_delay: Some("livenessProbe: {initialDelaySeconds: #}"),
+            startup_failures: None,
+            retain_when_deleted: None,
+            retain_when_scaled: None,
+            // The grace period is fixed.
+            grace_period: None,
+            // Its PodDisruptionBudget uses an API that Kubernetes 1.25 removed.
+            disruption_budget: None,
+            memory_limit: Some("resources: {limits: {memory: 1Gi}}"),
+            certificate: Some("rabbitmq: {tls: {enabled: true, existingSecret: NAME}}"),
+        },
+    },
+    translation: TranslationSpec {
+        rows: TRANSLATED,
+        annotates_for_prometheus: true,
+        assumes_network_policy: false,
+        has_basic_ldap: true,
+    },
 };
+
+const TRANSLATED: Rows = &[
+    ("rabbitmq.configuration", Configuration),
+    ("rabbitmq.extraConfiguration", Configuration),
+    ("rabbitmq.advancedConfiguration", To("advancedConfiguration")),
+    ("rabbitmq.clustering.k8s_domain", To("clusterDomain")),
+    ("rabbitmq.env", Environment),
+    ("ldap.server", Line("auth_ldap.servers.1")),
+    ("ingress.hostName", To("ingress.host")),
+    ("metrics.serviceMonitor.release", To("serviceMonitor.labels.release")),
+];
+
+fn defaults(volume: &str) -> Value {
+    json!({
+        "image": {"registry": "docker.io", "repository": "bitnami/rabbitmq"},
+        "replicas": 1,
+        "rabbitmq": {"username": "user"},
+        "persistence": {"size": "8Gi", "path": volume},
+    })
+}
+
+const fn is_url_safe(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | '~')
+}

@@ -1,27 +1,62 @@
-//! The format of the table that describes a chart family. Rows that do not apply to all versions have a range of
-//! versions. Pure.
+//! The format of the table that describes a chart family. Rows that do not apply to all versions
+//! have a range of versions.
 
 use std::fmt;
 
 use serde_json::Value;
 
-use super::ProfileField;
+use super::hints::HintValues;
+use super::translation::TranslationSpec;
+use super::{BUILTIN, ChartFamily, ProfileField};
 use crate::chart::version::{Version, VersionRange};
+
+/// An [`IgnoredValue`] has no value to use instead.
+pub(crate) const NOTHING: &str = "";
+
+/// Why the profile's values must not contain a secret.
+pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `credentials`";
+/// Why the profile must not name an existing volume claim.
+pub(crate) const OWN_VOLUMES: &str = "each broker needs its own volume; delete this key";
+/// Why paths and names must keep the chart's defaults.
+pub(crate) const NEEDS_DEFAULT: &str = "mqctl relies on the chart's default; delete this key";
+/// Why the names of the keys in the Secret must keep the chart's defaults.
+pub(crate) const OWN_SECRET: &str = "mqctl's Secret has the chart's default keys; delete this key";
+
+/// The initial delay for a liveness probe that fails until the broker has booted.
+///
+/// With this delay Kubernetes does not restart a booting broker before 750 s. A broker waits 300 s
+/// for its peers and then exits by itself, and RabbitMQ 3.10 was seen to do so after 716 s. If a
+/// broker hangs later, the probe finds it as soon as before.
+pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(LIVENESS_DELAY_SECONDS);
+/// The initial delay of the liveness probe, in seconds.
+pub(crate) const LIVENESS_DELAY_SECONDS: u32 = 600;
 
 /// The path of a value, one key for each level.
 pub(crate) type Path = &'static [&'static str];
 
-/// The names, paths and values keys of a chart family, and the defaults that mqctl overrides.
+/// All that mqctl knows about a chart family.
 #[derive(Debug)]
 pub(crate) struct FamilySpec {
+    /// The value of `chart.dialect` in a profile.
+    pub(crate) name: &'static str,
     /// The versions that the table covers.
     pub(crate) known: VersionRange,
+    /// The source of all facts without a range of versions. The test chart that imitates the family
+    /// has this version too.
+    #[cfg_attr(not(test), expect(dead_code, reason = "tests compare the table with this version"))]
+    pub(crate) newest_checked: &'static str,
     /// Why older versions are refused: the end of a sentence that begins with "older versions".
     pub(crate) older: &'static str,
+
+    /// The repositories whose chart `rabbitmq` belongs to the family.
+    pub(crate) repositories: &'static [Repository],
+    /// Whether the name alone, as `chart.ref`, stands for `NAME/rabbitmq`.
+    pub(crate) has_short_reference: bool,
     /// Keys that identify the family: only its default values contain all of them.
     pub(crate) identifying_keys: &'static [Path],
     /// A text that `home` or `sources` in the family's Chart.yaml contain.
     pub(crate) origin: &'static str,
+
     /// The label with the chart's name.
     pub(crate) name_label: &'static str,
     /// The label with the release's name.
@@ -34,31 +69,83 @@ pub(crate) struct FamilySpec {
     pub(crate) volume_paths: &'static [VolumePaths],
     /// The id of the user that the broker runs as.
     pub(crate) user: u32,
+
     pub(crate) mapped: &'static [ValueMapping],
     pub(crate) shortcuts: ShortcutValues,
+
     /// The characters that a password may contain, if the chart does not accept all.
     pub(crate) passwords: &'static [PasswordRule],
     pub(crate) force_boot: ForceBoot,
-    /// The versions whose headless Service also publishes pods that are not ready. Brokers that wait for each other
-    /// need this to connect.
+    /// The versions whose headless Service also publishes pods that are not ready. Brokers that
+    /// wait for each other need this to connect.
     pub(crate) publishes_unready: VersionRange,
     /// The versions that create all pods at once by default.
     pub(crate) parallel: VersionRange,
-    /// Whether the chart writes the Erlang cookie to a volume only once. A new cookie in the Secret then reaches no
-    /// broker.
+    /// Whether the chart writes the Erlang cookie to a volume only once. A new cookie in the Secret
+    /// then reaches no broker.
     pub(crate) writes_cookie_once: bool,
     /// The versions in which a stopping broker waits until no queue loses its majority.
     pub(crate) waits_for_quorum: VersionRange,
-    /// The value that can name the first user in a chart that also reads the name from a Secret, as mqctl does. The
-    /// second part is the user that the chart creates if neither contains a name.
+    /// Whether the chart writes `listeners.tcp.default`. Port 5672 then stays open beside other
+    /// listeners.
+    pub(crate) sets_default_listener: bool,
+    /// The value that makes the chart set up a certificate and the Service's port for TLS.
+    pub(crate) tls_switch: Option<Path>,
+    /// The value that can name the first user in a chart that also reads the name from a Secret, as
+    /// mqctl does. The second part is the user that the chart creates if neither contains a name.
     pub(crate) other_user: Option<(Path, &'static str)>,
+
     pub(crate) overrides: &'static [DefaultOverride],
     pub(crate) reserved: &'static [ReservedValue],
+    /// The defaults, if not empty, of the mapped and the reserved values. They stand in for a
+    /// values.yaml that mqctl has not read. The argument is the mount path of the volume.
+    pub(crate) defaults: fn(&str) -> Value,
     pub(crate) ignored: &'static [IgnoredValue],
+
+    pub(crate) hints: HintValues,
+    pub(crate) translation: TranslationSpec,
 }
 
-/// The path at which the broker's container mounts its volume, and the folder that contains the data folders of the
-/// brokers.
+impl FamilySpec {
+    /// The values that mqctl sets from the profile in a chart of this version.
+    pub(crate) fn values(&self, version: Version) -> impl Iterator<Item = (Path, ProfileField)> {
+        let rows = self.mapped.iter().filter(move |row| row.versions.contains(version));
+        rows.map(|row| (row.path, row.field))
+    }
+
+    /// A version without a row gets the paths of the last row.
+    pub(crate) fn paths(&self, version: Version) -> &VolumePaths {
+        let matching = self.volume_paths.iter().find(|paths| paths.versions.contains(version));
+        matching.unwrap_or(&self.volume_paths[self.volume_paths.len() - 1])
+    }
+
+    /// The values that a chart of this version accepts but ignores.
+    pub(crate) fn ignored(&self, version: Version) -> impl Iterator<Item = Path> {
+        self.ignored.iter().filter(move |row| row.versions.contains(version)).map(|row| row.path)
+    }
+
+    /// The paths that `values:` of the profile must not contain, each with the reason.
+    pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
+        let reserved = self.reserved.iter().filter(move |row| row.versions.contains(version));
+        let ignored = self.ignored.iter().filter(move |row| row.versions.contains(version));
+
+        reserved
+            .map(|row| (row.path, row.why.to_owned()))
+            .chain(ignored.map(|row| (row.path, row.to_string())))
+    }
+}
+
+/// The part of a reference before `/rabbitmq`: the usual name of a Helm repository, or the last
+/// folder in a registry.
+#[derive(Debug)]
+pub(crate) struct Repository {
+    /// Only the major version of a chart is compared with this range.
+    pub(crate) versions: VersionRange,
+    pub(crate) name: &'static str,
+}
+
+/// The path at which the broker's container mounts its volume, and the folder that contains the
+/// data folders of the brokers.
 #[derive(Debug)]
 pub(crate) struct VolumePaths {
     pub(crate) versions: VersionRange,
@@ -74,7 +161,8 @@ pub(crate) struct ValueMapping {
     pub(crate) field: ProfileField,
 }
 
-/// The values of a chart for the fields `resources`, `plugins`, `configuration`, `tls` and `version` of a profile.
+/// The values of a chart for the fields `resources`, `plugins`, `configuration`, `tls` and
+/// `version` of a profile.
 #[derive(Debug)]
 pub(crate) struct ShortcutValues {
     pub(crate) resources: Path,
@@ -86,6 +174,16 @@ pub(crate) struct ShortcutValues {
     pub(crate) tls_secret: Result<Path, &'static str>,
     /// mqctl derives a tag from `version` only for the official image.
     pub(crate) runs_official_image: bool,
+}
+
+impl ShortcutValues {
+    /// Looks a family up by its name, which may be `builtin`. `None` for a custom chart.
+    pub(crate) fn of_family(name: &str) -> Option<&'static Self> {
+        if name == BUILTIN {
+            return Some(&BUILTIN_SHORTCUTS);
+        }
+        Some(&ChartFamily::from_name(name)?.table().shortcuts)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -120,15 +218,18 @@ pub(crate) struct PasswordRule {
 pub(crate) enum ForceBoot {
     /// The value that forces the boot at every start of a broker with data, as long as it is set.
     Key(Path),
-    /// Why the chart has no value that helps: the end of a sentence that begins with the family's name.
+    /// Why the chart has no value that helps: the end of a sentence that begins with the family's
+    /// name.
     Useless(&'static str),
 }
 
-/// A default that causes trouble, and the value that mqctl sets instead, unless the profile sets its own.
+/// A default that causes trouble, and the value that mqctl sets instead, unless the profile sets
+/// its own.
 #[derive(Debug)]
 pub(crate) struct DefaultOverride {
     pub(crate) versions: VersionRange,
-    /// The versions of RabbitMQ that need the override. It also applies if the image's tag does not show the version.
+    /// The versions of RabbitMQ that need the override. It also applies if the image's tag does not
+    /// show the version.
     pub(crate) brokers: VersionRange,
     pub(crate) path: Path,
     pub(crate) value: OverrideValue,
@@ -171,66 +272,6 @@ pub(crate) struct IgnoredValue {
     pub(crate) instead: &'static str,
 }
 
-pub(crate) const fn key(versions: VersionRange, path: Path, field: ProfileField) -> ValueMapping {
-    ValueMapping { versions, path, field }
-}
-
-pub(crate) const fn reserved(versions: VersionRange, path: Path, why: &'static str) -> ReservedValue {
-    ReservedValue { versions, path, why }
-}
-
-pub(crate) const fn ignored(versions: VersionRange, path: Path, instead: &'static str) -> IgnoredValue {
-    IgnoredValue { versions, path, instead }
-}
-
-/// There is no value to use instead.
-pub(crate) const NOTHING: &str = "";
-
-/// Why the profile's values must not contain a secret.
-pub(crate) const NO_SECRET: &str = "a profile must not contain secrets; use `credentials`";
-/// Why the profile must not name an existing volume claim.
-pub(crate) const OWN_VOLUMES: &str = "each broker needs its own volume; delete this key";
-/// Why paths and names must keep the chart's defaults.
-pub(crate) const NEEDS_DEFAULT: &str = "mqctl relies on the chart's default; delete this key";
-/// Why the names of the keys in the Secret must keep the chart's defaults.
-pub(crate) const OWN_SECRET: &str = "mqctl's Secret has the chart's default keys; delete this key";
-
-/// The initial delay for a liveness probe that fails until the broker has booted.
-///
-/// With this delay Kubernetes does not restart a booting broker before 750 s. A broker waits 300 s for its peers and
-/// then exits by itself, and RabbitMQ 3.10 was seen to do so after 716 s. If a broker hangs later, the probe finds it
-/// as soon as before.
-pub(crate) const LIVENESS_DELAY: OverrideValue = OverrideValue::Number(LIVENESS_DELAY_SECONDS);
-/// The initial delay of the liveness probe, in seconds.
-pub(crate) const LIVENESS_DELAY_SECONDS: u32 = 600;
-
-impl FamilySpec {
-    /// Returns the values that mqctl sets from the profile in a chart of this version.
-    pub(crate) fn values(&self, version: Version) -> impl Iterator<Item = (Path, ProfileField)> {
-        self.mapped.iter().filter(move |key| key.versions.contains(version)).map(|key| (key.path, key.field))
-    }
-
-    /// Returns the mount path of the volume, and the folder that contains the data folders of the brokers.
-    pub(crate) fn paths(&self, version: Version) -> &VolumePaths {
-        let matching = self.volume_paths.iter().find(|paths| paths.versions.contains(version));
-        matching.unwrap_or(&self.volume_paths[self.volume_paths.len() - 1])
-    }
-
-    /// Returns the values that a chart of this version accepts but ignores.
-    pub(crate) fn ignored(&self, version: Version) -> impl Iterator<Item = Path> {
-        self.ignored.iter().filter(move |ignored| ignored.versions.contains(version)).map(|ignored| ignored.path)
-    }
-
-    /// Returns the paths that `values:` of the profile must not contain, each with the reason.
-    pub(crate) fn refused(&self, version: Version) -> impl Iterator<Item = (Path, String)> {
-        let reserved = self.reserved.iter().filter(move |reserved| reserved.versions.contains(version));
-        let ignored = self.ignored.iter().filter(move |ignored| ignored.versions.contains(version));
-        reserved
-            .map(|reserved| (reserved.path, reserved.why.to_owned()))
-            .chain(ignored.map(|ignored| (ignored.path, ignored.to_string())))
-    }
-}
-
 impl fmt::Display for IgnoredValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.instead {
@@ -238,4 +279,30 @@ impl fmt::Display for IgnoredValue {
             key => write!(f, "this chart ignores this key; use `{key}`"),
         }
     }
+}
+
+// The following functions let a row of a table fit on one line.
+
+pub(crate) const fn repository(versions: VersionRange, name: &'static str) -> Repository {
+    Repository { versions, name }
+}
+
+pub(crate) const fn key(versions: VersionRange, path: Path, field: ProfileField) -> ValueMapping {
+    ValueMapping { versions, path, field }
+}
+
+pub(crate) const fn reserved(
+    versions: VersionRange,
+    path: Path,
+    why: &'static str,
+) -> ReservedValue {
+    ReservedValue { versions, path, why }
+}
+
+pub(crate) const fn ignored(
+    versions: VersionRange,
+    path: Path,
+    instead: &'static str,
+) -> IgnoredValue {
+    IgnoredValue { versions, path, instead }
 }

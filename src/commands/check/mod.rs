@@ -1,68 +1,107 @@
-//! `mqctl check [NAME]`: runs the checks of `init` and `install`, and continues after a failed one
+//! `mqctl check [NAME]`: runs the checks of `init` and `install`, and continues after a failed one.
+
+use anyhow::Result;
+use clap::Args;
+
+use super::deploy::preconditions;
+use super::init::install_options::{self, InstallOptions};
+use super::inspect;
+use super::inspect::page::ObjectSource;
+use crate::chart::lookup::LookupPolicy;
+use crate::context::Context;
+use crate::error;
+use crate::error::code::ErrorCode;
+use crate::error::exit_code::ExitCode;
+use crate::kube::{kubectl, permissions};
+use crate::profile::{self, Release, draft};
+use crate::release::observe::{self, StateQuery};
+use crate::release::permissions::{
+    EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions,
+};
+use crate::release::preview;
+use crate::release::state::{ClusterState, Existence};
+use crate::system::secret::SecretStore;
+use crate::text::{Text, mqctl, text};
+use crate::ui::output;
+use page::Status::{Failed, Passed, Skipped, Unknown};
+use page::{CheckReport, Outcome};
 
 mod page;
 
-use anyhow::Result;
-
-use super::inspect::{self, page::ObjectSource};
-use crate::chart::lookup::LookupPolicy;
-use crate::cli::CheckArgs;
-use crate::cluster::install_options::{self, InstallOptions};
-use crate::cluster::observe::{self, StateQuery};
-use crate::cluster::permissions::{EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions};
-use crate::cluster::{ClusterState, Existence, preview};
-use crate::context::Context;
-use crate::error::exit_code::ExitCode;
-use crate::error::{self, code::ErrorCode};
-use crate::plan::preconditions;
-use crate::profile::{self, Release, draft};
-use crate::terminal::{command_name, output};
-use crate::tools::kubectl::{self, permissions};
-use crate::tools::secret::SecretStore;
-use page::Status::{Failed, Passed, Skipped, Unknown};
-use page::{Outcome, Page};
+/// Check tools, permissions, storage and admission rules
+///
+/// Run this command before a first installation. It changes nothing: the API server checks the
+/// objects of the chart in a dry run. Without a profile, mqctl checks the default settings. It does
+/// not check free capacity or image pulls.
+///
+/// Exit code 0 means passed, 1 failed, and 69 unknown because not everything could be checked.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl check -n shop     check the namespace `shop`
+  mqctl check prodmq      check the settings of a profile")]
+pub struct CheckArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
 
 pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let is_named = args.name.is_some() || context.globals.profile.is_some();
-    let profiles = profile::list(&context.search_path()).len();
-    let has_profile = is_named || profiles == 1;
+    let profile_count = profile::list(&context.search_path()).len();
+    let has_profile = is_named || profile_count == 1;
+
     let release = if has_profile {
         context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?
     } else {
-        if profiles > 1 {
-            output::print_status(&command_name::localize("several profiles exist; to check one: mqctl check NAME"));
+        if profile_count > 1 {
+            output::print_status(text![
+                "several profiles exist; to check one: ",
+                mqctl!["check", "NAME"]
+            ]);
         }
         context.set_target_flags(context.globals.namespace.as_deref());
         context.release(draft::default_profile()?)?
     };
-    let checks = run_checks(context, &release)?;
+
+    let report = CheckReport {
+        target: &release.target,
+        profile: has_profile.then_some(release.profile.name.as_str()),
+        checks: run_checks(context, &release)?,
+    };
     context.stop_if_interrupted()?;
-    let page = Page { target: &release.target, profile: has_profile.then_some(release.profile.name.as_str()), checks };
-    output::print_result(&if context.json() {
-        output::to_json_text(&page.to_json())
+
+    if context.json() {
+        output::print_json(&report.to_json());
     } else {
-        command_name::localize(&page.to_text()).into_owned()
-    });
-    Ok(page.exit_code())
+        output::print_result(report.page());
+    }
+    Ok(report.exit_code())
 }
 
 fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str, Outcome)>> {
     if let Err(error) = context.require_tools() {
         return Ok(without_cluster(Outcome::from_error(Failed, &error)));
     }
+
     let options = install_options::fetch(&context.tools, &release.target);
     if !options.complete {
         return Ok(without_cluster(check_tools(&options)));
     }
-    let (namespace, state) = match observe::fetch_state(&context.tools, &StateQuery::new(release, &[])) {
+
+    let query = StateQuery::new(release, &[]);
+    let (namespace, state) = match observe::fetch_state(&context.tools, &query) {
         Ok(state) => (check_namespace(release, &state), state),
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
-            let (tools, operator) = (check_tools(&options), Outcome::from_error(Failed, &error));
-            return Ok(vec![("tools", tools), ("operator", operator), ("storage", check_storage(release, &options))]);
+            return Ok(vec![
+                ("tools", check_tools(&options)),
+                ("operator", Outcome::from_error(Failed, &error)),
+                ("storage", check_storage(release, &options)),
+            ]);
         }
         Err(error) => (Outcome::from_error(Unknown, &error), ClusterState::default()),
     };
     context.stop_if_interrupted()?;
+
     Ok(vec![
         ("tools", check_tools(&options)),
         ("namespace", namespace),
@@ -82,11 +121,16 @@ fn without_cluster(tools: Outcome) -> Vec<(&'static str, Outcome)> {
 
 fn check_tools(options: &InstallOptions) -> Outcome {
     if !options.missing.is_empty() {
-        return Outcome::new(if options.is_reachable { Failed } else { Unknown }, options.missing.join("; "));
+        let status = if options.is_reachable { Failed } else { Unknown };
+        return Outcome::new(status, options.missing.join("; "));
     }
+
     match &options.versions {
         Some(versions) => Outcome::new(Passed, versions),
-        None => Outcome::new(Unknown, "`kubectl version` did not report the versions of kubectl and Kubernetes"),
+        None => Outcome::new(
+            Unknown,
+            "`kubectl version` did not report the versions of kubectl and Kubernetes",
+        ),
     }
 }
 
@@ -94,43 +138,63 @@ fn check_namespace(release: &Release, state: &ClusterState) -> Outcome {
     if let Err(error) = observe::require_can_change(state, &release.target) {
         return Outcome::from_error(Failed, &error);
     }
+
     let name = &release.target.namespace;
     match state.namespace {
         Existence::Present => Outcome::new(Passed, format!("`{name}` exists")),
         Existence::Missing => Outcome::new(Passed, format!("the installation creates `{name}`")),
-        Existence::Unknown => Outcome::new(Unknown, format!("no permission to read namespace `{name}`")),
+        Existence::Unknown => {
+            Outcome::new(Unknown, format!("no permission to read namespace `{name}`"))
+        }
     }
 }
 
-fn check_permissions(context: &Context, release: &Release, namespace: Existence) -> Result<Outcome> {
+fn check_permissions(
+    context: &Context,
+    release: &Release,
+    namespace: Existence,
+) -> Result<Outcome> {
     let mut needed = [&install_permissions(&release.profile)[..], &LEASE_PERMISSIONS].concat();
     if release.profile.expose.is_some() {
-        needed.extend(EXPOSE_PERMISSIONS.iter().filter(|permission| !INSTALL_PERMISSIONS.contains(permission)));
+        let additional = EXPOSE_PERMISSIONS
+            .iter()
+            .filter(|permission| !INSTALL_PERMISSIONS.contains(permission));
+        needed.extend(additional);
     }
     if namespace == Existence::Missing {
         needed.push(("create", "", "namespaces"));
     }
-    let reply = context.tools.run(&permissions::access_reviews(&release.target, &needed), &SecretStore::default())?;
+
+    let reviews = permissions::access_reviews(&release.target, &needed);
+    let reply = context.tools.run(&reviews, &SecretStore::default())?;
     let state = ClusterState { denied: permissions::denied(&reply), ..ClusterState::default() };
     if let Err(error) = observe::require_permissions_in(&needed, &state, &release.target) {
         return Ok(Outcome::from_error(Failed, &error));
     }
-    Ok(if permissions::count_allowed(&reply) == needed.len() {
-        Outcome::new(Passed, format!("you have all {} permissions for an installation", needed.len()))
-    } else if reply.success() {
-        Outcome::new(Unknown, "the answer of the API server is incomplete")
-    } else {
-        Outcome::new(Unknown, format!("the access review failed: {}", kubectl::last_error_line(&reply)))
-    })
+
+    let total = needed.len();
+    if permissions::count_allowed(&reply) == total {
+        let message = format!("you have all {total} permissions for an installation");
+        return Ok(Outcome::new(Passed, message));
+    }
+    if reply.success() {
+        return Ok(Outcome::new(Unknown, "the answer of the API server is incomplete"));
+    }
+    let reason = kubectl::last_error_line(&reply);
+    Ok(Outcome::new(Unknown, format!("the access review failed: {reason}")))
 }
 
 fn check_storage(release: &Release, options: &InstallOptions) -> Outcome {
     let class = release.profile.storage.class.as_deref();
     if let Some(problem) = options.missing_class(class) {
-        return Outcome::new(Failed, problem).hint("storage: {class: NAME}   # in the profile");
+        let hint = Text::setting("storage: {class: NAME}").comment("in the profile");
+        return Outcome::new(Failed, problem).hint(hint);
     }
+
     match class.or(options.default_class()) {
-        Some(class) if options.classes.is_some() => Outcome::new(Passed, format!("StorageClass `{class}` exists")),
+        Some(class) if options.classes.is_some() => {
+            Outcome::new(Passed, format!("StorageClass `{class}` exists"))
+        }
         _ => Outcome::new(Unknown, "no permission to list StorageClasses"),
     }
 }
@@ -139,25 +203,29 @@ fn check_admission(context: &Context, release: &Release, state: &ClusterState) -
     if let Some(failure) = preconditions::other_chart(release, state) {
         return Ok(Outcome::from_error(Failed, &failure.into()));
     }
+
     // The dry run would collide with the existing pods.
     if state.release.is_some() || state.stateful_set.is_some() {
         return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));
     }
-    let objects = match inspect::rendered(context, release, state)? {
+
+    let objects = match inspect::render_objects(context, release, state)? {
         ObjectSource::ByHelm(objects) if !objects.is_empty() => objects,
         ObjectSource::Refused(reason) => return Ok(Outcome::new(Failed, reason)),
         ObjectSource::Unreached(reason) => return Ok(Outcome::new(Unknown, reason)),
         _ => return Ok(Outcome::new(Unknown, "Helm rendered no objects")),
     };
-    let call = preview::dry_run_install(&release.target, state.namespace, &objects);
-    let reply = context.tools.run(&call, &SecretStore::default())?;
+
+    let dry_run = preview::dry_run_install(&release.target, state.namespace, &objects);
+    let reply = context.tools.run(&dry_run, &SecretStore::default())?;
     if let Some(failure) = preview::install_rejection(&reply, state.namespace) {
         return Ok(Outcome::from_error(Failed, &context.advise(failure.into())));
     }
+
     let place = if state.namespace == Existence::Missing { " in namespace `default`" } else { "" };
-    Ok(if reply.success() {
-        Outcome::new(Passed, format!("a dry run{place} accepts all objects"))
-    } else {
-        Outcome::new(Unknown, format!("the dry run{place} failed: {}", kubectl::last_error_line(&reply)))
-    })
+    if !reply.success() {
+        let reason = kubectl::last_error_line(&reply);
+        return Ok(Outcome::new(Unknown, format!("the dry run{place} failed: {reason}")));
+    }
+    Ok(Outcome::new(Passed, format!("a dry run{place} accepts all objects")))
 }

@@ -1,13 +1,35 @@
-//! The page of `mqctl check`: one line for each check, and the verdict last. Pure.
+//! The page of `mqctl check`: one line for each check, and the verdict last.
 
 use serde_json::{Value, json};
+use strum::Display;
 
 use crate::error;
 use crate::error::exit_code::ExitCode;
-use crate::tools::target::Target;
+use crate::kube::target::Target;
+use crate::text::{Style, Text, mqctl, text};
+use crate::ui::page::Page;
+
+// The widths of the columns, with the spaces that follow them.
+const NAME_WIDTH: usize = 14;
+const STATUS_WIDTH: usize = 10;
+
+pub(super) struct CheckReport<'a> {
+    pub(super) target: &'a Target,
+    /// `None` if mqctl has checked the default settings.
+    pub(super) profile: Option<&'a str>,
+    pub(super) checks: Vec<(&'static str, Outcome)>,
+}
+
+pub(super) struct Outcome {
+    status: Status,
+    /// The refusal of a policy may have several lines.
+    message: String,
+    hints: Vec<Text>,
+}
 
 /// The result of a check, from best to worst.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[strum(serialize_all = "lowercase")]
 pub(super) enum Status {
     /// The check does not apply.
     Skipped,
@@ -16,51 +38,51 @@ pub(super) enum Status {
     Failed,
 }
 
-impl Status {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Skipped => "skipped",
-            Self::Passed => "passed",
-            Self::Unknown => "unknown",
-            Self::Failed => "failed",
+impl CheckReport<'_> {
+    pub(super) fn page(&self) -> Page {
+        let Target { namespace, .. } = self.target;
+        let subject = self.profile.unwrap_or("default settings");
+
+        let mut page = Page::new();
+        page.line(format!("{} / {namespace} / {subject}", self.target.context_name()));
+
+        for (name, outcome) in &self.checks {
+            let columns =
+                text![format!("{name:<NAME_WIDTH$}"), outcome.status.styled().padded(STATUS_WIDTH)];
+            let mut lines = outcome.message.split('\n');
+            page.fact(columns, lines.next().unwrap_or_default());
+            page.lines(lines);
+
+            for hint in &outcome.hints {
+                page.fact(text!["  ", Style::Label.text("hint:"), " "], hint);
+            }
         }
-    }
-}
 
-pub(super) struct Outcome {
-    status: Status,
-    message: String,
-    hints: Vec<String>,
-}
-
-impl Outcome {
-    pub(super) fn new(status: Status, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), hints: Vec::new() }
+        page.blank();
+        page.line(self.last_line());
+        page
     }
 
-    pub(super) fn from_error(status: Status, error: &anyhow::Error) -> Self {
-        let Some(failure) = error::failure_of(error) else { return Self::new(status, format!("{error:#}")) };
-        let mut hints = failure.hints.clone();
-        hints.extend(failure.code.map(|code| format!("mqctl explain {code}")));
-        Self { status, message: failure.message.clone(), hints }
-    }
+    pub(super) fn to_json(&self) -> Value {
+        let mut checks = Vec::new();
+        for (name, outcome) in &self.checks {
+            checks.push(json!({
+                "name": name,
+                "status": outcome.status.to_string(),
+                "message": outcome.message,
+                "hints": outcome.hints,
+            }));
+        }
 
-    pub(super) fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hints.push(hint.into());
-        self
-    }
-}
-
-pub(super) struct Page<'a> {
-    pub(super) target: &'a Target,
-    /// `None` if mqctl has checked the default settings.
-    pub(super) profile: Option<&'a str>,
-    pub(super) checks: Vec<(&'static str, Outcome)>,
-}
-
-impl Page<'_> {
-    fn verdict(&self) -> Status {
-        self.checks.iter().map(|(_, outcome)| outcome.status).max().unwrap_or(Status::Unknown)
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Check",
+            "context": self.target.context,
+            "namespace": self.target.namespace,
+            "profile": self.profile,
+            "checks": checks,
+            "verdict": self.verdict().to_string(),
+        })
     }
 
     pub(super) fn exit_code(&self) -> ExitCode {
@@ -71,39 +93,67 @@ impl Page<'_> {
         }
     }
 
-    pub(super) fn to_text(&self) -> String {
-        let subject = self.profile.unwrap_or("default settings");
-        let mut lines = vec![format!("{} / {} / {subject}", self.target.context_name(), self.target.namespace)];
-        for (name, outcome) in &self.checks {
-            lines.push(format!("{name:<14}{:<10}{}", outcome.status.word(), outcome.message));
-            lines.extend(outcome.hints.iter().map(|hint| format!("  hint: {hint}")));
-        }
-        lines.push(format!("\n{}", self.last_line()));
-        lines.join("\n")
+    fn verdict(&self) -> Status {
+        self.checks.iter().map(|(_, outcome)| outcome.status).max().unwrap_or(Status::Unknown)
     }
 
-    fn last_line(&self) -> String {
-        let names = |status: Status| {
-            let checks = self.checks.iter().filter(|(_, outcome)| outcome.status == status);
-            checks.map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
+    fn last_line(&self) -> Text {
+        let verdict = self.verdict();
+        let worst = self.names_with(verdict).join(", ");
+        match verdict {
+            Status::Failed => text![verdict.styled(), " · fix before you install: ", worst],
+            Status::Unknown => text![verdict.styled(), " · could not check: ", worst],
+            Status::Skipped | Status::Passed => {
+                // A check is skipped only if the release is installed already.
+                let next = match self.profile {
+                    None => mqctl!["init"],
+                    Some(name) if self.names_with(Status::Skipped).is_empty() => {
+                        mqctl!["install", name]
+                    }
+                    Some(name) => mqctl!["plan", name],
+                };
+                text![Status::Passed.styled(), " · next: ", next]
+            }
+        }
+    }
+
+    fn names_with(&self, status: Status) -> Vec<&'static str> {
+        let checks = self.checks.iter().filter(|(_, outcome)| outcome.status == status);
+        checks.map(|(name, _)| *name).collect()
+    }
+}
+
+impl Outcome {
+    pub(super) fn new(status: Status, message: impl Into<String>) -> Self {
+        Self { status, message: message.into(), hints: Vec::new() }
+    }
+
+    pub(super) fn from_error(status: Status, error: &anyhow::Error) -> Self {
+        let Some(failure) = error::failure_of(error) else {
+            return Self::new(status, format!("{error:#}"));
         };
-        match (self.verdict(), self.profile) {
-            (Status::Failed, _) => format!("failed · fix before you install: {}", names(Status::Failed)),
-            (Status::Unknown, _) => format!("unknown · could not check: {}", names(Status::Unknown)),
-            (_, None) => "passed · next: mqctl init".to_owned(),
-            (_, Some(name)) if names(Status::Skipped).is_empty() => format!("passed · next: mqctl install {name}"),
-            (_, Some(name)) => format!("passed · next: mqctl plan {name}"),
+
+        let mut hints = failure.hints.clone();
+        if let Some(code) = failure.code {
+            hints.push(mqctl!["explain", code].offline().into());
         }
+        Self { status, message: failure.message.clone(), hints }
     }
 
-    pub(super) fn to_json(&self) -> Value {
-        let mut checks = Vec::new();
-        for (name, Outcome { status, message, hints }) in &self.checks {
-            checks.push(json!({"name": name, "status": status.word(), "message": message, "hints": hints}));
+    pub(super) fn hint(mut self, hint: impl Into<Text>) -> Self {
+        self.hints.push(hint.into());
+        self
+    }
+}
+
+impl Status {
+    fn styled(self) -> Text {
+        let word = self.to_string();
+        match self {
+            Self::Skipped => word.into(),
+            Self::Passed => Style::Good.text(word),
+            Self::Unknown => Style::Warning.text(word),
+            Self::Failed => Style::Bad.text(word),
         }
-        json!({
-            "apiVersion": "mqctl/v1", "kind": "Check", "context": self.target.context, "namespace": self.target.namespace,
-            "profile": self.profile, "checks": checks, "verdict": self.verdict().word(),
-        })
     }
 }

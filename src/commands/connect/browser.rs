@@ -1,14 +1,15 @@
-//! Opens the management page. The password goes to the clipboard and not into the URL, because all users of a computer
-//! can read the arguments of a browser.
+//! Opens the management page. The password goes to the clipboard and not into the URL, because all
+//! users of a computer can read the arguments of a browser.
 
 use super::endpoint::{Endpoint, Login};
 use crate::context::Context;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
-use crate::terminal::{command_name, output};
-use crate::tools::secret::Secret;
+use crate::system::secret::Secret;
+use crate::text::mqctl;
+use crate::ui::output;
 
+/// The command that opens a URL, unless `BROWSER` names another one.
 const OPEN: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
 /// The commands that copy their standard input to the clipboard of macOS, Wayland, X11 and WSL.
@@ -20,26 +21,34 @@ const COPY: [(&str, &[&str]); 5] = [
     ("clip.exe", &[]),
 ];
 
-/// Prefers the port without TLS: kubectl encrypts the traffic, and few certificates are valid for this computer.
+/// Prefers the port without TLS: kubectl encrypts the traffic, and few certificates are valid for
+/// this computer.
 pub(super) fn management_endpoint(endpoints: &[Endpoint]) -> Result<&Endpoint, Failure> {
     let find = |name: &str| endpoints.iter().find(|endpoint| endpoint.protocol.name() == name);
     find("management").or_else(|| find("management-tls")).ok_or_else(|| {
-        Failure::new(ExitCode::Mismatch, "the Service of the release has no management port")
+        Failure::new(ErrorKind::Mismatch, "the Service of the release has no management port")
             .hint("enable the plugin `rabbitmq_management` and its port in the profile")
     })
 }
 
-pub(super) fn open(context: &Context, profile: &Profile, page: &Endpoint, login: Login<'_>) {
+pub(super) fn open(context: &Context, profile: &Profile, management: &Endpoint, login: Login<'_>) {
     let password = login.password.map_or("", Secret::reveal);
-    let is_copied = COPY.iter().any(|(program, args)| context.tools.start_detached(program, args, password));
-    let url = page.url(login.without_password());
+    let is_copied =
+        COPY.iter().any(|(program, args)| context.tools.start_detached(program, args, password));
+
+    let url = management.url(login.without_password());
     let browser = context.variable("BROWSER").unwrap_or_else(|| OPEN.to_owned());
-    let verb = if context.tools.start_detached(&browser, &[url.as_str()], "") { "opened" } else { "open" };
-    output::print_status(&format!("{verb} {} in your browser; log in as `{}`", *url, login.username));
+    let is_opened = context.tools.start_detached(&browser, &[url.as_str()], "");
+
+    let open = if is_opened { "opened" } else { "open" };
+    output::print_status(format!(
+        "{open} {} in your browser; log in as `{}`",
+        *url, login.username
+    ));
     if is_copied {
         output::print_status("the password is in the clipboard");
     } else {
-        let hint = format!("hint: mqctl credentials show {} --reveal   # prints the password", profile.name);
-        output::print_status(&command_name::localize(&hint));
+        let show = mqctl!["credentials", "show", profile.name, "--reveal"];
+        output::print_hint(show.comment("prints the password"));
     }
 }

@@ -4,14 +4,13 @@ use anyhow::{Context as _, Result};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::cluster::Pod;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::ServicePort;
 use crate::profile::Release;
 use crate::profile::exposure::ExposedPort;
-use crate::tools::kubectl::objects::ServicePort;
-use crate::tools::network::LocalPort;
-use crate::tools::secret::Secret;
+use crate::release::state::Pod;
+use crate::system::network::LocalPort;
+use crate::system::secret::Secret;
 
 pub(super) struct Endpoint {
     pub(super) protocol: ExposedPort,
@@ -32,23 +31,29 @@ impl Login<'_> {
     }
 }
 
-/// Opens a local port for each port of the client Service that has a known protocol. The ports between brokers have
-/// none.
-pub(super) fn open_all(release: &Release, ports: &[ServicePort], pod: &Pod) -> Result<Vec<Endpoint>> {
+/// Opens a local port for each port of the client Service that has a known protocol. The ports
+/// between brokers have none.
+pub(super) fn open_all(
+    release: &Release,
+    ports: &[ServicePort],
+    pod: &Pod,
+) -> Result<Vec<Endpoint>> {
     let mut endpoints: Vec<Endpoint> = Vec::new();
     for port in ports {
         let Some(pod_port) = resolve_target(port, pod) else { continue };
         let Some(protocol) = identify_protocol(&port.name, pod_port) else { continue };
         if endpoints.iter().all(|endpoint| endpoint.protocol != protocol) {
-            let local = LocalPort::open(protocol.number()).context("cannot open a port on 127.0.0.1")?;
+            let local =
+                LocalPort::open(protocol.number()).context("cannot open a port on 127.0.0.1")?;
             endpoints.push(Endpoint { protocol, pod_port, local });
         }
     }
+
     if endpoints.is_empty() {
         let service = release.names.client_service();
-        let text = format!("Service `{service}` is missing or has no port for clients");
+        let message = format!("Service `{service}` is missing or has no port for clients");
         let hint = release.target.kubectl(&["describe", "service", service]);
-        return Err(Failure::new(ExitCode::Mismatch, text).hint(hint).into());
+        return Err(Failure::new(ErrorKind::Mismatch, message).hint(hint).into());
     }
     Ok(endpoints)
 }
@@ -57,14 +62,16 @@ pub(super) fn open_all(release: &Release, ports: &[ServicePort], pod: &Pod) -> R
 fn resolve_target(port: &ServicePort, pod: &Pod) -> Option<u16> {
     match &port.target_port {
         Value::String(name) => {
-            pod.object.spec.containers.iter().find_map(|container| container.resolve_port(name).parse().ok())
+            let containers = &pod.object.spec.containers;
+            containers.iter().find_map(|container| container.resolve_port(name).parse().ok())
         }
         Value::Number(number) => number.as_u64()?.try_into().ok(),
         _ => Some(port.port),
     }
 }
 
-/// Recognizes a protocol by RabbitMQ's default port, or else by the names that charts give to its port.
+/// Recognizes a protocol by RabbitMQ's default port, or else by the names that charts give to its
+/// port.
 fn identify_protocol(name: &str, pod_port: u16) -> Option<ExposedPort> {
     let name = match name {
         "amqp-ssl" | "amqp-tls" => "amqps",
@@ -72,7 +79,10 @@ fn identify_protocol(name: &str, pod_port: u16) -> Option<ExposedPort> {
         "metrics" => "prometheus",
         other => other,
     };
-    ExposedPort::ALL.into_iter().find(|protocol| protocol.number() == pod_port).or_else(|| name.parse().ok())
+    ExposedPort::ALL
+        .into_iter()
+        .find(|protocol| protocol.number() == pod_port)
+        .or_else(|| name.parse().ok())
 }
 
 /// Returns a name such as `WEB_MQTT_URL`.
@@ -84,12 +94,16 @@ impl Endpoint {
     pub(super) fn url(&self, login: Login<'_>) -> Zeroizing<String> {
         let scheme = self.protocol.scheme();
         let is_metrics = self.protocol.name().starts_with("prometheus");
+
         let username = percent_encode(login.username);
-        let user = Zeroizing::new(match login.password {
-            Some(password) if !is_metrics => format!("{}:{}@", *username, *percent_encode(password.reveal())),
+        let user_info = Zeroizing::new(match login.password {
+            Some(password) if !is_metrics => {
+                format!("{}:{}@", *username, *percent_encode(password.reveal()))
+            }
             _ if scheme.starts_with("http") => String::new(),
             _ => format!("{}@", *username),
         });
+
         // Certificates contain host names more often than addresses.
         let host = if self.protocol.is_encrypted() { "localhost" } else { "127.0.0.1" };
         let path = match scheme {
@@ -97,7 +111,7 @@ impl Endpoint {
             _ if is_metrics => "/metrics",
             _ => "",
         };
-        Zeroizing::new(format!("{scheme}://{}{host}:{}{path}", *user, self.local.number))
+        Zeroizing::new(format!("{scheme}://{}{host}:{}{path}", *user_info, self.local.number))
     }
 }
 

@@ -1,8 +1,10 @@
-//! Passes the clients of one local port to a ready broker: client → mqctl → `kubectl port-forward` → pod.
+//! Passes the clients of one local port to a ready broker: client → mqctl → `kubectl port-forward`
+//! → pod.
 //!
-//! mqctl owns the local port, so the port stays open when kubectl ends. kubectl notices that its pod is gone only when a
-//! connection fails, so mqctl reads the pods before it passes on new clients. Each port has its own kubectl, because one
-//! refused connection ends all connections of a kubectl process.
+//! mqctl owns the local port, so the port stays open when kubectl ends. kubectl notices that its
+//! pod is gone only when a connection fails, so mqctl reads the pods before it passes on new
+//! clients. Each port has its own kubectl, because one refused connection ends all connections of a
+//! kubectl process.
 
 use std::net::TcpStream;
 use std::ops::ControlFlow;
@@ -14,14 +16,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 
 use super::endpoint::Endpoint;
-use crate::cluster::{ClusterState, Pod, PodState};
 use crate::context::Context;
+use crate::kube::kubectl;
 use crate::profile::Release;
-use crate::terminal::output;
-use crate::tools::pause::interruptible_sleep;
-use crate::tools::process::CommandSpec;
-use crate::tools::secret::SecretStore;
-use crate::tools::{kubectl, network};
+use crate::release::state::{ClusterState, Pod, PodState};
+use crate::system::clock::interruptible_sleep;
+use crate::system::network;
+use crate::system::process::CommandSpec;
+use crate::system::secret::SecretStore;
+use crate::ui::output;
 
 /// How long a client waits for a ready broker, unless `--timeout` is set.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,6 +35,7 @@ pub(super) struct Forwarder<'a> {
     pub(super) context: &'a Context,
     pub(super) release: &'a Release,
     pub(super) endpoint: &'a Endpoint,
+    /// The command is about to end, so the forwarder must stop.
     pub(super) is_over: &'a AtomicBool,
 }
 
@@ -68,17 +72,27 @@ impl Forwarder<'_> {
 
     fn report(&self, message: &str) {
         if !self.stops() && !self.context.interrupted() {
-            output::print_status(&format!("{}: {message}", self.endpoint.protocol.name()));
+            output::print_status(format!("{}: {message}", self.endpoint.protocol.name()));
         }
     }
 
-    /// Connects the clients to a broker as soon as one is ready. Disconnects them after the timeout.
-    fn pass_on<'s>(&'s self, scope: &'s Scope<'s, '_>, mut clients: Vec<TcpStream>, current: &mut Option<Arc<Tunnel>>) {
+    /// Connects the clients to a broker as soon as one is ready. Disconnects them after the
+    /// timeout.
+    fn pass_on<'s>(
+        &'s self,
+        scope: &'s Scope<'s, '_>,
+        mut clients: Vec<TcpStream>,
+        current: &mut Option<Arc<Tunnel>>,
+    ) {
         let deadline = self.context.now() + self.context.timeout_or(CLIENT_TIMEOUT);
         let mut last_message = String::new();
         while !clients.is_empty() && !self.stops() {
-            let tunnel = self.choose_tunnel(scope, current.take());
-            match tunnel.and_then(|tunnel| relay_all(&mut clients, &tunnel).map(|()| tunnel)) {
+            let relayed = self.choose_tunnel(scope, current.take()).and_then(|tunnel| {
+                relay_all(&mut clients, &tunnel)?;
+                Ok(tunnel)
+            });
+
+            match relayed {
                 Ok(tunnel) => *current = Some(tunnel),
                 Err(error) if self.context.now() >= deadline => {
                     self.report(&format!("{error:#}; the client was disconnected"));
@@ -97,17 +111,27 @@ impl Forwarder<'_> {
     }
 
     /// Returns the current tunnel if its broker is still ready, or else a new one.
-    fn choose_tunnel<'s>(&'s self, scope: &'s Scope<'s, '_>, current: Option<Arc<Tunnel>>) -> Result<Arc<Tunnel>> {
+    fn choose_tunnel<'s>(
+        &'s self,
+        scope: &'s Scope<'s, '_>,
+        current: Option<Arc<Tunnel>>,
+    ) -> Result<Arc<Tunnel>> {
         let ready = self.fetch_ready_pods()?;
-        if let Some(tunnel) = current.filter(|tunnel| ready.iter().any(|pod| tunnel.leads_to(pod))) {
+        if let Some(tunnel) = current
+            && ready.iter().any(|pod| tunnel.leads_to(pod))
+        {
             return Ok(tunnel);
         }
+
         let pod = ready.into_iter().next().context("no broker is ready")?;
         let call = kubectl::port_forward(&self.release.target, &pod.name, self.endpoint.pod_port);
         let tunnel = Arc::new(Tunnel { pod, port: OnceLock::new(), error: OnceLock::new() });
-        let (weak, limit) = (Arc::downgrade(&tunnel), call.limit);
+
+        let limit = call.limit;
+        let weak = Arc::downgrade(&tunnel);
         scope.spawn(move || self.run_kubectl(&call, &weak));
         interruptible_sleep(limit, &|| tunnel.port.get().is_some() || tunnel.error.get().is_some());
+
         if let Some(error) = tunnel.error.get() {
             bail!("{error}");
         }
@@ -118,10 +142,12 @@ impl Forwarder<'_> {
     fn fetch_ready_pods(&self) -> Result<Vec<Pod>> {
         let Release { target, names, .. } = self.release;
         let pods: Vec<String> = names.pods.iter().map(|name| format!("pod/{name}")).collect();
-        let reply = self.context.tools.run(&kubectl::get(target, &pods), &SecretStore::default())?;
+        let reply =
+            self.context.tools.run(&kubectl::get(target, &pods), &SecretStore::default())?;
         if !reply.success() {
             return Err(kubectl::from_output("kubectl get", &reply).into());
         }
+
         let mut pods = ClusterState::from_objects(&kubectl::items(&reply), names)?.pods;
         pods.retain(|pod| pod.state == PodState::Ready);
         Ok(pods)
@@ -135,11 +161,14 @@ impl Forwarder<'_> {
             }
             ControlFlow::Continue(())
         });
+
         let Some(tunnel) = tunnel.upgrade() else { return };
         let error = tunnel.error.get_or_init(|| match reply {
             Ok(reply) => kubectl::from_output("kubectl port-forward", &reply).message,
             Err(error) => format!("{error:#}"),
         });
+
+        // `choose_tunnel` reports the error of a tunnel that has never opened.
         if tunnel.port.get().is_some() {
             self.report(error);
         }
@@ -151,7 +180,10 @@ fn relay_all(clients: &mut Vec<TcpStream>, tunnel: &Arc<Tunnel>) -> Result<()> {
     let port = *tunnel.port.get().context("`kubectl port-forward` did not answer in time")?;
     while !clients.is_empty() {
         let broker = network::connect_local(port).context("`kubectl port-forward`")?;
-        let (client, tunnel) = (clients.remove(0), Arc::clone(tunnel));
+        let client = clients.remove(0);
+
+        // This reference keeps kubectl running as long as the client is connected.
+        let tunnel = Arc::clone(tunnel);
         std::thread::spawn(move || {
             network::relay(&client, &broker);
             drop(tunnel);

@@ -1,8 +1,48 @@
 //! The commands below `mqctl credentials`.
 
-pub(crate) mod adopt;
-mod certificate;
-mod dependents;
-pub(crate) mod rotate;
+use anyhow::Result;
+use clap::{Args, Subcommand};
+
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use adopt::AdoptArgs;
+use rotate::RotateArgs;
+use show::ShowArgs;
+use verify::VerifyArgs;
+
+pub mod adopt;
+pub mod certificate;
+pub mod copies;
+pub(crate) mod credentials_secret;
+mod retire_secrets;
+pub mod rotate;
 pub(crate) mod show;
-pub(crate) mod verify;
+pub mod verify;
+
+/// Show, check and change the Erlang cookie and the password
+///
+/// The brokers authenticate each other with the Erlang cookie. The password belongs to the first
+/// RabbitMQ user. The volumes store a hash of the password, so a new installation on the same
+/// volumes needs the same password.
+#[derive(Debug, Args)]
+pub struct CredentialsArgs {
+    #[command(subcommand)]
+    pub command: CredentialsCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum CredentialsCommand {
+    Show(ShowArgs),
+    Verify(VerifyArgs),
+    Adopt(AdoptArgs),
+    Rotate(RotateArgs),
+}
+
+pub(crate) fn run(args: &CredentialsArgs, context: &Context) -> Result<ExitCode> {
+    match &args.command {
+        CredentialsCommand::Show(args) => show::run(args, context),
+        CredentialsCommand::Verify(args) => verify::run(args, context),
+        CredentialsCommand::Adopt(args) => adopt::run(args, context),
+        CredentialsCommand::Rotate(args) => rotate::run(args, context),
+    }
+}

@@ -3,57 +3,93 @@
 use std::io::IsTerminal as _;
 
 use anyhow::Result;
+use clap::Args;
 use serde_json::{Value, json};
 
 use super::certificate::Certificates;
-use crate::cli::credentials::Show;
-use crate::cluster::observe::{StateQuery, fetch_state};
 use crate::context::Context;
-use crate::credentials::{self, ResolvedCredentials};
 use crate::error::exit_code::ExitCode;
-use crate::error::{self, Failure};
+use crate::error::{self, ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
-use crate::terminal::{command_name, output};
-use crate::tools::secret::{SecretKind, SecretStore};
-use crate::tools::target::Target;
+use crate::release::credentials;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::text::{mqctl, text};
+use crate::ui::output;
+use crate::ui::page::{Page, Table};
 
-/// mqctl's own Secret, if the cluster has it.
-type ClusterSecret = Result<Option<SecretStore>>;
+/// Show fingerprints of the Erlang cookie and the password
+///
+/// Shows the credentials of the profile and those of the Secret in the cluster. Equal fingerprints
+/// mean equal secrets. With `tls` in the profile, also shows the certificate and its authority.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl credentials show prodmq              compare the fingerprints
+  mqctl credentials show prodmq --reveal     print the secrets")]
+pub struct ShowArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Print the secrets instead of fingerprints, if stdout is a terminal
+    #[arg(long)]
+    pub reveal: bool,
+    /// Print the secrets even if stdout is not a terminal
+    #[arg(long, requires = "reveal")]
+    pub force: bool,
+}
 
-pub(crate) fn run(args: &Show, context: &Context) -> Result<ExitCode> {
+/// The secrets on this computer and in the cluster.
+struct CredentialsReport<'a> {
+    local: &'a SecretStore,
+    /// mqctl's own Secret if the cluster has it, or why it could not be read.
+    cluster: &'a Result<Option<SecretStore>>,
+    certificates: Option<Certificates<'a>>,
+    /// Whether the secrets themselves are shown.
+    reveal: bool,
+}
+
+pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
     if args.reveal && !args.force {
         require_terminal()?;
     }
     context.require_tools()?;
-    let found = credentials::local(context, profile)?;
+    let local = credentials::local(context, profile)?;
+
+    // The local secrets are shown even if the cluster cannot be read.
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]));
-    let certificates = state.as_ref().ok().and_then(|state| Certificates::from_state(&release, state));
+    let mut certificates = None;
     if let Ok(state) = &state {
-        credentials::warn_if_outdated(profile, &found.secrets, state);
+        certificates = Certificates::from_state(&release, state);
+        credentials::warn_if_outdated(profile, &local.secrets, state);
     }
     let cluster = state.map(|state| state.secret);
-    let print = if args.reveal { output::print_verbatim } else { output::try_print_result };
-    print(&if context.json() {
-        let mut page = to_json(&found, &cluster, target, args.reveal);
-        if let Some(certificates) = certificates {
-            page["tls"] = certificates.to_json();
-        }
-        output::to_json_text(&page)
+
+    let report = CredentialsReport {
+        local: &local.secrets,
+        cluster: &cluster,
+        certificates,
+        reveal: args.reveal,
+    };
+    if context.json() {
+        output::print_json(&report.to_json(target));
+    } else if args.reveal {
+        // A secret must not be wrapped.
+        output::print_verbatim(&report.page(profile).to_string());
     } else {
-        let mut tables = vec![to_text(&found, &cluster, profile, args.reveal)];
-        tables.extend(certificates.as_ref().map(Certificates::to_text));
-        tables.join("\n\n")
-    });
-    match cluster {
+        output::print_result(report.page(profile));
+    }
+
+    match &cluster {
         Err(error) => {
-            output::print_status(&format!("warning: {}", output::render(&error).trim_start_matches("error: ")));
-            return Ok(error::outcome_of(&error));
+            output::print_error_and_hints_as_warning(error);
+            return Ok(error::kind_of(error).exit_code());
         }
-        Ok(None) if !found.to_generate().is_empty() => {
-            let hint = format!("mqctl install {} generates the missing credentials", profile.name);
-            output::print_status(&command_name::localize(&hint));
+        Ok(None) if !local.to_generate().is_empty() => {
+            let install = mqctl!["install", profile.name];
+            output::print_status(text![install, " generates the missing credentials"]);
         }
         Ok(_) => {}
     }
@@ -65,47 +101,68 @@ pub(crate) fn require_terminal() -> Result<()> {
     if std::io::stdout().is_terminal() {
         return Ok(());
     }
-    let text = "stdout is not a terminal, so no secret is printed";
-    Err(Failure::new(ExitCode::Usage, text).hint("print it anyway: add --force").into())
+    let message = "stdout is not a terminal, so no secret is printed";
+    Err(Failure::new(ErrorKind::Usage, message).hint("print it anyway: add --force").into())
 }
 
-fn to_text(found: &ResolvedCredentials, cluster: &ClusterSecret, profile: &Profile, reveal: bool) -> String {
-    let cell = |secrets: Option<&SecretStore>, name| match secrets.and_then(|secrets| secrets.get(name)) {
-        None => "-".to_owned(),
-        Some(secret) if reveal => secret.reveal().to_owned(),
-        Some(secret) => secret.fingerprint().short(),
-    };
-    let row = |title: &str, secrets: Option<&SecretStore>| {
-        vec![title.to_owned(), cell(secrets, SecretKind::ErlangCookie), cell(secrets, SecretKind::Password)]
-    };
-    let in_cluster = "Secret in the cluster";
-    let rows = [
-        vec![format!("user {}", profile.credentials.username), "Erlang cookie".to_owned(), "password".to_owned()],
-        row("profile and secrets file", Some(&found.secrets)),
-        match cluster {
-            Ok(secret) => row(in_cluster, secret.as_ref()),
-            Err(_) => [in_cluster, "unknown", "unknown"].map(str::to_owned).to_vec(),
-        },
-    ];
-    output::table(&rows).join("\n")
-}
+impl CredentialsReport<'_> {
+    fn page(&self, profile: &Profile) -> Page {
+        let user = format!("user {}", profile.credentials.username);
+        let in_cluster = "Secret in the cluster";
 
-fn to_json(found: &ResolvedCredentials, cluster: &ClusterSecret, target: &Target, reveal: bool) -> Value {
-    let secret = |secrets: Option<&SecretStore>, name| match secrets.and_then(|secrets| secrets.get(name)) {
-        Some(secret) if reveal => json!({"fingerprint": secret.fingerprint().long(), "value": secret.reveal()}),
-        Some(secret) => json!({"fingerprint": secret.fingerprint().long()}),
-        None => Value::Null,
-    };
-    let both = |secrets: Option<&SecretStore>| {
-        let (cookie, password) = (secret(secrets, SecretKind::ErlangCookie), secret(secrets, SecretKind::Password));
-        json!({"erlangCookie": cookie, "password": password})
-    };
-    let mut page = json!({
-        "apiVersion": "mqctl/v1", "kind": "Credentials", "target": target, "profile": both(Some(&found.secrets)),
-    });
-    match cluster {
-        Ok(secret) => page["cluster"] = both(secret.as_ref()),
-        Err(error) => page["error"] = format!("{error:#}").into(),
+        let mut page = Page::from(Table::new([
+            [user.as_str(), "Erlang cookie", "password"].map(str::to_owned),
+            self.row("profile and secrets file", Some(self.local)),
+            match self.cluster {
+                Ok(secret) => self.row(in_cluster, secret.as_ref()),
+                Err(_) => [in_cluster, "unknown", "unknown"].map(str::to_owned),
+            },
+        ]));
+        if let Some(certificates) = &self.certificates {
+            page.blank();
+            page.append(certificates.page());
+        }
+        page
     }
-    page
+
+    fn row(&self, title: &str, secrets: Option<&SecretStore>) -> [String; 3] {
+        let [cookie, password] = cookie_and_password(secrets).map(|secret| match secret {
+            None => "-".to_owned(),
+            Some(secret) if self.reveal => secret.reveal().to_owned(),
+            Some(secret) => secret.fingerprint().short(),
+        });
+        [title.to_owned(), cookie, password]
+    }
+
+    fn to_json(&self, target: &Target) -> Value {
+        let mut json = json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Credentials",
+            "target": target,
+            "profile": self.secrets_json(Some(self.local)),
+        });
+        match self.cluster {
+            Ok(secret) => json["cluster"] = self.secrets_json(secret.as_ref()),
+            Err(error) => json["error"] = format!("{error:#}").into(),
+        }
+        if let Some(certificates) = &self.certificates {
+            json["tls"] = certificates.to_json();
+        }
+        json
+    }
+
+    fn secrets_json(&self, secrets: Option<&SecretStore>) -> Value {
+        let [cookie, password] = cookie_and_password(secrets).map(|secret| match secret {
+            None => Value::Null,
+            Some(secret) if self.reveal => {
+                json!({"fingerprint": secret.fingerprint().long(), "value": secret.reveal()})
+            }
+            Some(secret) => json!({"fingerprint": secret.fingerprint().long()}),
+        });
+        json!({"erlangCookie": cookie, "password": password})
+    }
+}
+
+fn cookie_and_password(secrets: Option<&SecretStore>) -> [Option<&Secret>; 2] {
+    SecretKind::BOTH.map(|kind| secrets?.get(kind))
 }

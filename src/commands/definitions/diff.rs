@@ -1,22 +1,47 @@
 //! `mqctl definitions diff NAME [--file PATH]` and `mqctl definitions diff FILE FILE`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use serde_json::json;
+use clap::Args;
+use serde_json::{Value, json};
 
-use crate::cli::DiffDefinitions;
-use crate::cluster::observe::{StateQuery, fetch_state};
+use super::backup;
+use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::execute::backup;
-use crate::plan::preconditions::require_ready_pod;
+use crate::error::{ErrorKind, Failure};
 use crate::profile::definitions::changes::{self, Change, ChangeKind};
 use crate::profile::definitions::content::read_document;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
-use crate::terminal::output;
-use crate::terminal::shell;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::text::{mqctl, shell};
+use crate::ui::output;
+use crate::ui::page::Page;
+
+/// Compare two files, or a file and the brokers
+///
+/// Prints `+` for an entry that only the file (or the second file) has, `-` for one that it lacks,
+/// and `~` for one with other values. Passwords and URIs are never printed. Two files need neither
+/// a profile nor a cluster.
+///
+/// Exit code 0 means no difference, and 2 means that differences were found.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl definitions diff prodmq                        brokers and profile
+  mqctl definitions diff prodmq --file backup.json     brokers and a backup
+  mqctl definitions diff old.json new.json             two files")]
+pub struct DiffArgs {
+    /// Profile name (reads profiles/NAME.yaml), or the first of two files
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// The second of two files
+    #[arg(value_name = "FILE", conflicts_with = "file")]
+    pub second: Option<PathBuf>,
+    /// Compare with this file (default: `definitions` of the profile)
+    #[arg(long, value_name = "PATH")]
+    pub file: Option<PathBuf>,
+}
 
 /// The differences, and the names of the two sides.
 struct Comparison {
@@ -25,61 +50,93 @@ struct Comparison {
     changes: Vec<Change>,
 }
 
-pub(crate) fn run(args: &DiffDefinitions, context: &Context) -> Result<ExitCode> {
+pub(crate) fn run(args: &DiffArgs, context: &Context) -> Result<ExitCode> {
     let comparison = match (&args.name, &args.second) {
         (Some(old), Some(new)) => compare_files(Path::new(old), new)?,
         _ => compare_brokers(args, context)?,
     };
-    output::print_result(&if context.json() { comparison.to_json_text() } else { comparison.to_text() });
+
+    if context.json() {
+        output::print_json(&comparison.to_json());
+    } else {
+        output::print_result(comparison.page());
+    }
     Ok(if comparison.changes.is_empty() { ExitCode::Success } else { ExitCode::ChangesFound })
 }
 
 fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
-    let read = |file| read_document(file).map(Definitions::sorted);
-    if old.extension().is_none() && old.metadata().is_err() {
-        let (old, new) = (shell::path(old), shell::path(new));
-        return Err(Failure::new(
-            ExitCode::Usage,
-            format!("two arguments must be two files, and `{old}` is not a file"),
-        )
-        .hint(format!("mqctl definitions diff {old} --file {new}   # compares a release with the file"))
-        .into());
+    let is_profile_name = old.extension().is_none() && old.metadata().is_err();
+    if is_profile_name {
+        let name = shell::path(old);
+        let message = format!("two arguments must be two files, and `{name}` is not a file");
+        let hint = mqctl!["definitions", "diff"]
+            .unquoted(name)
+            .args(["--file"])
+            .unquoted(shell::path(new))
+            .comment("compares a release with the file");
+        return Err(Failure::new(ErrorKind::Usage, message).hint(hint).into());
     }
-    let changes = changes::between_files(&read(old)?, &read(new)?);
+
+    let changes = changes::between_files(
+        &Definitions::sorted(read_document(old)?),
+        &Definitions::sorted(read_document(new)?),
+    );
     Ok(Comparison { old: old.display().to_string(), new: new.display().to_string(), changes })
 }
 
-fn compare_brokers(args: &DiffDefinitions, context: &Context) -> Result<Comparison> {
+fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
     let release = context.load(args.name.as_deref())?;
-    let file = args.file.clone().map_or_else(|| super::profile_file(&release.profile), Ok)?;
+    let file = match &args.file {
+        Some(file) => file.clone(),
+        None => super::profile_file(&release.profile)?,
+    };
     let desired = DefinitionsFile::new(file.clone(), &release.profile).read()?;
+
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
-    let exported = backup::fetch(context, &release.target, &require_ready_pod(&release.profile, &state)?.name)?;
+    let pod = require_ready_pod(&release.profile, &state)?;
+    let exported = backup::fetch(context, &release.target, &pod.name)?;
+
     let mut changes = DefinitionsDiff::for_restore(&desired, &exported).into_changes();
     changes.extend(desired.surplus(&exported, &release.profile).iter().map(Change::removal));
     for line in desired.left_out.lines() {
-        output::print_status(&line);
+        output::print_status(line);
     }
     Ok(Comparison { old: release.target.path(), new: file.display().to_string(), changes })
 }
 
 impl Comparison {
-    fn to_json_text(&self) -> String {
-        output::to_json_text(&json!({
-            "apiVersion": "mqctl/v1", "kind": "DefinitionsDiff",
-            "old": self.old, "new": self.new, "differences": self.changes,
-        }))
-    }
-
-    fn to_text(&self) -> String {
+    fn page(&self) -> Page {
         let Self { old, new, changes } = self;
         if changes.is_empty() {
-            return format!("{old} and {new} have the same definitions");
+            return format!("{old} and {new} have the same definitions").into();
         }
-        let [added, changed, removed] = [ChangeKind::Added, ChangeKind::Changed, ChangeKind::Removed]
-            .map(|kind| changes.iter().filter(|change| change.kind == kind).count());
-        let summary = format!("{added} only in {new} (+), {changed} different (~), {removed} only in {old} (-)");
-        changes.iter().map(Change::to_string).chain([summary]).collect::<Vec<_>>().join("\n")
+
+        let mut page = Page::new();
+        for change in changes {
+            page.diff(&change.to_string());
+        }
+
+        let added = self.count(ChangeKind::Added);
+        let changed = self.count(ChangeKind::Changed);
+        let removed = self.count(ChangeKind::Removed);
+        page.line(format!(
+            "{added} only in {new} (+), {changed} different (~), {removed} only in {old} (-)"
+        ));
+        page
+    }
+
+    fn to_json(&self) -> Value {
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "DefinitionsDiff",
+            "old": self.old,
+            "new": self.new,
+            "differences": self.changes,
+        })
+    }
+
+    fn count(&self, kind: ChangeKind) -> usize {
+        self.changes.iter().filter(|change| change.kind == kind).count()
     }
 }

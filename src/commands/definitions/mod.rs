@@ -1,108 +1,233 @@
 //! `mqctl definitions export | import | diff | sync`
 
-pub(crate) mod diff;
-pub(super) mod pending;
-
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
+use clap::{Args, Subcommand};
 use serde_json::json;
 
-use crate::cli::{ExportDefinitions, ImportDefinitions, SyncDefinitions};
-use crate::cluster::ClusterState;
-use crate::cluster::observe::{StateQuery, fetch_state, require_permissions};
-use crate::cluster::permissions::IMPORT_PERMISSIONS;
+use super::deploy::preconditions::require_ready_pod;
+use super::rebuild;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
-use crate::execute::{backup, definitions, lease};
-use crate::plan::import_definitions::{self, RestoreInput};
-use crate::plan::preconditions::require_ready_pod;
-use crate::plan::{Plan, rebuild};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::profile::default_queue_type::DefaultQueueType;
-use crate::profile::definitions::{Definitions, DefinitionsFile, Document};
+use crate::profile::definitions::{
+    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document,
+};
 use crate::profile::{Profile, Release};
-use crate::terminal::output;
-use crate::tools::rabbitmq::queues::{self, QueueState};
-use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
-use crate::tools::units::named;
+use crate::rabbitmq::queues::{self, QueueState};
+use crate::release::observe::{StateQuery, fetch_state, require_permissions};
+use crate::release::permissions::IMPORT_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::units::named;
+use crate::text::{Text, mqctl};
+use crate::ui::output;
+use diff::DiffArgs;
+use import::RestoreInput;
 
-pub(crate) fn export(args: &ExportDefinitions, context: &Context) -> Result<ExitCode> {
+pub(crate) mod backup;
+pub(crate) mod backup_folder;
+mod diff;
+pub(crate) mod export_first;
+pub(crate) mod import;
+pub(crate) mod pending;
+mod prune;
+pub(crate) mod tasks;
+
+/// Back up, restore, compare and sync users, queues and policies
+///
+/// Definitions are virtual hosts, users, permissions, parameters, policies, exchanges, queues and
+/// bindings. They contain no messages.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl definitions export prodmq --file backup.json     save a backup
+  mqctl definitions import prodmq --file backup.json     restore it
+  mqctl definitions diff prodmq --file backup.json       show what has changed")]
+pub struct DefinitionsArgs {
+    #[command(subcommand)]
+    pub command: DefinitionsCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum DefinitionsCommand {
+    #[command(alias = "backup")]
+    Export(ExportArgs),
+    #[command(alias = "restore")]
+    Import(ImportArgs),
+    Diff(DiffArgs),
+    Sync(SyncArgs),
+}
+
+/// Save the definitions of the brokers to a file
+///
+/// The file is sorted, so that you can compare two exports line by line. Only you can read it,
+/// because it contains password hashes. If the export fails, an existing file stays as it is.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  mqctl definitions export prodmq --file backup.json     save a backup")]
+pub struct ExportArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Write this file (default: a new one in the folder of --backup-dir)
+    #[arg(long, value_name = "PATH")]
+    pub file: Option<PathBuf>,
+}
+
+/// Restore definitions from a file
+///
+/// Checks the file, saves the current definitions, imports what is missing or different, and
+/// compares the brokers with the file. Nothing is deleted. The user of the profile keeps its
+/// password and its permissions, and `guest` is left out if its password is well known. While the
+/// brokers are starting, mqctl tries again until --timeout.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  mqctl definitions import prodmq --file backup.json     show the plan and ask")]
+pub struct ImportArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Read this file, an export of mqctl or RabbitMQ
+    #[arg(long, value_name = "PATH")]
+    pub file: PathBuf,
+}
+
+/// Apply the `definitions` file of the profile to the brokers
+///
+/// Adds and changes definitions as `mqctl upgrade` does, but leaves the Helm release as it is.
+/// Deletes nothing without --prune.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl definitions sync prodmq                       add and change
+  mqctl definitions sync prodmq --prune --dry-run     show what would be deleted")]
+pub struct SyncArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Delete definitions that the file lacks
+    ///
+    /// The plan names each of them. To delete a queue with messages or consumers, you must confirm
+    /// with the name of the release. mqctl keeps the user of the profile, the entries of `users`,
+    /// the virtual host `/`, and the temporary queues and exchanges of clients.
+    #[arg(long)]
+    pub prune: bool,
+}
+
+pub(crate) fn run(args: &DefinitionsArgs, context: &Context) -> Result<ExitCode> {
+    match &args.command {
+        DefinitionsCommand::Export(args) => export(args, context),
+        DefinitionsCommand::Import(args) => import(args, context),
+        DefinitionsCommand::Diff(args) => diff::run(args, context),
+        DefinitionsCommand::Sync(args) => sync(args, context),
+    }
+}
+
+fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let target = &release.target;
+    let Release { profile, target, .. } = &release;
     let file = match &args.file {
         Some(file) => file.clone(),
         None => backup::file(context, target)?,
     };
-    require_replaceable(&file, &release.profile)?;
+    require_replaceable(&file, profile)?;
+
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     if args.file.is_none() {
-        rebuild::require_finished(&release.profile, &state)?;
+        rebuild::planner::require_finished(profile, &state)?;
     }
-    let pod = require_ready_pod(&release.profile, &state)?;
+    let pod = require_ready_pod(profile, &state)?;
+
     let definitions = Definitions::sorted(backup::fetch(context, target, &pod.name)?);
     let warning = check_completeness(context, target, &pod.name, &definitions.document)?;
-    if let Some(text) = &warning {
-        output::print_status(&format!("warning: {text}"));
+    if let Some(warning) = &warning {
+        output::print_warning(warning);
     }
+
     let is_written = !context.globals.dry_run;
     if is_written {
         backup::save(&file, &definitions.to_json_text()?)?;
     }
-    let (file, summary) = (file.display().to_string(), definitions.summary());
-    output::print_result(&if context.json() {
-        output::to_json_text(&json!({
-            "apiVersion": "mqctl/v1", "kind": "DefinitionsExport", "target": target,
-            "file": file, "summary": summary, "written": is_written, "warning": warning,
-        }))
+
+    let file = file.display().to_string();
+    let summary = definitions.summary();
+    if context.json() {
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "DefinitionsExport",
+            "target": target,
+            "file": file,
+            "summary": summary,
+            "written": is_written,
+            "warning": warning,
+        }));
     } else {
-        format!("{} {file}: {summary}", if is_written { "saved" } else { "would save" })
-    });
+        let saved = if is_written { "saved" } else { "would save" };
+        output::print_result(format!("{saved} {file}: {summary}"));
+    }
     Ok(ExitCode::Success)
 }
 
 /// Returns a warning if the export lacks queues, or may lack some.
-fn check_completeness(context: &Context, target: &Target, pod: &str, export: &Document) -> Result<Option<String>> {
+fn check_completeness(
+    context: &Context,
+    target: &Target,
+    pod: &str,
+    export: &Document,
+) -> Result<Option<String>> {
     let reply = context.tools.run(&queues::list(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
-    Ok(match queues::read(&reply) {
+
+    match queues::read(&reply) {
         Ok(cluster) => {
-            let stopped = cluster.queues.into_iter().filter(|queue| queue.state() == QueueState::Down);
-            export.unexported_queues(&stopped.map(|queue| [queue.vhost, queue.name]).collect::<Vec<_>>())
+            let stopped =
+                cluster.queues.into_iter().filter(|queue| queue.state() == QueueState::Down);
+            let names: Vec<_> = stopped.map(|queue| [queue.vhost, queue.name]).collect();
+            Ok(export.unexported_queues(&names))
         }
-        Err(reason) => Some(format!("mqctl cannot tell whether the export lacks queues that do not run: {reason}")),
-    })
+        Err(reason) => Ok(Some(format!(
+            "mqctl cannot tell whether the export lacks queues that do not run: {reason}"
+        ))),
+    }
 }
 
-/// Allows a new file, an empty file and an earlier export. A mistyped path must not replace the secrets file.
+/// Allows a new file, an empty file and an earlier export. A mistyped path must not replace the
+/// secrets file.
 fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
-    let problem = if file == Path::new("-") || file.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+    let existing = file.metadata().ok();
+    let is_special = existing.as_ref().is_some_and(|metadata| !metadata.is_file());
+    let has_content = existing.is_some_and(|metadata| metadata.len() > 0);
+
+    let problem = if is_special || file == Path::new("-") {
         "is not a regular file"
-    } else if file.metadata().is_ok_and(|metadata| metadata.len() > 0)
-        && DefinitionsFile::new(file.to_owned(), profile).read().is_err()
-    {
+    } else if has_content && DefinitionsFile::new(file.to_owned(), profile).read().is_err() {
         "exists and is not a readable export of definitions"
     } else {
         return Ok(());
     };
-    let text = format!("`--file`: `{}` {problem}", file.display());
-    Err(Failure::before_changes(ExitCode::Usage, text).hint("name a new file, such as --file backup.json"))
+
+    let message = format!("`--file`: `{}` {problem}", file.display());
+    Err(Failure::before_changes(ErrorKind::Usage, message)
+        .hint("name a new file, such as --file backup.json"))
 }
 
-pub(crate) fn import(args: &ImportDefinitions, context: &Context) -> Result<ExitCode> {
+fn import(args: &ImportArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    carry_out(context, || prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore))
+    run_import(context, || prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore))
 }
 
-pub(crate) fn sync(args: &SyncDefinitions, context: &Context) -> Result<ExitCode> {
+fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
-    let surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
-    carry_out(context, || {
-        let (plan, outcome) = prepare_import(context, &release, profile_file(&release.profile)?, surplus)?;
-        Ok((Plan { verb: "definitions sync", ..plan }, outcome))
+    let on_surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
+    run_import(context, || {
+        let file = profile_file(&release.profile)?;
+        let (plan, outcome) = prepare_import(context, &release, file, on_surplus)?;
+        Ok((Plan { command: "definitions sync", ..plan }, outcome))
     })
 }
 
@@ -115,74 +240,130 @@ enum OnSurplus {
 }
 
 /// `prepare` returns the plan, and the exit code for the case that all its steps succeed.
-fn carry_out(context: &Context, prepare: impl Fn() -> Result<(Plan, ExitCode)>) -> Result<ExitCode> {
-    let (plan, outcome) = prepare()?;
-    let code = context.run_renewable_plan(&plan, &mut SecretStore::default(), Some(&|| Ok(prepare()?.0)))?;
-    Ok(if code == ExitCode::Success && !context.globals.dry_run { outcome } else { code })
+fn run_import(
+    context: &Context,
+    prepare: impl Fn() -> Result<(Plan, ExitCode)>,
+) -> Result<ExitCode> {
+    let (plan, if_successful) = prepare()?;
+    let plan_again = || Ok(prepare()?.0);
+
+    let outcome =
+        context.run_renewable_plan(&plan, &mut SecretStore::default(), Some(&plan_again))?;
+    if outcome == ExitCode::Success && !context.globals.dry_run {
+        return Ok(if_successful);
+    }
+    Ok(outcome)
 }
 
+/// The file that `definitions` names in the profile.
 fn profile_file(profile: &Profile) -> Result<PathBuf, Failure> {
-    profile.definitions.clone().ok_or_else(|| {
-        let Profile { name, path, .. } = profile;
-        Failure::before_changes(ExitCode::InvalidProfile, format!("`{}` has no `definitions`", path.display()))
-            .hint(format!("definitions: {name}.definitions.json   # in the profile"))
-            .hint(format!("mqctl definitions export {name} --file PATH   # creates such a file"))
-    })
+    if let Some(file) = &profile.definitions {
+        return Ok(file.clone());
+    }
+
+    let Profile { name, path, .. } = profile;
+    let message = format!("`{}` has no `definitions`", path.display());
+    let setting = Text::setting(format!("definitions: {name}.definitions.json"));
+    let export = mqctl!["definitions", "export", name, "--file", "PATH"];
+    Err(Failure::before_changes(ErrorKind::InvalidProfile, message)
+        .hint(setting.comment("in the profile"))
+        .hint(export.comment("creates such a file")))
 }
 
-/// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no import can change.
+/// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no
+/// import can change.
 fn prepare_import(
     context: &Context,
     release: &Release,
     file: PathBuf,
-    handling: OnSurplus,
+    on_surplus: OnSurplus,
 ) -> Result<(Plan, ExitCode)> {
-    let checked = DefinitionsFile::new(file, &release.profile).examine(&release.profile)?;
+    let Release { profile, target, .. } = release;
+    let checked = DefinitionsFile::new(file, profile).examine(profile)?;
     if let Some(failure) = checked.failure() {
         return Err(failure.into());
     }
+
     context.require_tools()?;
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let timeout = context.timeout_or(profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
-    let diff = pending::compare(context, &release.target, &pod, &checked.content, &exported)?;
-    let mut surplus =
-        if handling == OnSurplus::Ignore { Vec::new() } else { checked.content.surplus(&exported, &release.profile) };
-    if handling == OnSurplus::Report && !surplus.is_empty() {
-        let names: Vec<String> = surplus.drain(..).map(|entry| entry.description).collect();
-        output::print_status(&format!("only the brokers have {}; --prune deletes such definitions", named(&names)));
-    }
-    let pruning = pending::fetch_pruning(context, &release.target, &pod, surplus, &checked.content, &exported)?;
+    let diff = pending::compare(context, target, &pod, &checked.content, &exported)?;
+
+    let pruning = match on_surplus {
+        OnSurplus::Ignore => None,
+        OnSurplus::Report => {
+            report_surplus(&checked.content, &exported, profile);
+            None
+        }
+        OnSurplus::Delete => {
+            let surplus = checked.content.surplus(&exported, profile);
+            pending::fetch_pruning(context, target, &pod, surplus, &checked.content, &exported)?
+        }
+    };
+    // An export can have many megabytes.
     drop(exported);
-    let queue_type = release.profile.default_queue_type().map(DefaultQueueType::as_str).or(state.initial_queue_type());
-    if queue_type == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues() {
-        output::print_status(
-            "warning: new queues without `x-queue-type` may become quorum queues, which is the default of this release\n\
-             hint: \"metadata\": {\"default_queue_type\": \"classic\"}   # in each virtual host of the file, for classic queues",
-        );
-    }
-    let outcome = if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
-    let backup = backup::file(context, &release.target)?;
+    warn_of_untyped_queues(profile, &state, &checked, &diff);
+
+    let outcome =
+        if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
+    let backup = backup::file(context, target)?;
     let input = RestoreInput { release, state: &state, pod: &pod, backup };
-    let mut plan = Plan { timeout, ..import_definitions::restore(&input, checked, diff)? };
+    let mut plan = Plan { timeout, ..import::restore(&input, checked, diff)? };
     if let Some(pruning) = pruning {
         pruning.add_to(&mut plan);
     }
     Ok((plan, outcome))
 }
 
-/// Returns the state of the release, a ready pod and its definitions. Waits for brokers that are still starting.
+fn report_surplus(file: &Definitions, exported: &Document, profile: &Profile) {
+    let names: Vec<String> =
+        file.surplus(exported, profile).into_iter().map(|entry| entry.description).collect();
+    if !names.is_empty() {
+        output::print_status(format!(
+            "only the brokers have {}; --prune deletes such definitions",
+            named(&names)
+        ));
+    }
+}
+
+fn warn_of_untyped_queues(
+    profile: &Profile,
+    state: &ClusterState,
+    checked: &CheckedDefinitions,
+    diff: &DefinitionsDiff,
+) {
+    let default_type =
+        profile.default_queue_type().map(DefaultQueueType::as_str).or(state.initial_queue_type());
+    if default_type == Some("quorum") && diff.adds_queues() && checked.content.has_untyped_queues()
+    {
+        output::print_warning(
+            "new queues without `x-queue-type` may become quorum queues, which is the default of \
+             this release",
+        );
+        let setting = Text::setting(r#""metadata": {"default_queue_type": "classic"}"#);
+        output::print_hint(setting.comment("in each virtual host of the file, for classic queues"));
+    }
+}
+
+/// Returns the state of the release, a ready pod and its definitions. Waits for brokers that are
+/// still starting.
 fn fetch_when_ready(
     context: &Context,
     release: &Release,
     timeout: Duration,
 ) -> Result<(ClusterState, String, Document)> {
-    let fetch_free = || lease::fetch_when_free(context, &StateQuery::new(release, &IMPORT_PERMISSIONS), fetch_state);
-    let state = fetch_free()?;
+    let query = StateQuery::new(release, &IMPORT_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_state)?;
     require_permissions(&state, &release.target)?;
-    let limit = if context.globals.dry_run || state.pods.is_empty() { Duration::ZERO } else { timeout };
-    let mut first = Some(state);
-    definitions::retry(context, limit, &output::print_status, &mut || {
-        let state = first.take().map_or_else(fetch_free, Ok)?;
+
+    let limit =
+        if context.globals.dry_run || state.pods.is_empty() { Duration::ZERO } else { timeout };
+    let mut first_state = Some(state);
+    tasks::retry(context, limit, &|message| output::print_status(message), &mut || {
+        let state = match first_state.take() {
+            Some(state) => state,
+            None => lease::fetch_when_free(context, &query, fetch_state)?,
+        };
         let pod = require_ready_pod(&release.profile, &state)?.name.clone();
         let exported = backup::fetch(context, &release.target, &pod)?;
         Ok((state, pod, exported))

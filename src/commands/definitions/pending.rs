@@ -1,27 +1,29 @@
-//! Finds what `install`, `plan` and `upgrade` must do so that the brokers have the definitions of the profile.
+//! Finds what `install`, `plan` and `upgrade` must do so that the brokers have the definitions of
+//! the profile.
 
 use anyhow::{Result, anyhow};
 
+use super::backup;
+use super::prune::{Pruning, Surplus};
+use crate::commands::deploy::preconditions::require_ready_pod;
+use crate::commands::deploy::release_change::ReleaseChange;
 use crate::context::Context;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::execute::backup;
-use crate::plan::Plan;
-use crate::plan::preconditions::require_ready_pod;
-use crate::plan::prune_definitions::{Pruning, Surplus};
-use crate::plan::release_change::ReleaseChange;
+use crate::engine::Plan;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::profile::definitions::{
     CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document, Import,
 };
-use crate::tools::rabbitmq::connections::Connections;
-use crate::tools::rabbitmq::definitions::Identity;
-use crate::tools::rabbitmq::queues::{self, ClusterQueues};
-use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
+use crate::rabbitmq::connections::Connections;
+use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::queues::{self, ClusterQueues};
+use crate::system::secret::SecretStore;
+use crate::text::Text;
 
 #[derive(Default)]
 pub(crate) struct PendingDefinitions {
-    /// All definitions before the first boot, and afterwards only those that are missing or different.
+    /// All definitions before the first boot, and afterwards only those that are missing or
+    /// different.
     pub(crate) import: Option<Import>,
     pruning: Option<Pruning>,
     warnings: Vec<String>,
@@ -29,30 +31,41 @@ pub(crate) struct PendingDefinitions {
 
 impl PendingDefinitions {
     /// # Errors
-    /// The file has mistakes, or `--prune` is not possible. Without `--prune`, brokers that do not answer cause only a
-    /// warning, because the upgrade may repair them.
+    /// The file has mistakes, or `--prune` is not possible. Without `--prune`, brokers that do not
+    /// answer cause only a warning, because the upgrade may repair them.
     pub(crate) fn fetch(context: &Context, change: &ReleaseChange<'_>) -> Result<Self> {
-        let (profile, target, prunes) = (change.final_profile(), &change.release.target, change.opt_ins.prune);
+        let profile = change.final_profile();
+        let target = &change.release.target;
+        let prunes = change.opt_ins.prune;
         if profile.definitions.is_none() && !prunes {
             return Ok(Self::default());
         }
-        let checked = DefinitionsFile::new(super::profile_file(profile)?, profile).examine(profile)?;
+
+        let checked =
+            DefinitionsFile::new(super::profile_file(profile)?, profile).examine(profile)?;
         if change.state.secret_annotations.booted.is_none() {
             return Self::first_import(context, change, checked);
         }
         if prunes {
-            checked.failure().map_or(Ok(()), Err)?;
+            if let Some(failure) = checked.failure() {
+                return Err(failure.into());
+            }
             require_ready_pod(profile, change.state)?;
         }
-        let pod = change.state.ready().next().ok_or_else(|| anyhow!("no broker is ready"));
-        let (pod, exported) = match pod.and_then(|pod| Ok((pod, backup::fetch(context, target, pod)?))) {
-            Ok(found) => found,
+
+        let export = match change.state.ready().next() {
+            Some(pod) => backup::fetch(context, target, pod).map(|exported| (pod, exported)),
+            None => Err(anyhow!("no broker is ready")),
+        };
+        let (pod, exported) = match export {
+            Ok(export) => export,
             Err(error) if prunes || context.interrupted() => return Err(error),
             Err(error) => {
                 let warning = format!("`definitions` was not compared with the brokers: {error:#}");
                 return Ok(Self { warnings: vec![warning], ..Self::default() });
             }
         };
+
         let diff = compare(context, target, pod, &checked.content, &exported)?;
         let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
         let pruning = fetch_pruning(context, target, pod, surplus, &checked.content, &exported)?;
@@ -60,10 +73,15 @@ impl PendingDefinitions {
         Ok(Self { import: checked.import_only(diff)?, pruning, warnings })
     }
 
-    /// Imports the whole file. The brokers may have messages and clients all the same: those of a release that mqctl
-    /// has taken over, or of volumes from an earlier installation.
-    fn first_import(context: &Context, change: &ReleaseChange<'_>, checked: CheckedDefinitions) -> Result<Self> {
-        let (state, target) = (change.state, &change.release.target);
+    /// Imports the whole file. The brokers may have messages and clients all the same: those of a
+    /// release that mqctl has taken over, or of volumes from an earlier installation.
+    fn first_import(
+        context: &Context,
+        change: &ReleaseChange<'_>,
+        checked: CheckedDefinitions,
+    ) -> Result<Self> {
+        let state = change.state;
+        let target = &change.release.target;
         let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
         context.stop_if_interrupted()?;
 
@@ -72,8 +90,11 @@ impl PendingDefinitions {
                 let diff = compare(context, target, pod, &checked.content, &exported)?;
                 (Import { harm: diff.harm(), ..checked.import()? }, diff.harm_warnings())
             }
-            // The volumes are new, or belong to a first installation that was interrupted before its boot.
-            None if !state.has_existing_data() || state.release.is_some() => (checked.import()?, Vec::new()),
+            // The volumes are new, or belong to a first installation that was interrupted before
+            // its boot.
+            None if !state.has_existing_data() || state.release.is_some() => {
+                (checked.import()?, Vec::new())
+            }
             _ => (checked.import_into_unknown()?, Vec::new()),
         };
         Ok(Self { import: Some(import), pruning: None, warnings })
@@ -81,14 +102,15 @@ impl PendingDefinitions {
 
     /// Adds the deletion and the warnings. The import is part of the plan already.
     pub(crate) fn add_to(&self, plan: &mut Plan) {
-        plan.warnings.extend(self.warnings.iter().cloned());
+        plan.warnings.extend(self.warnings.iter().map(Text::from));
         if let Some(pruning) = &self.pruning {
             pruning.add_to(plan);
         }
     }
 }
 
-/// Compares the file with the export. Asks the broker for its clients if the import restricts a permission.
+/// Compares the file with the export. Asks the broker for its clients if the import restricts a
+/// permission.
 pub(super) fn compare(
     context: &Context,
     target: &Target,
@@ -121,17 +143,24 @@ pub(super) fn fetch_pruning(
     if surplus.is_empty() {
         return Ok(None);
     }
+
     let mut cluster = ClusterQueues::default();
     if surplus.iter().any(|entry| matches!(entry.kind, "queues" | "vhosts")) {
-        let reply = context.tools.run(&queues::list_with_counts(target, pod), &SecretStore::default())?;
+        let reply =
+            context.tools.run(&queues::list_with_counts(target, pod), &SecretStore::default())?;
         context.stop_if_interrupted()?;
         cluster = queues::read(&reply).map_err(|reason| {
-            Failure::before_changes(ExitCode::Unreachable, format!("`--prune`: cannot count the messages: {reason}"))
+            let message = format!("`--prune`: cannot count the messages: {reason}");
+            Failure::before_changes(ErrorKind::Unreachable, message)
         })?;
     }
 
     let affects_clients = surplus.iter().any(|entry| entry.clients().is_some());
-    let connections = if affects_clients { fetch_connections(context, target, pod)? } else { Connections::default() };
+    let connections = if affects_clients {
+        fetch_connections(context, target, pod)?
+    } else {
+        Connections::default()
+    };
     let needed_policies = file.needed_policies(exported, &surplus);
 
     let backup = backup::file(context, target)?;

@@ -1,86 +1,181 @@
-//! `mqctl explain [WORD]`
-
-mod pasted;
+//! `mqctl explain [WORD]`: prints the page of an error code, searches the pages, or names the known
+//! failures in a pasted text.
 
 use std::cmp::Reverse;
+use std::ffi::OsStr;
 
 use anyhow::Result;
-use clap::ValueEnum as _;
+use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
+use clap::{Arg, Args, ValueEnum};
 use serde_json::{Value, json};
 
-use crate::cli::help::PROFILE_TOPIC;
-use crate::cli::{Explain, synonyms};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::terminal::screen::Stream;
-use crate::terminal::{command_name, output};
+use crate::error::{ErrorKind, Failure};
+use crate::text::{Command, Style, command_name, mqctl};
+use crate::ui::output;
+use crate::ui::page::{Page, Table};
+use crate::ui::screen::Stream;
+use pasted::Explanation;
 
-pub(crate) fn run(args: &Explain, context: &Context) -> Result<ExitCode> {
+mod known_failures;
+mod pasted;
+pub(crate) mod synonyms;
+
+/// The page of `mqctl help profile`.
+pub(crate) const PROFILE_TOPIC: &str = include_str!("profile.txt");
+
+/// Explain an error code or a pasted log, or search for a word
+///
+/// Many errors end with a line such as `see: mqctl explain CRED-MISMATCH`. The page for the code
+/// describes the cause, the evidence, possible data loss and the solution. The command needs
+/// neither a cluster nor a network.
+///
+/// For a log or an error, as an argument or on standard input, mqctl names the known failures in
+/// it. It also shows Erlang's lists of character codes, such as `[67,97,110]`, as text.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl explain                   list all codes
+  mqctl explain CRED-MISMATCH     explain one code
+  mqctl explain memory            list the pages that contain a word
+  mqctl explain < broker.log      name the known failures in a log")]
+pub struct ExplainArgs {
+    /// Code, words, pasted error, or `-` for stdin (default: list all codes)
+    #[arg(value_name = "WORD", value_parser = CodeOrWord, hide_possible_values = true)]
+    pub words: Vec<String>,
+}
+
+/// Accepts any word, and offers the error codes to shell completion.
+#[derive(Clone)]
+struct CodeOrWord;
+
+impl TypedValueParser for CodeOrWord {
+    type Value = String;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<String, clap::Error> {
+        NonEmptyStringValueParser::new().parse_ref(command, argument, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(ErrorCode::all().iter().filter_map(ValueEnum::to_possible_value)))
+    }
+}
+
+pub(crate) fn run(args: &ExplainArgs, context: &Context) -> Result<ExitCode> {
     let query = args.words.join(" ");
     if let Some(input) = pasted::read_stdin(&query)? {
-        return Ok(pasted::Diagnosis::new(&input).print(context));
+        return Ok(Explanation::new(&input).print(context));
     }
-    let diagnosis = pasted::Diagnosis::new(&query);
-    if !diagnosis.is_empty() {
-        return Ok(diagnosis.print(context));
+
+    // The arguments may be a pasted error, too.
+    let explanation = Explanation::new(&query);
+    if !explanation.is_empty() {
+        return Ok(explanation.print(context));
     }
-    let page = match ErrorCode::from_str(&query, true) {
-        Ok(code) if context.json() => output::to_json_text(&code.to_json()),
-        Ok(code) => output::reflow(&command_name::localize(code.page()), Stream::Stdout),
-        Err(_) => search(&query, context)?,
-    };
-    output::print_result(&page);
+
+    match ErrorCode::from_str(&query, true) {
+        Ok(code) if context.json() => {
+            output::print_json(&code.to_json());
+        }
+        Ok(code) => output::print_prose(&command_name::adapt_page(code.page()), Stream::Stdout),
+        Err(_) => search(&query)?.print(context),
+    }
     Ok(ExitCode::Success)
 }
 
-/// Lists the pages that contain all words, with matching titles first. An empty query lists all codes.
-fn search(query: &str, context: &Context) -> Result<String> {
-    let mut codes = ErrorCode::all().to_vec();
-    let mut next = Vec::new();
-    if !query.is_empty() {
-        codes.retain(|code| count_matches(code.page(), query) > 0);
-        codes.sort_by_key(|code| Reverse([code.title(), code.page()].map(|text| count_matches(text, query))));
-        next.extend(codes.first().map(|code| format!("mqctl explain {code}")));
-        if count_matches(PROFILE_TOPIC, query) > 0 {
-            next.push("mqctl help profile".to_owned());
-        }
-        for hint in synonyms::hints(&query.to_ascii_lowercase()) {
-            let command = hint.split_once("   #").map_or(hint, |(command, _)| command).to_owned();
-            if !next.contains(&command) {
-                next.push(command);
-            }
-        }
-        if next.is_empty() {
-            return Err(not_found(query).into());
-        }
-    }
-    if context.json() {
-        let codes: Value = codes.iter().map(|code| json!({"code": code, "title": code.title()})).collect();
-        let list = json!({"apiVersion": "mqctl/v1", "kind": "Codes", "codes": codes, "next": next});
-        return Ok(output::to_json_text(&list));
-    }
-    let rows: Vec<_> = codes.iter().map(|code| vec![code.to_string(), code.title().to_owned()]).collect();
-    let mut lines = output::table(&rows);
-    lines.extend(next.iter().map(|command| format!("see: {}", command_name::localize(command))));
-    Ok(lines.join("\n"))
+struct SearchResult {
+    codes: Vec<ErrorCode>,
+    /// The commands that show more, or that do what the query names.
+    next: Vec<Command>,
 }
 
-/// Returns how often the rarest word of the query begins a word of the text: `port` finds `ports`, but not `reports`.
+impl SearchResult {
+    fn print(&self, context: &Context) {
+        if context.json() {
+            output::print_json(&self.to_json());
+        } else {
+            output::print_result(self.page());
+        }
+    }
+
+    fn page(&self) -> Page {
+        let rows = self.codes.iter().map(|code| [code.as_str(), code.title()]);
+        let mut page = Page::from(Table::new(rows));
+        for command in &self.next {
+            page.labeled(Style::Label, "see:", command.clone());
+        }
+        page
+    }
+
+    fn to_json(&self) -> Value {
+        let codes: Value =
+            self.codes.iter().map(|code| json!({"code": code, "title": code.title()})).collect();
+        json!({"apiVersion": "mqctl/v1", "kind": "Codes", "codes": codes, "next": self.next})
+    }
+}
+
+/// Lists the pages that contain all words, with matching titles first. An empty query lists all
+/// codes.
+fn search(query: &str) -> Result<SearchResult, Failure> {
+    let mut codes = ErrorCode::all().to_vec();
+    if query.is_empty() {
+        return Ok(SearchResult { codes, next: Vec::new() });
+    }
+
+    codes.retain(|code| count_matches(code.page(), query) > 0);
+    codes.sort_by_key(|code| {
+        Reverse((count_matches(code.title(), query), count_matches(code.page(), query)))
+    });
+
+    let mut next = Vec::new();
+    if let Some(best) = codes.first() {
+        next.push(mqctl!["explain", best].offline());
+    }
+    if count_matches(PROFILE_TOPIC, query) > 0 {
+        next.push(mqctl!["help", "profile"].offline());
+    }
+    for command in synonyms::commands(&query.to_ascii_lowercase()) {
+        if !next.contains(&command) {
+            next.push(command);
+        }
+    }
+
+    if next.is_empty() {
+        return Err(not_found(query));
+    }
+    Ok(SearchResult { codes, next })
+}
+
+/// Returns how often the rarest word of the query begins a word of the text: `port` finds `ports`,
+/// but not `reports`.
 fn count_matches(text: &str, query: &str) -> usize {
     let text = text.to_ascii_lowercase();
-    let begins_word = |at: usize| !text[..at].ends_with(|letter: char| letter.is_ascii_alphanumeric());
-    let count = |word: &str| text.match_indices(word).filter(|(at, _)| begins_word(*at)).count();
-    query.to_ascii_lowercase().split_whitespace().map(count).min().unwrap_or(0)
+    let query = query.to_ascii_lowercase();
+
+    let counts = query.split_whitespace().map(|word| {
+        text.match_indices(word)
+            .filter(|(start, _)| !text[..*start].ends_with(|c: char| c.is_ascii_alphanumeric()))
+            .count()
+    });
+    counts.min().unwrap_or(0)
 }
 
 fn not_found(query: &str) -> Failure {
-    let mut failure = Failure::new(ExitCode::Usage, format!("no page contains `{query}`"));
     let typed = query.to_ascii_uppercase();
-    let is_similar = |code: &&ErrorCode| strsim::osa_distance(code.as_str(), &typed) <= typed.len() / 4;
-    if let Some(code) = ErrorCode::all().iter().find(is_similar) {
-        failure = failure.hint(format!("mqctl explain {code}   # a similar code"));
+    let similar = ErrorCode::all()
+        .iter()
+        .find(|code| strsim::osa_distance(code.as_str(), &typed) <= typed.len() / 4);
+
+    let mut failure = Failure::new(ErrorKind::Usage, format!("no page contains `{query}`"));
+    if let Some(code) = similar {
+        failure = failure.hint(mqctl!["explain", code].offline().comment("a similar code"));
     }
-    failure.hint("mqctl explain   # lists all codes")
+    failure.hint(mqctl!["explain"].offline().comment("lists all codes"))
 }

@@ -8,33 +8,49 @@ use anyhow::{Context as _, Result};
 use serde::Serialize;
 use serde_json::json;
 
+use super::known_failures;
 use crate::context::Context;
-use crate::doctor::known_failures;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::terminal::{command_name, output};
-use crate::tools::rabbitmq::character_codes;
-use crate::tools::secret::detector::contains_secret;
+use crate::system::character_codes;
+use crate::system::secret::detector::contains_secret;
+use crate::text::{Style, mqctl};
+use crate::ui::output;
+use crate::ui::page::Page;
 
 /// The number of bytes that mqctl reads from standard input.
 const LARGEST_INPUT: u64 = 256 << 20;
-/// The maximum number of decoded lines, and of characters in a quoted line.
+/// The maximum number of decoded lines.
 const MAX_DECODED: usize = 20;
+/// The maximum number of characters in a quoted line.
 const LONGEST_LINE: usize = 1000;
 
 /// Reads standard input for the query `-`, and without a query if a pipe or a file provides text.
 pub(super) fn read_stdin(query: &str) -> Result<Option<String>> {
-    let is_redirected =
-        || Path::new("/dev/stdin").metadata().is_ok_and(|stdin| stdin.is_file() || stdin.file_type().is_fifo());
-    if query != "-" && !(query.is_empty() && is_redirected()) {
+    let is_requested = query == "-";
+    let is_offered = query.is_empty() && is_stdin_redirected();
+    if !is_requested && !is_offered {
         return Ok(None);
     }
+
     let mut bytes = Vec::new();
-    std::io::stdin().take(LARGEST_INPUT).read_to_end(&mut bytes).context("cannot read standard input")?;
-    Ok((query == "-" || !bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned()))
+    std::io::stdin()
+        .take(LARGEST_INPUT)
+        .read_to_end(&mut bytes)
+        .context("cannot read standard input")?;
+    if bytes.is_empty() && !is_requested {
+        return Ok(None);
+    }
+    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-pub(super) struct Diagnosis {
+fn is_stdin_redirected() -> bool {
+    let stdin = Path::new("/dev/stdin").metadata();
+    stdin.is_ok_and(|stdin| stdin.is_file() || stdin.file_type().is_fifo())
+}
+
+/// What mqctl can say about a pasted text.
+pub(super) struct Explanation {
     /// The lines that contained lists of character codes, with texts in their place.
     decoded: Vec<String>,
     failures: Vec<Finding>,
@@ -47,16 +63,20 @@ struct Finding {
     evidence: String,
 }
 
-impl Diagnosis {
+impl Explanation {
     pub(super) fn new(input: &str) -> Self {
-        let mut decoded = Vec::from_iter(character_codes::decode(input));
-        if decoded.is_empty() {
-            decoded = character_codes::decoded_lines(input).collect();
-        }
+        let decoded: Vec<String> = match character_codes::decode(input) {
+            Some(whole_input) => vec![whole_input],
+            None => character_codes::decoded_lines(input).collect(),
+        };
+
         let text = format!("{}\n{input}", decoded.join("\n"));
-        let failures = known_failures::find(&text).into_iter();
-        let failures =
-            failures.map(|found| Finding { code: found.code, title: found.code.title(), evidence: quote(&found.line) });
+        let failures = known_failures::find(&text).into_iter().map(|failure| Finding {
+            code: failure.code,
+            title: failure.code.title(),
+            evidence: quote(&failure.line),
+        });
+
         Self {
             failures: failures.collect(),
             decoded: decoded.iter().take(MAX_DECODED).map(|line| quote(line)).collect(),
@@ -69,29 +89,43 @@ impl Diagnosis {
 
     /// Returns exit code 1 if mqctl can say nothing about the text.
     pub(super) fn print(&self, context: &Context) -> ExitCode {
-        output::print_result(&if context.json() {
-            let Self { decoded, failures } = self;
-            output::to_json_text(
-                &json!({"apiVersion": "mqctl/v1", "kind": "Diagnosis", "decoded": decoded, "failures": failures}),
-            )
+        if context.json() {
+            output::print_json(&json!({
+                "apiVersion": "mqctl/v1",
+                "kind": "Diagnosis",
+                "decoded": self.decoded,
+                "failures": self.failures,
+            }));
         } else {
-            self.to_text()
-        });
+            output::print_result(self.page());
+        }
+
         if self.is_empty() { ExitCode::Failed } else { ExitCode::Success }
     }
 
-    fn to_text(&self) -> String {
-        let see = |command: &str| format!("see: {}", command_name::localize(command));
+    fn page(&self) -> Page {
+        let mut page = Page::new();
         if self.is_empty() {
-            return format!("the text shows no known failure\n{}", see("mqctl doctor NAME"));
+            page.line("the text shows no known failure");
+            page.labeled(Style::Label, "see:", mqctl!["doctor", "NAME"]);
+            return page;
         }
-        let mut lines: Vec<String> = self.decoded.iter().map(|line| format!("as text: {line}")).collect();
+
+        for text in &self.decoded {
+            // A decoded text may have several lines.
+            page.append(format!("as text: {text}"));
+        }
         for Finding { code, title, evidence } in &self.failures {
-            lines.push(format!("{code}  {title}"));
-            lines.extend((!self.decoded.contains(evidence)).then(|| format!("  {evidence}")));
+            page.fact(format!("{code}  "), *title);
+            if !self.decoded.contains(evidence) {
+                page.line(format!("  {evidence}"));
+            }
         }
-        lines.extend(self.failures.first().map(|first| see(&format!("mqctl explain {}", first.code))));
-        lines.join("\n")
+
+        if let Some(first) = self.failures.first() {
+            page.labeled(Style::Label, "see:", mqctl!["explain", first.code].offline());
+        }
+        page
     }
 }
 
@@ -99,5 +133,9 @@ fn quote(line: &str) -> String {
     if contains_secret(line) {
         return "(a line that contains a secret)".to_owned();
     }
-    line.char_indices().nth(LONGEST_LINE).map_or_else(|| line.to_owned(), |(end, _)| format!("{}…", &line[..end]))
+
+    match line.char_indices().nth(LONGEST_LINE) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
+    }
 }

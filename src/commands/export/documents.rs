@@ -1,15 +1,16 @@
-//! The YAML of each format. Pure.
+//! The YAML of each format.
 //!
-//! Sources: the APIs helm.toolkit.fluxcd.io/v2 and source.toolkit.fluxcd.io/v1 of Flux 2.6, argoproj.io/v1alpha1 of
-//! Argo CD, and the configuration of Helmfile 1.
+//! Sources: the APIs helm.toolkit.fluxcd.io/v2 and source.toolkit.fluxcd.io/v1 of Flux 2.6,
+//! argoproj.io/v1alpha1 of Argo CD, and the configuration of Helmfile 1.
 
 use serde_json::{Value, json};
 
 use super::Export;
 use super::source::{Destination, Source};
-use crate::cluster::ClusterState;
-use crate::plan::drift::exposure::{self, ExposeInput};
-use crate::tools::yaml;
+use crate::profile::Release;
+use crate::release::drift::exposure::{self, ExposeInput};
+use crate::release::state::ClusterState;
+use crate::system::yaml;
 
 const FLUX_INTERVAL: &str = "10m";
 const CHART_LAYER: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
@@ -24,91 +25,143 @@ impl Export<'_> {
             Destination::Manifests => self.manifests(),
         };
         documents.extend(self.external_service().as_ref().map(to_yaml));
-        let (profile, secret) = (&self.release.profile, &self.release.names.secret);
-        let (name, (chart, version)) = (&profile.name, profile.chart_name_and_version());
-        let header = format!("# Exported by mqctl from profile {name}, for chart {chart} {version}.");
-        format!("{header}\n# The brokers need Secret {secret}.\n{}", documents.join("---\n"))
+
+        let (chart, version) = self.release.profile.chart_name_and_version();
+        format!(
+            "# Exported by mqctl from profile {}, for chart {chart} {version}.\n\
+             # The brokers need Secret {}.\n\
+             {}",
+            self.release.profile.name,
+            self.release.names.secret,
+            documents.join("---\n")
+        )
     }
 
-    /// Returns mqctl's Service for external clients, if the format is a list of objects for the release's namespace.
+    /// mqctl's Service for external clients, if the format is a list of objects for the release's
+    /// namespace.
     pub(super) fn external_service(&self) -> Option<Value> {
-        let has_objects = matches!(self.destination, Destination::Flux(_) | Destination::Manifests);
-        let exposure = self.release.profile.expose.as_ref().filter(|_| has_objects)?;
-        let state = &ClusterState::default();
-        Some(exposure::manifest(&ExposeInput { release: self.release, state, exposure, timeout: exposure::LIMIT }))
+        if !matches!(self.destination, Destination::Flux(_) | Destination::Manifests) {
+            return None;
+        }
+
+        Some(exposure::manifest(&ExposeInput {
+            release: self.release,
+            state: &ClusterState::default(),
+            exposure: self.release.profile.expose.as_ref()?,
+            timeout: exposure::LIMIT,
+        }))
     }
 
-    /// Returns the source and the Helm release. It has no remediation: a rollback of RabbitMQ can be a downgrade, which
-    /// the brokers refuse.
+    /// The source and the Helm release. It has no remediation: a rollback of RabbitMQ can be a
+    /// downgrade, which the brokers refuse.
     fn flux(&self, source: &Source) -> [Value; 2] {
-        let (profile, target) = (&self.release.profile, &self.release.target);
+        let Release { profile, target, .. } = self.release;
         let (chart, version) = profile.chart_name_and_version();
-        let (kind, mut origin) = self.flux_source(source);
-        origin["interval"] = FLUX_INTERVAL.into();
+        let metadata = json!({"name": target.release, "namespace": target.namespace});
+
+        let (kind, mut source_spec) = self.flux_source(source);
+        source_spec["interval"] = FLUX_INTERVAL.into();
+
         let mut spec = json!({
-            "interval": FLUX_INTERVAL, "timeout": format!("{}s", profile.timeouts.boot.as_secs()),
-            "releaseName": target.release, "values": self.values,
+            "interval": FLUX_INTERVAL,
+            "timeout": format!("{}s", profile.timeouts.boot.as_secs()),
+            "releaseName": target.release,
+            "values": self.values,
         });
         let reference = json!({"kind": kind, "name": target.release});
         match source {
             Source::Oci(_) => spec["chartRef"] = reference,
             Source::Http(_) => {
-                spec["chart"] = json!({"spec": {"chart": chart, "version": version, "sourceRef": reference}});
+                spec["chart"] =
+                    json!({"spec": {"chart": chart, "version": version, "sourceRef": reference}});
             }
-            Source::Folder { path, .. } => spec["chart"] = json!({"spec": {"chart": path, "sourceRef": reference}}),
+            Source::Folder { path, .. } => {
+                spec["chart"] = json!({"spec": {"chart": path, "sourceRef": reference}});
+            }
         }
-        let metadata = json!({"name": target.release, "namespace": target.namespace});
+
         [
-            json!({"apiVersion": "source.toolkit.fluxcd.io/v1", "kind": kind, "metadata": metadata, "spec": origin}),
-            json!({"apiVersion": "helm.toolkit.fluxcd.io/v2", "kind": "HelmRelease", "metadata": metadata, "spec": spec}),
+            json!({
+                "apiVersion": "source.toolkit.fluxcd.io/v1",
+                "kind": kind,
+                "metadata": metadata,
+                "spec": source_spec,
+            }),
+            json!({
+                "apiVersion": "helm.toolkit.fluxcd.io/v2",
+                "kind": "HelmRelease",
+                "metadata": metadata,
+                "spec": spec,
+            }),
         ]
     }
 
-    /// Returns the kind and the `spec` of the source.
+    /// The kind and the `spec` of the source.
     fn flux_source(&self, source: &Source) -> (&'static str, Value) {
         let (chart, version) = self.release.profile.chart_name_and_version();
         match source {
             Source::Oci(url) => {
-                // A tag cannot contain `+`, so Helm pushes such a version with `_`.
-                let (tag, layer) = (version.replace('+', "_"), json!({"mediaType": CHART_LAYER, "operation": "copy"}));
-                ("OCIRepository", json!({"url": format!("{url}/{chart}"), "ref": {"tag": tag}, "layerSelector": layer}))
+                let spec = json!({
+                    "url": format!("{url}/{chart}"),
+                    // A tag cannot contain `+`, so Helm pushes such a version with `_`.
+                    "ref": {"tag": version.replace('+', "_")},
+                    "layerSelector": {"mediaType": CHART_LAYER, "operation": "copy"},
+                });
+                ("OCIRepository", spec)
             }
             Source::Http(url) => ("HelmRepository", json!({"url": url})),
-            Source::Folder { url, branch, .. } => ("GitRepository", json!({"url": url, "ref": {"branch": branch}})),
+            Source::Folder { url, branch, .. } => {
+                ("GitRepository", json!({"url": url, "ref": {"branch": branch}}))
+            }
         }
     }
 
-    /// Returns an Application without automatic sync, which would undo `mqctl stop` and the steps of a recovery. It has
-    /// the name of the release, because Argo CD may write its name into the label `app.kubernetes.io/instance`.
+    /// An Application without automatic sync, which would undo `mqctl stop` and the steps of a
+    /// recovery. It has the name of the release, because Argo CD may write its name into the label
+    /// `app.kubernetes.io/instance`.
     fn argo(&self, source: &Source) -> Value {
         let target = &self.release.target;
         let (chart, version) = self.release.profile.chart_name_and_version();
+
         let mut origin = match source {
-            Source::Oci(url) | Source::Http(url) => {
-                json!({"repoURL": url.trim_start_matches("oci://"), "chart": chart, "targetRevision": version})
+            Source::Oci(url) | Source::Http(url) => json!({
+                "repoURL": url.trim_start_matches("oci://"),
+                "chart": chart,
+                "targetRevision": version,
+            }),
+            Source::Folder { url, branch, path } => {
+                json!({"repoURL": url, "path": path, "targetRevision": branch})
             }
-            Source::Folder { url, branch, path } => json!({"repoURL": url, "path": path, "targetRevision": branch}),
         };
-        // The values are a text, because `kubectl apply` drops `null` from objects. In values it removes a default.
+        // The values are a text, because `kubectl apply` drops `null` from objects. In values it
+        // removes a default.
         origin["helm"] = json!({"releaseName": target.release, "values": to_yaml(&self.values)});
+
         json!({
-            "apiVersion": "argoproj.io/v1alpha1", "kind": "Application",
+            "apiVersion": "argoproj.io/v1alpha1",
+            "kind": "Application",
             "metadata": {"name": target.release, "namespace": "argocd"},
             "spec": {
-                "project": "default", "source": origin,
-                "destination": {"server": "https://kubernetes.default.svc", "namespace": target.namespace},
+                "project": "default",
+                "source": origin,
+                "destination": {
+                    "server": "https://kubernetes.default.svc",
+                    "namespace": target.namespace,
+                },
             },
         })
     }
 
     fn helmfile(&self, source: &Source) -> Value {
-        let (profile, target) = (&self.release.profile, &self.release.target);
+        let Release { profile, target, .. } = self.release;
         let (chart, version) = profile.chart_name_and_version();
+
         let mut file = json!({});
         let mut release = match source {
             Source::Oci(url) => json!({"chart": format!("{url}/{chart}"), "version": version}),
             Source::Http(url) => {
-                // Helmfile adds the repository to Helm under this name, and replaces another one of the same name.
+                // Helmfile adds the repository to Helm under this name, and replaces another one of
+                // the same name.
                 let name = format!("{}-charts", target.release);
                 file["repositories"] = json!([{"name": name, "url": url}]);
                 json!({"chart": format!("{name}/{chart}"), "version": version})
@@ -117,24 +170,32 @@ impl Export<'_> {
             Source::Folder { path, .. } if path.starts_with(['.', '/']) => json!({"chart": path}),
             Source::Folder { path, .. } => json!({"chart": format!("./{path}")}),
         };
+
         release["name"] = json!(target.release);
         release["namespace"] = json!(target.namespace);
         release["values"] = json!([self.values]);
         if let Some(context) = &profile.context {
             release["kubeContext"] = json!(context);
         }
+
         file["releases"] = json!([release]);
         file
     }
 
-    /// Returns the objects with their namespace. Many charts leave it to Helm, and kubectl would use its default.
+    /// The objects with their namespace. Many charts leave it to Helm, and kubectl would use its
+    /// default.
     fn manifests(&self) -> Vec<String> {
-        let namespace = yaml::scalar(&self.release.target.namespace);
-        let with_namespace = |(object, text): (&Value, &String)| {
-            let missing = object["metadata"]["namespace"].is_null();
-            missing.then(|| add_metadata(text, &format!("namespace: {namespace}"))).flatten().unwrap_or(text.clone())
-        };
-        self.rendering.objects.iter().zip(&self.rendering.documents).map(with_namespace).collect()
+        let field = format!("namespace: {}", yaml::scalar(&self.release.target.namespace));
+
+        let mut documents = self.rendering.documents.clone();
+        for (object, document) in self.rendering.objects.iter().zip(&mut documents) {
+            if object["metadata"]["namespace"].is_null()
+                && let Some(completed) = add_metadata(document, &field)
+            {
+                *document = completed;
+            }
+        }
+        documents
     }
 }
 
@@ -144,6 +205,7 @@ fn add_metadata(document: &str, field: &str) -> Option<String> {
     if let Some(fields) = after.trim_start().strip_prefix('{') {
         return Some(format!("{before}\nmetadata: {{{field}, {fields}"));
     }
+
     let first = after.lines().find(|line| line.trim_start().starts_with(|c: char| c != '#'))?;
     let indent = first.len() - first.trim_start().len();
     Some(format!("{before}\nmetadata:\n{:indent$}{field}{after}", ""))
@@ -159,8 +221,10 @@ mod tests {
 
     #[test]
     fn adds_a_field_to_each_form_of_metadata() {
-        for metadata in ["\n  name: a", "\n\n# why\n    name: a", " # why\n  name: a", " {name: a}"] {
-            let text = add_metadata(&format!("kind: Pod\nmetadata:{metadata}\n"), "namespace: b").unwrap();
+        for metadata in ["\n  name: a", "\n\n# why\n    name: a", " # why\n  name: a", " {name: a}"]
+        {
+            let text =
+                add_metadata(&format!("kind: Pod\nmetadata:{metadata}\n"), "namespace: b").unwrap();
             assert_eq!(
                 yaml::parse_lenient(&text).unwrap()["metadata"],
                 json!({"name": "a", "namespace": "b"}),

@@ -1,28 +1,95 @@
-//! `mqctl export FORMAT NAME`: prints the release for another tool
+//! `mqctl export FORMAT NAME`: prints the release for another tool.
 
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::deploy::release_change;
+use crate::chart::lookup::LookupPolicy;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::profile::Release;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::queue_type::{self, INITIAL_QUEUE_TYPE};
+use crate::release::state::ClusterState;
+use crate::system::process::Program;
+use crate::ui::output;
+use rendering::Rendering;
+use source::Destination;
+
+pub(crate) mod chart;
 mod documents;
 mod notes;
 mod rendering;
 mod source;
 
-use anyhow::Result;
-use serde_json::{Value, json};
+/// Print a release for Flux, Argo CD, Helmfile, Helm or kubectl
+///
+/// The export has the same values as `mqctl install`. It names Secrets and contains no password,
+/// cookie or key. Notes on standard error list what mqctl does outside the chart, and how to get
+/// it.
+///
+/// mqctl reads the cluster, so that the export keeps the immutable settings of an existing release.
+/// It changes nothing. For a backup of users, queues and policies, see `mqctl definitions export`.
+///
+/// Exit code 65 means that the chart needs secrets as values, or generates new ones at each
+/// rendering.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl export manifests prodmq > prodmq.yaml     for kubectl apply
+  mqctl export values prodmq > values.yaml        for helm upgrade --install
+  mqctl export flux prodmq --helm-repository oci://registry.example/charts")]
+pub struct ExportArgs {
+    /// What to print
+    #[arg(value_enum)]
+    pub format: ExportFormat,
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Take the chart from this repository, oci://… or https://…
+    ///
+    /// The default is the repository in `chart.ref`. `mqctl chart export` writes the built-in
+    /// chart, so that you can publish it.
+    #[arg(long, value_name = "URL", conflicts_with_all = ["git_repository", "chart_path"])]
+    pub helm_repository: Option<String>,
+    /// Take the chart from this Git repository (flux, argo)
+    #[arg(long, value_name = "URL", requires = "chart_path")]
+    pub git_repository: Option<String>,
+    /// Use this branch of the Git repository
+    #[arg(
+        long,
+        value_name = "BRANCH",
+        default_value = "main",
+        requires = "git_repository",
+        conflicts_with = "helm_repository"
+    )]
+    pub git_branch: String,
+    /// Name the chart's folder, in Git or relative to the helmfile
+    #[arg(long, value_name = "PATH")]
+    pub chart_path: Option<String>,
+    /// Do not read the cluster; assume a new installation
+    #[arg(long)]
+    pub offline: bool,
+}
 
-use crate::chart::lookup::LookupPolicy;
-use crate::cli::{ExportFormat, ExportRelease};
-use crate::cluster::ClusterState;
-use crate::cluster::observe::{StateQuery, fetch_state};
-use crate::cluster::queue_type::{self, INITIAL_QUEUE_TYPE};
-use crate::context::Context;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::plan::release_change;
-use crate::profile::Release;
-use crate::terminal::{command_name, output};
-use crate::tools::kubectl::objects::rabbitmq_cluster::with_stateful_sets;
-use crate::tools::process::Program;
-use rendering::Rendering;
-use source::Destination;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ExportFormat {
+    /// A Helm release for Flux, with its source
+    Flux,
+    /// An Application for Argo CD
+    Argo,
+    /// A helmfile.yaml
+    Helmfile,
+    /// A values file for Helm
+    Values,
+    /// The rendered objects, for kubectl
+    Manifests,
+}
 
 /// The input of the documents and the notes.
 struct Export<'a> {
@@ -34,23 +101,38 @@ struct Export<'a> {
     rendering: Rendering,
 }
 
-pub(crate) fn run(args: &ExportRelease, context: &Context) -> Result<ExitCode> {
+pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
     context.tools.require_installed(&Program::Helm)?;
     rendering::require_secret_references(&release.profile)?;
     let destination = Destination::find(context, args, &release.profile)?;
-    let state = if args.offline { None } else { Some(read_cluster(context, &release).map_err(with_offline_hint)?) };
-    let mut values = release_change::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));
+
+    let state = if args.offline {
+        None
+    } else {
+        Some(read_cluster(context, &release).map_err(with_offline_hint)?)
+    };
+    let mut values = release_change::chart_values(
+        &release.profile,
+        state.as_ref().unwrap_or(&ClusterState::default()),
+    );
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
-    // Argo CD and kubectl cannot look up the volumes. The other tools can, which is better than a guess.
-    let is_pinned = state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
+
+    // Argo CD and kubectl cannot look up the volumes. The other tools can, which is better than a
+    // guess.
+    let is_pinned =
+        state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
     if is_pinned
         && release.profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
-        && let Some(set) = with_stateful_sets(&rendering.objects).iter().find(|object| object["kind"] == "StatefulSet")
+        && let Some(set) = with_stateful_sets(&rendering.objects)
+            .iter()
+            .find(|object| object["kind"] == "StatefulSet")
     {
         values[INITIAL_QUEUE_TYPE] = queue_type::of_stateful_set(set).into();
     }
-    print(context, args.format, &Export { release: &release, destination, state, values, rendering });
+
+    let export = Export { release: &release, destination, state, values, rendering };
+    print(context, args.format, &export);
     Ok(ExitCode::Success)
 }
 
@@ -62,22 +144,29 @@ fn read_cluster(context: &Context, release: &Release) -> Result<ClusterState> {
 fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {
     if let Some(failure) = error.downcast_mut::<Failure>() {
         failure.hints.truncate(1);
-        failure.hints.push("for a new installation, --offline exports without the cluster".to_owned());
+        failure.hints.push("for a new installation, --offline exports without the cluster".into());
     }
     error
 }
 
 fn print(context: &Context, format: ExportFormat, export: &Export<'_>) {
-    let (yaml, notes) = (export.to_yaml(), export.notes());
+    let yaml = export.to_yaml();
+    let notes = export.notes();
+
     if context.json() {
-        output::print_result(&output::to_json_text(&json!({
-            "apiVersion": "mqctl/v1", "kind": "Export", "target": export.release.target, "format": format,
-            "content": yaml, "notes": notes,
-        })));
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Export",
+            "target": export.release.target,
+            "format": format,
+            "content": yaml,
+            "notes": notes,
+        }));
         return;
     }
+
     output::print_verbatim(yaml.trim_end_matches('\n'));
     for note in notes {
-        output::print_status(&command_name::localize(&note.to_string()));
+        output::print_status(note.page());
     }
 }

@@ -1,13 +1,13 @@
-//! What mqctl does outside the chart, whether the export has it, and how to get it. Pure.
-
-use std::fmt;
+//! What mqctl does outside the chart, whether the export has it, and how to get it.
 
 use serde::Serialize;
 
 use super::Export;
 use super::source::Destination;
-use crate::cluster::queue_type::INITIAL_QUEUE_TYPE;
-use crate::tools::secret::{KEYS, SecretKind};
+use crate::release::queue_type::INITIAL_QUEUE_TYPE;
+use crate::system::secret::{KEYS, SecretKind};
+use crate::text::{Text, mqctl, text};
+use crate::ui::page::Page;
 
 #[derive(Clone, Copy, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -24,7 +24,7 @@ pub(super) struct Note {
     topic: &'static str,
     message: String,
     /// A command to paste.
-    fix: Option<String>,
+    fix: Option<Text>,
 }
 
 impl Note {
@@ -32,63 +32,89 @@ impl Note {
         Self { kind, topic, message: message.into(), fix: None }
     }
 
-    fn fix(self, command: String) -> Self {
-        Self { fix: Some(command), ..self }
+    fn not_included(topic: &'static str, message: impl Into<String>) -> Self {
+        Self::new(NoteKind::NotIncluded, topic, message)
     }
-}
 
-impl fmt::Display for Note {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let label = match self.kind {
-            NoteKind::Included => "included",
-            NoteKind::NotIncluded => "not included",
-            NoteKind::Warning => "warning",
-        };
-        write!(f, "{label}: {}", self.message)?;
-        self.fix.iter().try_for_each(|fix| write!(f, "\n  {fix}"))
+    fn fix(self, command: impl Into<Text>) -> Self {
+        Self { fix: Some(command.into()), ..self }
+    }
+
+    pub(super) fn page(&self) -> Page {
+        let mut page = Page::new();
+        match self.kind {
+            NoteKind::Included => page.line(text!["included: ", &self.message]),
+            NoteKind::NotIncluded => page.line(text!["not included: ", &self.message]),
+            NoteKind::Warning => page.warning(&self.message),
+        }
+        if let Some(fix) = &self.fix {
+            page.line(text!["  ", fix]);
+        }
+        page
     }
 }
 
 impl Export<'_> {
     pub(super) fn notes(&self) -> Vec<Note> {
-        let profile = &self.release.profile;
-        let after = |topic, message: String| {
-            Note::new(NoteKind::NotIncluded, topic, message).fix(self.without_chart("after you deploy"))
-        };
-        let users = (!profile.users.is_empty()).then(|| after("users", "the `users` of the profile".to_owned()));
-        let definitions = profile
-            .definitions
-            .as_ref()
-            .map(|file| after("definitions", format!("the definitions in {}", file.display())));
-        let notes = [self.certificate(), self.chart(), self.exposure(), definitions, users, self.queue_type()];
-        let notes = notes.into_iter().chain([self.version_step(), self.unread_cluster()]).flatten();
-        [self.credentials()].into_iter().chain(notes).collect()
+        let notes = [
+            Some(self.credentials()),
+            self.certificate(),
+            self.chart(),
+            self.exposure(),
+            self.definitions(),
+            self.users(),
+            self.queue_type(),
+            self.version_step(),
+            self.unread_cluster(),
+        ];
+        notes.into_iter().flatten().collect()
     }
 
-    fn without_chart(&self, when: &str) -> String {
-        format!("mqctl install {} --without-chart   # {when}", self.release.profile.name)
+    fn install_without_chart(&self, when: &str) -> Text {
+        mqctl!["install", self.release.profile.name, "--without-chart"].comment(when)
     }
 
     fn credentials(&self) -> Note {
-        let (secret, name) = (&self.release.names.secret, &self.release.profile.name);
-        let note = |text: &str| Note::new(NoteKind::NotIncluded, "credentials", format!("Secret {secret}{text}"));
+        let secret = &self.release.names.secret;
         match &self.state {
-            Some(state) if state.secret.is_some() => note(" with the credentials; it exists in the cluster"),
-            Some(state) if state.has_existing_data() => note("; it must have the credentials of the existing brokers")
-                .fix(format!("mqctl credentials adopt {name}   # before you deploy")),
-            _ => note(&format!(" with the keys {}", self.secret_keys().join(", ")))
-                .fix(self.without_chart("before you deploy; also creates the namespace")),
+            Some(state) if state.secret.is_some() => {
+                let message =
+                    format!("Secret {secret} with the credentials; it exists in the cluster");
+                Note::not_included("credentials", message)
+            }
+            Some(state) if state.has_existing_data() => {
+                let message = format!(
+                    "Secret {secret}; it must have the credentials of the existing brokers"
+                );
+                let adopt = mqctl!["credentials", "adopt", self.release.profile.name];
+                Note::not_included("credentials", message).fix(adopt.comment("before you deploy"))
+            }
+            _ => {
+                let message =
+                    format!("Secret {secret} with the keys {}", self.secret_keys().join(", "));
+                let fix =
+                    self.install_without_chart("before you deploy; also creates the namespace");
+                Note::not_included("credentials", message).fix(fix)
+            }
         }
     }
 
-    /// Returns the keys that mqctl or the chart read, for users who create the Secret with another tool.
+    /// The keys that mqctl or the chart read, for users who create the Secret with another tool.
     fn secret_keys(&self) -> Vec<&str> {
-        let mut keys = vec!["username", SecretKind::Password.secret_key(), SecretKind::ErlangCookie.secret_key()];
-        let is_read = |key: &&str| self.rendering.documents.iter().any(|document| document.contains(key));
+        let mut keys = vec![
+            "username",
+            SecretKind::Password.secret_key(),
+            SecretKind::ErlangCookie.secret_key(),
+        ];
         if self.release.profile.chart.external().is_some() {
-            keys.extend(KEYS.iter().map(|(key, _)| *key).filter(is_read));
+            for (key, _) in KEYS {
+                if self.rendering.documents.iter().any(|document| document.contains(key)) {
+                    keys.push(key);
+                }
+            }
         }
         keys.extend(self.release.profile.secret_keys().iter().map(|(key, _)| key.as_str()));
+
         keys.sort_unstable();
         keys.dedup();
         keys
@@ -98,48 +124,86 @@ impl Export<'_> {
         let profile = &self.release.profile;
         let secret = profile.tls_secret()?;
         if !profile.certificate.is_generated {
-            return Some(Note::new(NoteKind::NotIncluded, "tls", format!("Secret {secret} with your certificate")));
+            return Some(Note::not_included(
+                "tls",
+                format!("Secret {secret} with your certificate"),
+            ));
         }
-        let note = Note::new(NoteKind::NotIncluded, "tls", format!("Secret {secret} with the generated certificate"));
-        Some(note.fix(self.without_chart("before you deploy, and to renew it")))
+
+        let message = format!("Secret {secret} with the generated certificate");
+        let fix = self.install_without_chart("before you deploy, and to renew it");
+        Some(Note::not_included("tls", message).fix(fix))
     }
 
     fn chart(&self) -> Option<Note> {
-        let note =
-            Note::new(NoteKind::NotIncluded, "chart", "the built-in chart; use the copy of this version of mqctl");
-        let is_needed =
-            self.release.profile.uses_embedded_chart() && !matches!(self.destination, Destination::Manifests);
-        is_needed.then(|| note.fix(self.release.profile.embedded.export_command().to_owned()))
+        let profile = &self.release.profile;
+        if !profile.uses_embedded_chart() || matches!(self.destination, Destination::Manifests) {
+            return None;
+        }
+
+        let message = "the built-in chart; use the copy of this version of mqctl";
+        Some(Note::not_included("chart", message).fix(profile.embedded.export_command()))
     }
 
     fn exposure(&self) -> Option<Note> {
         self.release.profile.expose.as_ref()?;
-        let message = format!("Service {} for clients outside the cluster", self.release.names.external_service);
+
+        let service = &self.release.names.external_service;
+        let message = format!("Service {service} for clients outside the cluster");
         Some(match self.external_service() {
             Some(_) => Note::new(NoteKind::Included, "expose", message),
-            None => Note::new(NoteKind::NotIncluded, "expose", message).fix(self.without_chart("after you deploy")),
+            None => self.after_deployment("expose", message),
         })
+    }
+
+    fn definitions(&self) -> Option<Note> {
+        let file = self.release.profile.definitions.as_ref()?;
+        Some(self.after_deployment("definitions", format!("the definitions in {}", file.display())))
+    }
+
+    fn users(&self) -> Option<Note> {
+        if self.release.profile.users.is_empty() {
+            return None;
+        }
+        Some(self.after_deployment("users", "the `users` of the profile"))
+    }
+
+    /// A note about something that mqctl can add when the other tool has deployed the chart.
+    fn after_deployment(&self, topic: &'static str, message: impl Into<String>) -> Note {
+        Note::not_included(topic, message).fix(self.install_without_chart("after you deploy"))
     }
 
     fn queue_type(&self) -> Option<Note> {
         let kind = self.values[INITIAL_QUEUE_TYPE].as_str()?;
-        let message = format!("`{INITIAL_QUEUE_TYPE}: {kind}`, because the volumes keep this default queue type");
-        (!self.release.profile.values.contains_key(INITIAL_QUEUE_TYPE))
-            .then(|| Note::new(NoteKind::Included, "queueType", message))
+        if self.release.profile.values.contains_key(INITIAL_QUEUE_TYPE) {
+            return None;
+        }
+
+        let message = format!(
+            "`{INITIAL_QUEUE_TYPE}: {kind}`, because the volumes keep this default queue type"
+        );
+        Some(Note::new(NoteKind::Included, "queueType", message))
     }
 
     fn version_step(&self) -> Option<Note> {
-        let (profile, state) = (&self.release.profile, self.state.as_ref()?);
-        let existing = state.volume_image().filter(|_| state.is_other_series(&profile.image.tag))?;
+        let state = self.state.as_ref()?;
+        let existing = state.volume_image()?;
+        let tag = &self.release.profile.image.tag;
+        if !state.is_other_series(tag) {
+            return None;
+        }
+
         let message = format!(
-            "the volumes belong to RabbitMQ {existing}, and the export has {}; only `mqctl upgrade` checks the version step and the feature flags",
-            profile.image.tag
+            "the volumes belong to RabbitMQ {existing}, and the export has {tag}; \
+             only `{}` checks the version step and the feature flags",
+            mqctl!["upgrade"]
         );
         Some(Note::new(NoteKind::Warning, "version", message))
     }
 
     fn unread_cluster(&self) -> Option<Note> {
-        let message = "mqctl has not read the cluster, so the export may not fit existing volumes or OpenShift";
+        let message = "mqctl has not read the cluster, \
+                       so the export may not fit existing volumes or OpenShift";
         self.state.is_none().then(|| Note::new(NoteKind::Warning, "offline", message))
     }
 }

@@ -3,108 +3,210 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use clap::Args;
 
 use crate::chart::{self, EmbeddedChart};
-use crate::cli::Init;
-use crate::cluster::ClusterState;
-use crate::cluster::install_options::{self, InstallOptions};
-use crate::cluster::observe::{StateQuery, fetch_state};
-use crate::cluster::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::context::Context;
-use crate::credentials::{self};
-use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::plan::init::{self, Files, InitInput};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
-use crate::profile::existing::ExistingFile;
-use crate::profile::{self, InvalidProfile, Release, existing};
-use crate::tools::target::Target;
-use crate::tools::units::ReleaseName;
-use crate::tools::{git, yaml};
+use crate::profile::existing::{self, ExistingFile};
+use crate::profile::{self, InvalidProfile, Release};
+use crate::release::credentials;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
+use crate::release::state::ClusterState;
+use crate::system::units::ReleaseName;
+use crate::system::{git, yaml};
+use crate::text::mqctl;
+use install_options::InstallOptions;
+use planner::{Files, InitInput};
 
-mod from_release;
+pub mod install_options;
+pub mod planner;
 mod questions;
-pub(crate) mod release;
+pub mod take_over;
 
-pub(crate) fn run(args: &Init, context: &Context) -> Result<ExitCode> {
-    let path = path(args, context)?;
+/// Create a profile, interactively or from flags
+///
+/// Writes the profile, a secrets file with a generated Erlang cookie and password, and a .gitignore
+/// rule for the secrets file. Creates the namespace if it does not exist. At a terminal, mqctl asks
+/// for the settings that no flag sets. With --yes or without a terminal, it uses the defaults. The
+/// default namespace is rabbitmq.
+///
+/// mqctl shows the difference before it replaces an existing profile. With --yes or without a
+/// terminal, it exits with 64 unless you pass --force. Existing secrets are kept.
+///
+/// --from-release creates the profile from a release that was installed without mqctl. The chart,
+/// values, size and user are those of the release. The running brokers confirm the credentials,
+/// which mqctl saves in the secrets file and in a Secret. If a secrets file with other credentials
+/// exists, mqctl keeps a copy of it. Other secrets in the values move to the secrets file and to a
+/// second Secret. mqctl lists how the objects of the profile differ from those of the release. A
+/// difference without a reason needs --confirm RELEASE. No pod restarts.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl init prodmq                                                     ask for the settings
+  mqctl init prodmq --dry-run                                           show the plan only
+  mqctl init prodmq --namespace shop --size 20Gi --yes                  do not ask
+  mqctl init prodmq --from-release rabbit --chart ./charts/rabbitmq     import a release")]
+pub struct InitArgs {
+    /// Profile name (writes profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Set the number of brokers, 1 to 9 and preferably odd (default: 3)
+    #[arg(long, value_name = "COUNT", help_heading = "Profile")]
+    pub replicas: Option<u32>,
+    /// Use this StorageClass (default: the default of the cluster)
+    #[arg(long, value_name = "CLASS", help_heading = "Profile")]
+    pub storage_class: Option<String>,
+    /// Set the size of each volume, such as 20Gi (default: 8Gi)
+    #[arg(long, value_name = "SIZE", help_heading = "Profile")]
+    pub size: Option<String>,
+    /// Use this image, without its tag (default: rabbitmq)
+    ///
+    /// It must have the same layout as the official image.
+    #[arg(long, value_name = "IMAGE", help_heading = "Profile")]
+    pub image_repository: Option<String>,
+    /// Use this image tag (default: 4.3.6-management)
+    #[arg(long, value_name = "TAG", help_heading = "Profile")]
+    pub image_tag: Option<String>,
+    /// Set the name of the first RabbitMQ user (default: user)
+    #[arg(long, value_name = "USER", help_heading = "Profile")]
+    pub username: Option<String>,
+    /// Restrict the profile to this kube context (default: any)
+    #[arg(long, value_name = "CONTEXT", help_heading = "Profile")]
+    pub kube_context: Option<String>,
+    /// Create the profile from this release, installed without mqctl
+    #[arg(
+        long,
+        value_name = "RELEASE",
+        help_heading = "Release",
+        conflicts_with_all = [
+            "replicas",
+            "storage_class",
+            "size",
+            "image_repository",
+            "image_tag",
+            "files_only",
+        ]
+    )]
+    pub from_release: Option<String>,
+    /// Use this chart, such as operator (default: builtin)
+    ///
+    /// With --from-release, name the chart that installed the release, in the same version: a
+    /// directory, .tgz or REPO/CHART. Without a terminal, --from-release needs it.
+    #[arg(long, value_name = "CHART", help_heading = "Release")]
+    pub chart: Option<String>,
+    /// Write the files but do not create the namespace
+    #[arg(long)]
+    pub files_only: bool,
+    /// Replace an existing profile that differs
+    #[arg(long)]
+    pub force: bool,
+}
+
+pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
+    let path = profile_path(args, context)?;
     if let Some(release) = &args.from_release {
-        return from_release::run(args, release, &path, context);
+        return take_over::run(args, release, &path, context);
     }
-    let answers = questions::context(answers_from_flags(args, context, &path)?, context)?;
+
+    // The kube context decides which cluster mqctl reads, and the other questions offer its
+    // namespaces and StorageClasses.
+    let answers = answers_from_flags(args, context, &path)?;
+    let answers = questions::ask_context(answers, context)?;
     let target = context.target(&draft(&answers, &path)?.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
     context.stop_if_interrupted()?;
-    let answers = questions::others(answers, &mut options, context.may_ask())?;
-    let plain = draft(&answers, &path)?;
-    let target = Target { namespace: plain.profile.namespace.to_string(), ..target };
-    let mut state = read_state(context, &Release::new(plain.profile.clone(), target.clone()), &mut options)?;
+    let answers = questions::ask_settings(answers, &mut options, context.may_ask())?;
 
-    // The clients of an existing release depend on the default queue type that it has. A profile without the field
-    // means the same, so the field alone is no reason to replace an existing file.
-    let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
-    let draft = match existing::compare(&plain)? {
-        ExistingFile::Same => plain,
-        _ => draft(&answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)), &path)?,
+    let first_draft = draft(&answers, &path)?;
+    let target = Target { namespace: first_draft.profile.namespace.to_string(), ..target };
+    let release = Release::new(first_draft.profile.clone(), target);
+    let mut state = fetch_state_if_possible(context, &release, &mut options)?;
+
+    // The clients of an existing release depend on the default queue type that it has. A profile
+    // without the field means the same, so the field alone is no reason to replace an existing
+    // file.
+    let draft = if matches!(existing::compare(&first_draft)?, ExistingFile::Same) {
+        first_draft
+    } else {
+        let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
+        draft(&answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)), &path)?
     };
-    let release = Release::new(draft.profile.clone(), target);
+    let release = Release::new(draft.profile.clone(), release.target);
     let profile = &release.profile;
-    let mut found = credentials::check_against_cluster(credentials::local(context, profile)?, profile, &mut state)?;
-    let input = InitInput {
+
+    let local = credentials::local(context, profile)?;
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+
+    let plan = planner::init(&InitInput {
         files: read_files(&draft, may_replace(args, context))?,
         release: &release,
-        found: &found,
+        credentials: &credentials,
         options: &options,
         state: &state,
         files_only: args.files_only,
         namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
-    };
-    context.run_plan(&init::init(&input)?, &mut found.secrets)
+    })?;
+    context.run_plan(&plan, &mut credentials.secrets)
 }
 
 /// Reads what exists at the path of a new profile, and the `.gitignore` beside it.
 pub(super) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
     let existing = existing::compare(draft)?;
-    let ignore = git::missing_gitignore_rule(&init::ignore_file(&draft.profile.path))?;
+    let ignore = git::missing_gitignore_rule(&planner::ignore_file(&draft.profile.path))?;
     Ok(Files { draft, existing, ignore, may_replace })
 }
 
-fn may_replace(args: &Init, context: &Context) -> bool {
+fn may_replace(args: &InitArgs, context: &Context) -> bool {
     context.may_ask() || args.force || context.globals.dry_run
 }
 
-/// Returns the path of the new profile. The profile's name is also the release name, so it must be valid as one.
-fn path(args: &Init, context: &Context) -> Result<PathBuf> {
+/// The path of the new profile. The profile's name is also the release name, so it must be valid as
+/// one.
+fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
     let explicit = context.globals.profile.as_deref();
-    let stem = |path: &Path| path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    let name = match (explicit.map(stem), &args.name) {
-        (Some(name), _) => name,
+    let name = match (explicit, &args.name) {
+        (Some(path), _) => path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
         (None, Some(name)) => name.clone(),
-        (None, None) if context.may_ask() => questions::name()?,
+        (None, None) if context.may_ask() => questions::ask_name()?,
         (None, None) => {
-            let text = "no profile name given, and mqctl runs non-interactively";
-            return Err(Failure::new(ExitCode::Usage, text).hint("mqctl init prodmq --yes").into());
+            let message = "no profile name given, and mqctl runs non-interactively";
+            let hint = mqctl!["init", "prodmq", "--yes"];
+            return Err(Failure::new(ErrorKind::Usage, message).hint(hint).into());
         }
     };
+
     if let Err(expected) = name.parse::<ReleaseName>() {
-        let text = format!("`{}` cannot be the name of a profile: {expected}", yaml::sanitize(&name));
-        return Err(Failure::new(ExitCode::Usage, text).hint("mqctl init prodmq").into());
+        let message =
+            format!("`{}` cannot be the name of a profile: {expected}", yaml::sanitize(&name));
+        return Err(Failure::new(ErrorKind::Usage, message).hint(mqctl!["init", "prodmq"]).into());
     }
-    Ok(explicit.map_or_else(|| PathBuf::from(format!("profiles/{name}.yaml")), Path::to_owned))
+
+    Ok(match explicit {
+        Some(path) => path.to_owned(),
+        None => PathBuf::from(format!("profiles/{name}.yaml")),
+    })
 }
 
-/// Returns the answers from the flags. Mistakes in them are reported before the first question.
-fn answers_from_flags(args: &Init, context: &Context, path: &Path) -> Result<InitAnswers> {
-    let chart = args.chart.clone().filter(|_| args.from_release.is_none());
+fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
+    // An import reads `--chart` itself.
+    let chart = if args.from_release.is_some() { None } else { args.chart.clone() };
     if chart.as_deref().is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none()) {
-        let text = "`--chart`: expected `builtin` or `operator`; other charts need `--from-release`";
-        let hint = "for a new release with another chart, set `chart.ref` in the profile afterwards";
-        return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
+        let message =
+            "`--chart`: expected `builtin` or `operator`; other charts need `--from-release`";
+        let hint =
+            "for a new release with another chart, set `chart.ref` in the profile afterwards";
+        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }
+
     let replicas = args.replicas.map(|count| count.to_string());
     let mut answers = InitAnswers::default();
-    for (field, text) in [
+    for (field, value) in [
         (InitField::Namespace, &context.globals.namespace),
         (InitField::Context, &args.kube_context),
         (InitField::Chart, &chart),
@@ -115,42 +217,56 @@ fn answers_from_flags(args: &Init, context: &Context, path: &Path) -> Result<Ini
         (InitField::Size, &args.size),
         (InitField::Username, &args.username),
     ] {
-        if let Some(text) = text {
-            answers = answers.with(field, text);
+        if let Some(value) = value {
+            answers = answers.with(field, value);
         }
     }
+
+    // Mistakes in the flags are reported before the first question.
     draft(&answers, path)?;
     Ok(answers)
 }
 
 fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
-    answers.draft(path, &chart::lookup::lookup_offline).map_err(|error| invalid_options(&error).into())
+    answers
+        .draft(path, &chart::lookup::lookup_offline)
+        .map_err(|error| invalid_options(&error).into())
 }
 
 /// Reports mistakes by the names of the flags, because there is no file with line numbers yet.
 fn invalid_options(error: &InvalidProfile) -> Failure {
-    let flag = |path: &str| {
-        InitField::ALL.into_iter().find(|field| field.path() == path).map_or("the answers", InitField::flag)
-    };
-    let lines: Vec<String> = error.mistakes.iter().map(|m| format!("`{}`: {}", flag(&m.path), m.message)).collect();
-    let text = match lines.as_slice() {
+    let mut lines = Vec::new();
+    for mistake in &error.mistakes {
+        let field = InitField::ALL.into_iter().find(|field| field.path() == mistake.path);
+        let flag = field.map_or("the answers", InitField::flag);
+        lines.push(format!("`{flag}`: {}", mistake.message));
+    }
+
+    let message = match lines.as_slice() {
         [line] => line.clone(),
         _ => format!("these options are invalid\n  {}", lines.join("\n  ")),
     };
-    Failure::before_changes(ExitCode::Usage, text).hint("mqctl init --help   # describes each option")
+    Failure::before_changes(ErrorKind::Usage, message)
+        .hint(mqctl!["init", "--help"].offline().comment("describes each option"))
 }
 
-/// Fetches the state of the release and the permissions that an installation needs. If that fails, the state is empty,
-/// because `init` can write its files without it.
-fn read_state(context: &Context, release: &Release, options: &mut InstallOptions) -> Result<ClusterState> {
+/// Fetches the state of the release and the permissions that an installation needs. If that fails,
+/// the state is empty, because `init` can write its files without it.
+fn fetch_state_if_possible(
+    context: &Context,
+    release: &Release,
+    options: &mut InstallOptions,
+) -> Result<ClusterState> {
     if !options.complete {
         return Ok(ClusterState::default());
     }
+
     let permissions = [&INSTALL_PERMISSIONS[..], &INIT_PERMISSIONS].concat();
-    let state = fetch_state(&context.tools, &StateQuery::new(release, &permissions)).unwrap_or_else(|error| {
-        options.missing.push(format!("the release could not be read: {error:#}"));
-        ClusterState::default()
-    });
+    let state = fetch_state(&context.tools, &StateQuery::new(release, &permissions));
     context.stop_if_interrupted()?;
-    Ok(state)
+
+    if let Err(error) = &state {
+        options.missing.push(format!("the release could not be read: {error:#}"));
+    }
+    Ok(state.unwrap_or_default())
 }

@@ -1,78 +1,136 @@
-//! `mqctl inspect NAME`, `mqctl inspect --chart`
-
-mod fields;
-pub(super) mod page;
+//! `mqctl inspect`: shows what results from a profile, or the built-in chart. It needs no cluster.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use clap::Args;
+use serde_json::json;
 
 use crate::chart::lookup::LookupPolicy;
-use crate::chart::{self, ChartRef, EmbeddedChart, ExternalChart};
-use crate::cli::Inspect;
-use crate::cluster::ClusterState;
-use crate::cluster::render::render_chart;
+use crate::chart::{self, ChartRef, EmbeddedChart};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, hooks};
+use crate::kube::{kubectl, objects};
 use crate::profile::{self, Profile, Release};
-use crate::terminal::output;
-use crate::tools::process::Program;
-use crate::tools::{helm, kubectl, secrets_file, yaml};
-use page::{ObjectSource, Page, TargetOverrides};
+use crate::release::render::render_chart;
+use crate::release::state::ClusterState;
+use crate::system::process::Program;
+use crate::system::{secrets_file, yaml};
+use crate::text::{Command, mqctl};
+use crate::ui::output;
+use page::{Inspection, ObjectSource, TargetOverrides};
 
-pub(crate) fn run(args: &Inspect, context: &Context) -> Result<ExitCode> {
+mod fields;
+pub(crate) mod page;
+
+/// Show the settings and objects of a profile without a cluster
+///
+/// Shows the value of each field, where it comes from, and how it reaches the chart. Also shows the
+/// chart, the image, known risks, and the names of all objects that an installation creates.
+/// Secrets appear as fingerprints. If helm is not installed, mqctl lists the objects from its own
+/// table.
+///
+/// Exit code 65 means that the profile has mistakes or that the chart rejects its values.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl inspect prodmq                           show everything
+  mqctl inspect prodmq -o json | jq .objects     print the objects only
+  mqctl inspect --chart                          show what `values:` of a profile can contain")]
+pub struct InspectArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Show version, digest and default values of the built-in chart
+    #[arg(long)]
+    pub chart: bool,
+}
+
+pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
     if args.chart {
-        return Ok(show_chart(context));
+        show_chart(context);
+        return Ok(ExitCode::Success);
     }
+
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
     let profile = &release.profile;
-    let places = profile::read_document(&profile.path)?;
-    let stored_secrets = secrets_file::read_file(&secrets_file::secrets_file_path(&profile.path, &profile.name))?;
-    let rendered = rendered(context, &release, &ClusterState::default())?;
-    let globals = &context.globals;
-    let overrides = TargetOverrides { context: globals.context.is_some(), namespace: globals.namespace.is_some() };
-    let page = Page { release: &release, places, stored_secrets, overrides, rendered };
-    output::print_result(&if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() });
-    match page.rendered {
-        ObjectSource::Refused(why) => Err(refused(&why, profile)),
+    let secrets_path = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let inspection = Inspection {
+        release: &release,
+        places: profile::read_document(&profile.path)?,
+        stored_secrets: secrets_file::read_file(&secrets_path)?,
+        overrides: TargetOverrides {
+            context: context.globals.context.is_some(),
+            namespace: context.globals.namespace.is_some(),
+        },
+        rendered: render_objects(context, &release, &ClusterState::default())?,
+    };
+
+    if context.json() {
+        output::print_json(&inspection.to_json());
+    } else {
+        output::print_result(inspection.page());
+    }
+
+    match inspection.rendered {
+        ObjectSource::Refused(reason) => Err(refusal(&reason, profile).into()),
         _ => Ok(ExitCode::Success),
     }
 }
 
-/// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names are known.
-pub(super) fn rendered(context: &Context, release: &Release, state: &ClusterState) -> Result<ObjectSource> {
+/// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names
+/// are known.
+pub(super) fn render_objects(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<ObjectSource> {
     if context.tools.require_installed(&Program::Helm).is_err() {
         return Ok(ObjectSource::ByNames);
     }
-    if let ChartRef::External(ExternalChart { metadata_error: Some(why), .. }) = &release.profile.chart {
-        return Ok(ObjectSource::Unreached(why.clone()));
+    if let ChartRef::External(chart) = &release.profile.chart
+        && let Some(reason) = &chart.metadata_error
+    {
+        return Ok(ObjectSource::Unreached(reason.clone()));
     }
+
     let reply = render_chart(&context.tools, &context.cache()?, release, state)?;
-    if reply.success() {
-        let mut objects = yaml::parse_documents(&reply.stdout);
-        // Only `helm test` creates these objects.
-        objects.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] != "test");
-        return Ok(ObjectSource::ByHelm(objects));
+    if !reply.success() {
+        let failure = kubectl::from_output("helm template", &reply);
+        return Ok(ObjectSource::Refused(failure.to_string()));
     }
-    Ok(ObjectSource::Refused(kubectl::from_output("helm template", &reply).to_string()))
+
+    // Only `helm test` creates the objects of test hooks.
+    let mut rendered = yaml::parse_documents(&reply.stdout);
+    rendered.retain(|object| objects::annotation(object, hooks::ANNOTATION) != Some("test"));
+    Ok(ObjectSource::ByHelm(rendered))
 }
 
-fn refused(why: &str, profile: &Profile) -> anyhow::Error {
-    let show = match &profile.chart {
-        ChartRef::Builtin => "mqctl inspect --chart".to_owned(),
-        ChartRef::External(chart) => helm::show("values", &chart.source()).to_string(),
+fn refusal(reason: &str, profile: &Profile) -> Failure {
+    let show_values = match &profile.chart {
+        ChartRef::Builtin => mqctl!["inspect", "--chart"].offline(),
+        ChartRef::External(chart) => {
+            Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
+        }
     };
-    let text = format!("{}: the chart rejects these settings: {why}", profile.path.display());
-    Failure::new(ExitCode::InvalidProfile, text).hint(format!("{show}   # lists the possible `values`")).into()
+
+    let text = format!("{}: the chart rejects these settings: {reason}", profile.path.display());
+    Failure::new(ErrorKind::InvalidProfile, text)
+        .hint(show_values.comment("lists the possible `values`"))
 }
 
-fn show_chart(context: &Context) -> ExitCode {
+fn show_chart(context: &Context) {
+    let values = chart::builtin_values();
     if context.json() {
-        let chart: Value = json!({"apiVersion": "mqctl/v1", "kind": "Inspection", "chart": chart::in_json(&ChartRef::Builtin, EmbeddedChart::Builtin), "valuesYaml": chart::builtin_values()});
-        output::print_result(&output::to_json_text(&chart));
-        return ExitCode::Success;
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Inspection",
+            "chart": chart::in_json(&ChartRef::Builtin, EmbeddedChart::Builtin),
+            "valuesYaml": values,
+        }));
+        return;
     }
-    let (version, digest) = (chart::BUILTIN_VERSION, EmbeddedChart::Builtin.digest());
-    output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", chart::builtin_values().trim_end()));
-    ExitCode::Success
+
+    let version = chart::BUILTIN_VERSION;
+    let digest = EmbeddedChart::Builtin.digest();
+    output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", values.trim_end()));
 }

@@ -4,16 +4,18 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::chart::{self, ChartRef};
-use crate::plan::lint::{self, LintWarning};
+use crate::kube::objects;
 use crate::profile::helm::overrides;
 use crate::profile::{Profile, Release};
-use crate::terminal::command_name;
-use crate::terminal::output;
-use crate::tools::secret::{self, SecretStore};
-use crate::tools::yaml::Document;
+use crate::release::lint::{self, LintWarning};
+use crate::system::secret::{self, SecretStore};
+use crate::system::yaml::Document;
+use crate::ui::output;
+use crate::ui::page::{Page, Table};
 
-/// The input of the page. It contains nothing from the cluster, and the page shows no secret as plain text.
-pub(super) struct Page<'a> {
+/// The input of the page. It contains nothing from the cluster, and the page shows no secret as
+/// plain text.
+pub(super) struct Inspection<'a> {
     pub(super) release: &'a Release,
     /// The position of each field in the profile's file.
     pub(super) places: Document,
@@ -41,57 +43,90 @@ pub(crate) enum ObjectSource {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Object {
     kind: String,
     name: String,
-    #[serde(rename = "madeBy")]
     made_by: &'static str,
 }
 
-impl Page<'_> {
+impl Object {
+    fn new(kind: &str, name: &str, made_by: &'static str) -> Self {
+        Self { kind: kind.to_owned(), name: name.to_owned(), made_by }
+    }
+}
+
+impl Inspection<'_> {
     pub(super) fn to_json(&self) -> Value {
         let Profile { path, chart, embedded, exported, .. } = &self.release.profile;
         let chart = match exported {
-            Some(copy) => json!({"ref": copy.reference, "version": copy.version, "digest": copy.digest}),
+            Some(copy) => {
+                json!({"ref": copy.reference, "version": copy.version, "digest": copy.digest})
+            }
             None => chart::in_json(chart, *embedded),
         };
+
         json!({
-            "apiVersion": "mqctl/v1", "kind": "Inspection", "target": &self.release.target, "profile": path,
-            "chart": chart, "image": self.image(),
-            "fields": self.fields(), "values": self.masked_values(), "objects": self.objects(),
+            "apiVersion": "mqctl/v1",
+            "kind": "Inspection",
+            "target": &self.release.target,
+            "profile": path,
+            "chart": chart,
+            "image": self.image(),
+            "fields": self.fields(),
+            "values": self.masked_values(),
+            "objects": self.objects(),
             "rendered": matches!(self.rendered, ObjectSource::ByHelm(_)),
-            "forecast": lint::to_json(&self.forecast()), "warnings": self.warnings(),
+            "forecast": lint::to_json(&self.forecast()),
+            "warnings": self.warnings(),
         })
     }
 
-    pub(super) fn to_text(&self) -> String {
-        let mut rows = vec![["field", "value", "from", "passed as"].map(str::to_owned).to_vec()];
+    pub(super) fn page(&self) -> Page {
+        let profile = &self.release.profile;
+
+        let mut page = Page::new();
+        page.line(self.release.target.headline());
+        page.blank();
+        page.table(self.field_table());
+
+        page.blank();
+        page.table(Table::new([
+            ["profile", &profile.path.to_string_lossy()],
+            ["chart", &self.chart()],
+            ["image", &self.image()],
+        ]));
+
+        let overrides = profile.overrides(None);
+        if !overrides.is_empty() {
+            page.blank();
+            page.line("chart defaults that mqctl overrides, unless `values:` sets them");
+            page.table(overrides::table(&overrides));
+        }
+
+        // The heading may quote an error of several lines.
+        page.blank();
+        page.append(self.object_heading());
+        page.table(self.object_table());
+
+        let forecast = self.forecast();
+        if !forecast.is_empty() {
+            page.blank();
+            page.append(lint::page(&forecast));
+        }
+        for warning in self.warnings() {
+            page.warning(warning);
+        }
+        page
+    }
+
+    fn field_table(&self) -> Table {
+        let mut rows = vec![["field", "value", "from", "passed as"].map(str::to_owned)];
         for field in self.fields() {
             let value = output::truncate(&field.value);
-            rows.push(vec![field.path, value, field.from.to_string(), field.passed_as.to_string()]);
+            rows.push([field.path, value, field.from.to_string(), field.passed_as.to_string()]);
         }
-        let mut lines = vec![self.release.target.headline(), String::new()];
-        lines.extend(output::table(&rows));
-        lines.push(String::new());
-        lines.extend(output::table(&[
-            vec!["profile".to_owned(), self.release.profile.path.display().to_string()],
-            vec!["chart".to_owned(), self.chart()],
-            vec!["image".to_owned(), self.image()],
-        ]));
-        let overrides = self.release.profile.overrides(None);
-        if !overrides.is_empty() {
-            lines.push("\nchart defaults that mqctl overrides, unless `values:` sets them".to_owned());
-            lines.extend(overrides::in_lines(&overrides));
-        }
-        lines.extend([String::new(), self.object_heading()]);
-        lines.extend(self.object_lines());
-        let forecast = lint::lines(&self.forecast());
-        if !forecast.is_empty() {
-            lines.push(String::new());
-            lines.extend(forecast.iter().map(|line| command_name::localize(line).into_owned()));
-        }
-        lines.extend(self.warnings().iter().map(|warning| format!("warning: {warning}")));
-        lines.join("\n")
+        Table::new(rows)
     }
 
     /// Returns the risks that mqctl finds in the rendered objects.
@@ -109,11 +144,11 @@ impl Page<'_> {
     }
 
     fn chart(&self) -> String {
-        match self.release.profile.chart {
-            ChartRef::Builtin => {
-                format!("{}, digest {}", self.release.profile.chart_title(), self.release.profile.chart_digest())
-            }
-            ChartRef::External(_) => self.release.profile.chart_title(),
+        let profile = &self.release.profile;
+        let title = profile.chart_title();
+        match profile.chart {
+            ChartRef::Builtin => format!("{title}, digest {}", profile.chart_digest()),
+            ChartRef::External(_) => title,
         }
     }
 
@@ -121,7 +156,8 @@ impl Page<'_> {
         format!("{}:{}", self.release.profile.image.repository, self.release.profile.image.tag)
     }
 
-    /// Returns all values that the chart gets, with secrets masked. What mqctl sets itself contains none.
+    /// Returns all values that the chart gets, with secrets masked. What mqctl sets itself contains
+    /// none.
     fn masked_values(&self) -> Value {
         let values = self.release.profile.chart_values();
         let mut masked = secret::in_values::masked(&values);
@@ -137,44 +173,55 @@ impl Page<'_> {
 
     /// Returns every object of the release, and who creates it.
     fn objects(&self) -> Vec<Object> {
-        let names = self.release.names.clone();
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let by_helm: Vec<(String, String)> = match &self.rendered {
-            ObjectSource::ByHelm(objects) => {
-                objects.iter().map(|object| (text(&object["kind"]), text(&object["metadata"]["name"]))).collect()
+        let Release { profile, names, .. } = self.release;
+
+        let mut all = Vec::new();
+        if let ObjectSource::ByHelm(rendered) = &self.rendered {
+            for object in rendered {
+                all.push(Object::new(objects::kind(object), objects::name(object), "helm"));
             }
-            _ => self.release.profile.chart_objects(),
-        };
-        let mut objects: Vec<Object> =
-            by_helm.into_iter().map(|(kind, name)| Object { kind, name, made_by: "helm" }).collect();
-        let mut add = |kind: &str, name, made_by| objects.push(Object { kind: kind.to_owned(), name, made_by });
-        add("Secret", names.secret, "mqctl");
-        if self.release.profile.expose.is_some() {
-            add("Service", names.external_service, "mqctl");
+        } else {
+            for (kind, name) in profile.chart_objects() {
+                all.push(Object { kind, name, made_by: "helm" });
+            }
         }
-        names.pods.into_iter().for_each(|pod| add("Pod", pod, "Kubernetes"));
-        names.claims.into_iter().for_each(|claim| add("PersistentVolumeClaim", claim, "Kubernetes"));
-        objects
+
+        all.push(Object::new("Secret", &names.secret, "mqctl"));
+        if profile.expose.is_some() {
+            all.push(Object::new("Service", &names.external_service, "mqctl"));
+        }
+
+        for pod in &names.pods {
+            all.push(Object::new("Pod", pod, "Kubernetes"));
+        }
+        for claim in &names.claims {
+            all.push(Object::new("PersistentVolumeClaim", claim, "Kubernetes"));
+        }
+        all
     }
 
     fn object_heading(&self) -> String {
-        let why = match &self.rendered {
+        let reason = match &self.rendered {
             ObjectSource::ByHelm(_) => return "objects, as helm template renders them".to_owned(),
             ObjectSource::ByNames => "helm is not on PATH",
-            ObjectSource::Unreached(why) => why.split("; nothing").next().unwrap_or(why),
+            ObjectSource::Unreached(reason) => reason.split("; nothing").next().unwrap_or(reason),
             ObjectSource::Refused(_) => "helm template refused the values",
         };
-        format!("objects, from mqctl's own list of names: {why}")
+        format!("objects, from mqctl's own list of names: {reason}")
     }
 
-    /// Returns one line for each kind of object and its creator.
-    fn object_lines(&self) -> Vec<String> {
+    /// One row for each kind of object and its creator.
+    fn object_table(&self) -> Table {
         let objects = self.objects();
-        let groups = objects.chunk_by(|a, b| (&a.kind, a.made_by) == (&b.kind, b.made_by));
-        let row = |group: &[Object]| {
+
+        let mut rows = Vec::new();
+        for group in
+            objects.chunk_by(|left, right| left.kind == right.kind && left.made_by == right.made_by)
+        {
+            let Object { kind, made_by, .. } = &group[0];
             let names: Vec<&str> = group.iter().map(|object| object.name.as_str()).collect();
-            vec![group[0].kind.clone(), format!("by {}", group[0].made_by), names.join(", ")]
-        };
-        output::table(&groups.map(row).collect::<Vec<_>>())
+            rows.push([kind.clone(), format!("by {made_by}"), names.join(", ")]);
+        }
+        Table::new(rows)
     }
 }

@@ -1,17 +1,17 @@
-//! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it. Pure.
+//! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
-use crate::cluster::pod::image_parts;
-use crate::terminal::shell;
+use crate::release::state::pod::image_parts;
+use crate::text::{Command, shell};
 
 /// A profile on this computer, and the release that it describes.
 pub(super) struct LocalProfile {
     pub(super) name: String,
     /// How a command selects the profile: by its name, or with `--profile`.
-    pub(super) argument: String,
+    pub(super) arguments: Vec<String>,
     /// The profile may be used with the kube context of this run.
     pub(super) allows_context: bool,
     pub(super) namespace: String,
@@ -36,7 +36,8 @@ pub(super) enum ManagedBy {
 #[serde(rename_all = "camelCase")]
 pub(super) enum State {
     Installed,
-    /// Its Services exist. A recovery or an upgrade may have been interrupted while it recreated the StatefulSet.
+    /// Its Services exist. A recovery or an upgrade may have been interrupted while it recreated
+    /// the StatefulSet.
     NoStatefulSet,
     /// The release was deleted, and its data was kept.
     VolumesOnly,
@@ -47,7 +48,8 @@ pub(super) enum State {
 pub(super) struct Entry {
     namespace: String,
     release: String,
-    /// The value of the release label, which differs from `release` if Helm did not create the objects.
+    /// The value of the release label, which differs from `release` if Helm did not create the
+    /// objects.
     #[serde(skip)]
     instance: Option<String>,
     state: State,
@@ -57,51 +59,98 @@ pub(super) struct Entry {
     ready_pods: u32,
     managed_by: ManagedBy,
     profile: Option<String>,
-    pub(super) next: Option<String>,
+    pub(super) next: Option<NextCommand>,
+}
+
+/// The arguments of the mqctl command that helps next. The JSON has it without the flags for the
+/// cluster, because it names the context in a field of its own.
+pub(super) struct NextCommand(Vec<String>);
+
+impl NextCommand {
+    fn for_profile(command: &str, profile: &LocalProfile) -> Self {
+        Self([&[command.to_owned()], &profile.arguments[..]].concat())
+    }
+
+    pub(super) fn to_command(&self) -> Command {
+        Command::mqctl(&self.0)
+    }
+}
+
+impl Serialize for NextCommand {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&format!("mqctl {}", shell::join(&self.0)))
+    }
 }
 
 impl Entry {
-    pub(super) const HEADINGS: [&str; 6] = ["namespace", "release", "chart", "version", "ready", "managed"];
+    pub(super) const HEADINGS: [&str; 6] =
+        ["namespace", "release", "chart", "version", "ready", "managed"];
 
     /// Reads a StatefulSet. Returns `None` if it does not run RabbitMQ.
     pub(super) fn from_stateful_set(set: &Listed, profiles: &[LocalProfile]) -> Option<Self> {
-        let (metadata, image) = (&set.metadata, set.spec.broker_image()?);
+        let image = set.spec.broker_image()?;
+        let metadata = &set.metadata;
+
         // The operator copies Helm's annotations from its resource to the StatefulSet.
-        let has_operator = metadata.has_operator() && metadata.chart().and_then(EmbeddedChart::from_title).is_none();
-        let release = metadata.helm_release().filter(|_| !has_operator);
-        let name =
-            if has_operator { metadata.label("app.kubernetes.io/name") } else { release.or(metadata.release_label()) };
+        let has_operator = metadata.has_operator()
+            && metadata.chart().and_then(EmbeddedChart::from_title).is_none();
+        let release = if has_operator { None } else { metadata.helm_release() };
+        let name = if has_operator {
+            metadata.label("app.kubernetes.io/name")
+        } else {
+            release.or(metadata.release_label())
+        };
+
         let profile = name.and_then(|name| find_profile(profiles, &metadata.namespace, name));
+        let managed_by = match (profile, release) {
+            _ if has_operator => ManagedBy::Operator,
+            (Some(_), _) => ManagedBy::Profile,
+            (None, Some(_)) => ManagedBy::Helm,
+            (None, None) => ManagedBy::Other,
+        };
+
         let mut entry = Self {
             image_tag: image_parts(image).map(|(_, tag)| tag.to_owned()),
             replicas: set.spec.replicas.unwrap_or(1),
             ready_pods: set.status.ready_replicas,
-            managed_by: match (profile, release) {
-                _ if has_operator => ManagedBy::Operator,
-                (Some(_), _) => ManagedBy::Profile,
-                (None, Some(_)) => ManagedBy::Helm,
-                (None, None) => ManagedBy::Other,
-            },
+            managed_by,
             ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)
         };
-        entry.next = entry.next_command(profile, profiles);
+        entry.next = match profile {
+            Some(profile) if entry.ready_pods < entry.replicas => {
+                Some(NextCommand::for_profile("doctor", profile))
+            }
+            Some(profile) => Some(NextCommand::for_profile("status", profile)),
+            None if managed_by == ManagedBy::Helm => Some(entry.import_command(profiles)),
+            None => None,
+        };
         Some(entry)
     }
 
-    /// Reads a Service or a volume claim as a release without a StatefulSet. Returns `None` for other programs.
-    pub(super) fn from_remainder(object: &Listed, state: State, profiles: &[LocalProfile]) -> Option<Self> {
+    /// Reads a Service or a volume claim as a release without a StatefulSet. Returns `None` for
+    /// other programs.
+    pub(super) fn from_remainder(
+        object: &Listed,
+        state: State,
+        profiles: &[LocalProfile],
+    ) -> Option<Self> {
         let Listed { metadata, spec, .. } = object;
-        let mut names = ["app.kubernetes.io/name", "app"].into_iter().filter_map(|key| metadata.label(key));
-        let is_named = names.any(|name| name.contains("rabbitmq"));
+        let is_named = ["app.kubernetes.io/name", "app"]
+            .into_iter()
+            .filter_map(|key| metadata.label(key))
+            .any(|name| name.contains("rabbitmq"));
         let is_rabbitmq = spec.has_port(&[25672])
             || (is_named && (state == State::VolumesOnly || spec.has_port(&[4369, 5671, 5672])));
+
         // mqctl's external Service outlives the release.
         let is_own = metadata.label("app.kubernetes.io/managed-by") == Some("mqctl");
         if !is_rabbitmq || is_own || metadata.has_operator() {
             return None;
         }
+
         let release = metadata.helm_release().or(metadata.release_label())?;
-        Some(Self::new(object, release, state, find_profile(profiles, &metadata.namespace, release)))
+        let profile = find_profile(profiles, &metadata.namespace, release);
+        Some(Self::new(object, release, state, profile))
     }
 
     /// Returns a release without pods.
@@ -117,7 +166,7 @@ impl Entry {
             ready_pods: 0,
             managed_by: if profile.is_some() { ManagedBy::Profile } else { ManagedBy::NoProfile },
             profile: profile.map(|profile| profile.name.clone()),
-            next: profile.map(|profile| format!("mqctl status {}", profile.argument)),
+            next: profile.map(|profile| NextCommand::for_profile("status", profile)),
         }
     }
 
@@ -126,23 +175,21 @@ impl Entry {
         self.namespace == other.namespace && (self.release == other.release || has_same_label)
     }
 
-    fn next_command(&self, own: Option<&LocalProfile>, all: &[LocalProfile]) -> Option<String> {
-        if let Some(profile) = own {
-            let command = if self.ready_pods < self.replicas { "doctor" } else { "status" };
-            return Some(format!("mqctl {command} {}", profile.argument));
-        }
+    fn import_command(&self, profiles: &[LocalProfile]) -> NextCommand {
         let Self { namespace, release, .. } = self;
-        let is_taken = all.iter().any(|profile| profile.name == *release);
+        let is_taken = profiles.iter().any(|profile| profile.name == *release);
         let name = if is_taken { format!("{namespace}-{release}") } else { release.clone() };
-        let mut import = vec!["mqctl", "init", &name, "--from-release", release, "-n", namespace];
+
+        let mut words = vec!["init", &name, "--from-release", release, "-n", namespace];
         if let Some(chart) = self.chart.as_deref().and_then(EmbeddedChart::from_title) {
-            import.extend(["--chart", chart.reference()]);
+            words.extend(["--chart", chart.reference()]);
         }
-        (self.managed_by == ManagedBy::Helm).then(|| shell::join(import))
+        NextCommand(words.into_iter().map(str::to_owned).collect())
     }
 
-    pub(super) fn to_row(&self) -> Vec<String> {
-        let version = self.image_tag.as_deref().and_then(|tag| tag.split(['-', '@']).next()).unwrap_or("?");
+    pub(super) fn to_row(&self) -> [String; 6] {
+        let version =
+            self.image_tag.as_deref().and_then(|tag| tag.split(['-', '@']).next()).unwrap_or("?");
         let ready = match (self.state, self.ready_pods, self.replicas) {
             (State::NoStatefulSet, ..) => "no StatefulSet".to_owned(),
             (State::VolumesOnly, ..) => "volumes only".to_owned(),
@@ -156,11 +203,18 @@ impl Entry {
             ManagedBy::Other => "no: not Helm",
             ManagedBy::NoProfile => "no: no profile",
         };
+
         let chart = self.chart.as_deref().unwrap_or("-");
-        [self.namespace.as_str(), &self.release, chart, version, &ready, managed].map(str::to_owned).to_vec()
+        [self.namespace.as_str(), &self.release, chart, version, &ready, managed].map(str::to_owned)
     }
 }
 
-fn find_profile<'a>(profiles: &'a [LocalProfile], namespace: &str, release: &str) -> Option<&'a LocalProfile> {
-    profiles.iter().find(|one| one.allows_context && one.namespace == namespace && one.release == release)
+fn find_profile<'a>(
+    profiles: &'a [LocalProfile],
+    namespace: &str,
+    release: &str,
+) -> Option<&'a LocalProfile> {
+    profiles.iter().find(|profile| {
+        profile.allows_context && profile.namespace == namespace && profile.release == release
+    })
 }

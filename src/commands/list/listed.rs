@@ -1,25 +1,32 @@
-//! The reads of `mqctl list`, and the few fields that it needs. A cluster may have thousands of these objects, so they
-//! are parsed in one pass, and all other fields are skipped.
+//! The reads of `mqctl list`, and the few fields that it needs. A cluster may have thousands of
+//! these objects, so they are parsed in one pass, and all other fields are skipped.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::tools::kubectl;
-use crate::tools::process::{CommandOutput, CommandSpec};
-use crate::tools::target::{INSTANCE, Target};
-use crate::tools::verdict::FailedRead;
+use crate::kube::kubectl;
+use crate::kube::objects::{Owner, rabbitmq_cluster};
+use crate::kube::target::{INSTANCE, Target};
+use crate::release::verdict::FailedRead;
+use crate::system::process::{CommandOutput, CommandSpec};
 
-/// The API and the name of each kind. Services and volume claims show releases without a StatefulSet.
-pub(super) const KINDS: [(&str, &str); 3] =
-    [("/apis/apps/v1", "statefulsets"), ("/api/v1", "services"), ("/api/v1", "persistentvolumeclaims")];
+/// The API and the name of each kind. Services and volume claims show releases without a
+/// StatefulSet.
+pub(super) const KINDS: [(&str, &str); 3] = [
+    ("/apis/apps/v1", "statefulsets"),
+    ("/api/v1", "services"),
+    ("/api/v1", "persistentvolumeclaims"),
+];
 
-/// Returns the reads of `KINDS` in one namespace, or in all. With `is_raw`, kubectl passes the answer on without
-/// converting it, which takes most of its time for many objects.
+/// Returns the reads of `KINDS` in one namespace, or in all. With `is_raw`, kubectl passes the
+/// answer on without converting it, which takes most of its time for many objects.
 pub(super) fn calls(target: &Target, namespace: Option<&str>, is_raw: bool) -> [CommandSpec; 3] {
     KINDS.map(|(api, kind)| match (namespace, is_raw) {
         (None, true) => kubectl::get_raw(target, &format!("{api}/{kind}")),
-        (Some(namespace), true) => kubectl::get_raw(target, &format!("{api}/namespaces/{namespace}/{kind}")),
+        (Some(namespace), true) => {
+            kubectl::get_raw(target, &format!("{api}/namespaces/{namespace}/{kind}"))
+        }
         (None, false) => kubectl::list_everywhere(target, kind),
         (Some(namespace), false) => {
             kubectl::list_all(&Target { namespace: namespace.to_owned(), ..target.clone() }, kind)
@@ -32,8 +39,11 @@ pub(super) fn parse(kind: &str, reply: &CommandOutput) -> Result<Vec<Listed>, Fa
     struct List {
         items: Vec<Listed>,
     }
-    let list = serde_json::from_str::<List>(&reply.stdout).ok().filter(|_| reply.success());
-    list.map(|list| list.items).ok_or_else(|| FailedRead::from_reply(&format!("kubectl get {kind}"), reply))
+
+    match serde_json::from_str::<List>(&reply.stdout) {
+        Ok(list) if reply.success() => Ok(list.items),
+        _ => Err(FailedRead::from_reply(&format!("kubectl get {kind}"), reply)),
+    }
 }
 
 /// A StatefulSet, a Service or a volume claim.
@@ -59,11 +69,6 @@ pub(super) struct Metadata {
 struct Annotations {
     #[serde(rename = "meta.helm.sh/release-name")]
     release: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Owner {
-    kind: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -105,11 +110,13 @@ pub(super) struct Status {
 }
 
 impl Spec {
-    /// Returns the image of the container that runs RabbitMQ, if there is one.
     pub(super) fn broker_image(&self) -> Option<&str> {
-        let containers = || self.template.spec.containers.iter();
-        let similar = || containers().find(|one| one.name.contains("rabbitmq") || one.image.contains("rabbitmq"));
-        containers().find(|one| one.name == "rabbitmq").or_else(similar).map(|one| one.image.as_str())
+        let containers = &self.template.spec.containers;
+        let named = containers.iter().find(|container| container.name == "rabbitmq");
+        let similar = containers.iter().find(|container| {
+            container.name.contains("rabbitmq") || container.image.contains("rabbitmq")
+        });
+        Some(&named.or(similar)?.image)
     }
 
     pub(super) fn has_port(&self, numbers: &[u16]) -> bool {
@@ -131,11 +138,11 @@ impl Metadata {
     }
 
     pub(super) fn has_operator(&self) -> bool {
-        self.owner_references.iter().any(|owner| owner.kind == "RabbitmqCluster")
+        self.owner_references.iter().any(|owner| owner.kind == rabbitmq_cluster::KIND)
     }
 
-    /// Returns the name of the Helm release. Before version 3.2, Helm set no annotation, and charts had a label
-    /// `heritage`.
+    /// Returns the name of the Helm release. Before version 3.2, Helm set no annotation, and charts
+    /// had a label `heritage`.
     pub(super) fn helm_release(&self) -> Option<&str> {
         let by_label = self.label("heritage").and(self.label("release").or(self.label(INSTANCE)));
         self.annotations.release.as_deref().or(by_label)

@@ -1,41 +1,64 @@
-//! `mqctl list`: all RabbitMQ releases from three parallel reads
+//! `mqctl list`: all RabbitMQ releases from three parallel reads.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::status::watch::{Frame, watch};
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::kube::target::Target;
+use crate::profile;
+use crate::profile::draft;
+use crate::release::verdict::{self, FailedRead};
+use crate::system::process::{CommandOutput, CommandSpec, Program};
+use crate::system::secret::SecretStore;
+use crate::text::{Style, mqctl, text};
+use crate::ui::page::{Page, Table};
+use entry::{Entry, LocalProfile, State};
+use listed::{KINDS, Listed};
 
 mod entry;
 mod listed;
 
-use std::path::Path;
-
-use anyhow::Result;
-use serde_json::{Value, json};
-
-use super::watch::watch;
-use crate::cli::ListArgs;
-use crate::context::Context;
-use crate::error::exit_code::ExitCode;
-use crate::profile::{self, draft};
-use crate::terminal::shell;
-use crate::terminal::{command_name, output};
-use crate::tools::process::{CommandOutput, CommandSpec, Program};
-use crate::tools::secret::SecretStore;
-use crate::tools::target::Target;
-use crate::tools::verdict::{self, FailedRead};
-use entry::{Entry, LocalProfile, State};
-use listed::{KINDS, Listed};
+/// List all RabbitMQ releases in the Kubernetes cluster
+///
+/// Shows each StatefulSet that runs RabbitMQ, and whether mqctl can manage it. The version is the
+/// image tag. The list shows only whether pods are ready; `mqctl status` asks the brokers. It also
+/// shows releases of which only Services or volumes are left.
+///
+/// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it
+/// reads the namespaces of your profiles. Exit code 69 means that not everything could be read.
+/// Pods do not change the exit code.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl list                     list the releases of all namespaces
+  mqctl list -n shop -o json     print those of one namespace as JSON")]
+pub struct ListArgs {
+    /// Keep the list up to date until Ctrl-C
+    #[arg(short, long)]
+    pub watch: bool,
+}
 
 pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     context.tools.require_installed(&Program::Kubectl)?;
+
     // Each suggested command has the namespace of its own release.
     context.set_target_flags(None);
     let target = context.target(&draft::default_profile()?)?;
     let profiles = local_profiles(context, &target);
-    let render = |page: &Page<'_>| if context.json() { output::to_json_text(&page.to_json()) } else { page.to_text() };
+
     if args.watch {
-        return watch(context, &|| Ok(render(&fetch(context, &target, &profiles)?)));
+        return watch(context, &|| Ok(fetch(context, &target, &profiles)?.frame(context)));
     }
-    let page = fetch(context, &target, &profiles)?;
+
+    let list = fetch(context, &target, &profiles)?;
     context.stop_if_interrupted()?;
-    output::print_result(&render(&page));
-    Ok(page.exit_code())
+    list.frame(context).print();
+    Ok(list.exit_code())
 }
 
 fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
@@ -43,8 +66,10 @@ fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
     if let Some(path) = &context.globals.profile {
         profiles.extend(read_profile(path, &["--profile", &path.to_string_lossy()], target));
     }
-    for entry in profile::list(&context.search_path()).iter().filter(|entry| entry.hidden_by.is_none()) {
-        profiles.extend(read_profile(&entry.path, &[&entry.name], target));
+    for entry in profile::list(&context.search_path()) {
+        if entry.hidden_by.is_none() {
+            profiles.extend(read_profile(&entry.path, &[&entry.name], target));
+        }
     }
     profiles
 }
@@ -56,43 +81,59 @@ fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<Loca
     Some(LocalProfile {
         namespace: fields["namespace"].as_str()?.to_owned(),
         release: fields["release"].as_str().unwrap_or(&name).to_owned(),
-        allows_context: fields["context"].as_str().is_none_or(|context| Some(context) == target.context.as_deref()),
-        argument: shell::join(arguments),
+        allows_context: fields["context"]
+            .as_str()
+            .is_none_or(|context| Some(context) == target.context.as_deref()),
+        arguments: arguments.iter().map(|&word| word.to_owned()).collect(),
         name,
     })
 }
 
-fn fetch<'a>(context: &Context, target: &'a Target, profiles: &[LocalProfile]) -> Result<Page<'a>> {
-    let mut page = Page { target, namespaces: None, is_restricted: false, entries: Vec::new(), failed: Vec::new() };
-    let mut namespaces = vec![target.namespace.clone()];
+fn fetch<'a>(
+    context: &Context,
+    target: &'a Target,
+    profiles: &[LocalProfile],
+) -> Result<ReleaseList<'a>> {
     let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
+    let mut list = ReleaseList {
+        target,
+        namespaces: None,
+        is_restricted: false,
+        entries: Vec::new(),
+        failed: Vec::new(),
+    };
+
+    // Try all namespaces first, then those of the profiles, then that of the target.
+    let mut namespaces: BTreeSet<String> = BTreeSet::new();
     if context.globals.namespace.is_none() {
         let replies = run_all(context, &listed::calls(target, None, is_raw))?;
-        page.is_restricted = !replies[0].success() && replies[0].stderr.contains("is forbidden");
-        if !page.is_restricted {
-            page.add(&replies, profiles);
-            return Ok(page);
+        list.is_restricted = !replies[0].success() && replies[0].stderr.contains("is forbidden");
+        if !list.is_restricted {
+            list.add(&replies, profiles);
+            return Ok(list);
         }
-        let usable: Vec<_> = profiles.iter().filter(|profile| profile.allows_context).collect();
-        if !usable.is_empty() {
-            namespaces = usable.iter().map(|profile| profile.namespace.clone()).collect();
-            namespaces.sort();
-            namespaces.dedup();
-        }
+
+        let usable = profiles.iter().filter(|profile| profile.allows_context);
+        namespaces.extend(usable.map(|profile| profile.namespace.clone()));
     }
-    let calls: Vec<_> = namespaces.iter().flat_map(|name| listed::calls(target, Some(name), is_raw)).collect();
+    if namespaces.is_empty() {
+        namespaces.insert(target.namespace.clone());
+    }
+
+    let calls: Vec<_> =
+        namespaces.iter().flat_map(|name| listed::calls(target, Some(name), is_raw)).collect();
     for replies in run_all(context, &calls)?.chunks(KINDS.len()) {
-        page.add(replies, profiles);
+        list.add(replies, profiles);
     }
-    page.namespaces = Some(namespaces);
-    Ok(page)
+    list.namespaces = Some(namespaces.into_iter().collect());
+    Ok(list)
 }
 
 fn run_all(context: &Context, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
     context.tools.run_all(calls, &SecretStore::default()).into_iter().collect()
 }
 
-struct Page<'a> {
+struct ReleaseList<'a> {
     target: &'a Target,
     /// `None` stands for all namespaces.
     namespaces: Option<Vec<String>>,
@@ -102,14 +143,17 @@ struct Page<'a> {
     failed: Vec<FailedRead>,
 }
 
-impl Page<'_> {
-    /// Adds the releases in the replies to `KINDS`. Without the `StatefulSets`, each release would seem to have none.
+impl ReleaseList<'_> {
+    /// Adds the releases in the replies to `KINDS`. Without the `StatefulSets`, each release would
+    /// seem to have none.
     fn add(&mut self, replies: &[CommandOutput], profiles: &[LocalProfile]) {
         let Some(sets) = self.read(0, replies) else { return };
         self.entries.extend(sets.iter().filter_map(|set| Entry::from_stateful_set(set, profiles)));
+
         for (index, state) in [(1, State::NoStatefulSet), (2, State::VolumesOnly)] {
             let Some(objects) = self.read(index, replies) else { return };
-            for entry in objects.iter().filter_map(|object| Entry::from_remainder(object, state, profiles)) {
+            for object in &objects {
+                let Some(entry) = Entry::from_remainder(object, state, profiles) else { continue };
                 if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
                     self.entries.push(entry);
                 }
@@ -118,36 +162,67 @@ impl Page<'_> {
     }
 
     fn read(&mut self, index: usize, replies: &[CommandOutput]) -> Option<Vec<Listed>> {
-        listed::parse(KINDS[index].1, &replies[index]).map_err(|failed| self.failed.push(failed)).ok()
+        let (_, kind) = KINDS[index];
+        match listed::parse(kind, &replies[index]) {
+            Ok(objects) => Some(objects),
+            Err(failed) => {
+                self.failed.push(failed);
+                None
+            }
+        }
     }
 
     fn exit_code(&self) -> ExitCode {
         if self.failed.is_empty() { ExitCode::Success } else { ExitCode::Unreachable }
     }
 
-    fn to_text(&self) -> String {
-        let scope = self.namespaces.as_ref().map_or("all namespaces".to_owned(), |names| names.join(", "));
-        let mut lines = vec![format!("{} / {scope}", self.target.context_name())];
+    fn frame(&self, context: &Context) -> Frame {
+        if context.json() { Frame::Json(self.to_json()) } else { Frame::Page(self.page()) }
+    }
+
+    fn page(&self) -> Page {
+        let scope = match &self.namespaces {
+            Some(names) => names.join(", "),
+            None => "all namespaces".to_owned(),
+        };
+
+        let mut page = Page::new();
+        page.line(format!("{} / {scope}", self.target.context_name()));
         if self.is_restricted {
-            lines.push("no permission to read all namespaces; for another one: mqctl list -n NAME".to_owned());
+            page.line(text![
+                "no permission to read all namespaces; for another one: ",
+                mqctl!["list", "-n", "NAME"]
+            ]);
         }
+
         if !self.entries.is_empty() {
-            let mut rows = vec![Entry::HEADINGS.map(str::to_owned).to_vec()];
+            let mut rows = vec![Entry::HEADINGS.map(str::to_owned)];
             rows.extend(self.entries.iter().map(Entry::to_row));
-            lines.extend(output::table(&rows));
-            lines.push("\n`ready` counts ready pods. It does not show alarms or a split cluster.".to_owned());
-            lines.extend(self.entries.iter().filter_map(|entry| Some(format!("next: {}", entry.next.as_ref()?))));
+            page.table(Table::new(rows));
+
+            page.blank();
+            page.line("`ready` counts ready pods. It does not show alarms or a split cluster.");
+            for next in self.entries.iter().filter_map(|entry| entry.next.as_ref()) {
+                page.labeled(Style::Label, "next:", next.to_command());
+            }
         } else if self.failed.is_empty() {
-            lines.push("no RabbitMQ release found\nnext: mqctl check".to_owned());
+            page.line("no RabbitMQ release found");
+            page.labeled(Style::Label, "next:", mqctl!["check"]);
         }
-        lines.extend(verdict::lines(&self.failed));
-        command_name::localize(&lines.join("\n")).into_owned()
+
+        page.append(verdict::page(&self.failed));
+        page
     }
 
     fn to_json(&self) -> Value {
         json!({
-            "apiVersion": "mqctl/v1", "kind": "ReleaseList", "context": self.target.context, "namespaces": self.namespaces,
-            "restricted": self.is_restricted, "releases": self.entries, "failedReads": self.failed,
+            "apiVersion": "mqctl/v1",
+            "kind": "ReleaseList",
+            "context": self.target.context,
+            "namespaces": self.namespaces,
+            "restricted": self.is_restricted,
+            "releases": self.entries,
+            "failedReads": self.failed,
         })
     }
 }

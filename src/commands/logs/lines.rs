@@ -1,12 +1,18 @@
-//! Parses the lines of the brokers' logs, skips repeated ones, marks boot phases and masks secrets. Pure.
+//! Parses the lines of the brokers' logs, skips repeated ones, marks boot phases and masks secrets.
 
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
-use crate::cli::Level;
-use crate::tools::rabbitmq::{self, BootPhase, character_codes};
-use crate::tools::secret::SecretStore;
+use super::Level;
+use crate::rabbitmq::{self, BootPhase};
+use crate::system::character_codes;
+use crate::system::secret::SecretStore;
 
-/// One line of a container's log: the kubelet's time in RFC 3339, which sorts as text, and the broker's text.
+/// The length in bytes from which an unfinished list is shown as it is.
+const LONGEST_LIST: usize = 1 << 16;
+
+/// One line of a container's log: the kubelet's time in RFC 3339, which sorts as text, and the
+/// broker's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     pub time: String,
@@ -18,13 +24,16 @@ impl Line {
     pub fn read(line: &str) -> Self {
         let line = line.trim_end_matches('\r');
         let (time, text) = line.split_once(' ').unwrap_or((line, ""));
-        let stamped = time.len() >= 20 && time.starts_with(|c: char| c.is_ascii_digit()) && time.as_bytes()[10] == b'T';
-        let (time, text) = if stamped { (time, text) } else { ("", line) };
+        let has_time = time.len() >= 20
+            && time.starts_with(|c: char| c.is_ascii_digit())
+            && time.as_bytes()[10] == b'T';
+        let (time, text) = if has_time { (time, text) } else { ("", line) };
         Self { time: time.to_owned(), text: text.to_owned() }
     }
 }
 
-/// How far a pod's log was read. When kubectl is started again, it begins with the last second and repeats lines of it.
+/// How far a pod's log was read. When kubectl is started again, it begins with the last second and
+/// repeats lines of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     time: String,
@@ -64,22 +73,13 @@ impl Cursor {
 }
 
 /// The severity of a line. Debug and notice count as `Info`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Severity {
     #[default]
     Info,
     Warning,
     Error,
-}
-
-impl Severity {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Info => "info",
-            Self::Warning => "warning",
-            Self::Error => "error",
-        }
-    }
 }
 
 impl From<Level> for Severity {
@@ -104,24 +104,25 @@ pub struct LogFilter {
 #[derive(Default)]
 pub struct PodLog {
     phase: Option<BootPhase>,
-    /// The severity of the last line that has one. In a message of several lines, only the first line has it.
+    /// The severity of the last line that has one. In a message of several lines, only the first
+    /// line has it.
     severity: Severity,
     /// A line that ends within a list of character codes. It is shown when the list is complete.
     unfinished: Option<Line>,
 }
 
-/// The length in bytes from which an unfinished list is shown as it is.
-const LONGEST_LIST: usize = 1 << 16;
-
 impl PodLog {
-    /// Returns the output for one line of the log. The lines of a list of character codes become one line.
+    /// Returns the output for one line of the log. The lines of a list of character codes become
+    /// one line.
     pub fn next(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
-        let (mut output, mut line) = (Vec::new(), line.clone());
+        let mut output = Vec::new();
+        let mut line = line.clone();
         match (self.unfinished.take(), character_codes::continuation(&line.text)) {
             (Some(start), Some(rest)) => line = Line { text: start.text + rest, ..start },
             (Some(start), None) => output = self.show(pod, &start, filter),
             (None, _) => {}
         }
+
         if character_codes::is_unfinished(&line.text) && line.text.len() < LONGEST_LIST {
             self.unfinished = Some(line);
         } else {
@@ -138,34 +139,55 @@ impl PodLog {
     /// Returns nothing, the line, or a mark and the line.
     fn show(&mut self, pod: &str, line: &Line, filter: &LogFilter) -> Vec<String> {
         self.severity = severity_of(&line.text).unwrap_or(self.severity);
-        if let Some(level) = filter.level {
-            return if self.severity >= level { vec![filter.line(pod, line, self.severity)] } else { Vec::new() };
+
+        let mut output = Vec::new();
+        if filter.level.is_none()
+            && let Some(phase) = rabbitmq::phase_at(&line.text, pod)
+            && self.phase.as_ref() != Some(&phase)
+        {
+            output.push(filter.format_phase(pod, &phase));
+            self.phase = Some(phase);
         }
-        let phase = rabbitmq::phase_at(&line.text, pod).filter(|phase| self.phase.as_ref() != Some(phase));
-        let mark = phase.as_ref().map(|phase| filter.mark(pod, phase));
-        self.phase = phase.or(self.phase.take());
-        mark.into_iter().chain([filter.line(pod, line, self.severity)]).collect()
+        if filter.level.is_none_or(|level| self.severity >= level) {
+            output.push(filter.format_line(pod, line, self.severity));
+        }
+        output
     }
 }
 
+/// Each JSON object is one line, so that programs can read a growing output.
 impl LogFilter {
-    fn mark(&self, pod: &str, phase: &BootPhase) -> String {
-        let words = phase.to_string();
-        self.object(json!({"kind": "BootPhase", "pod": pod, "phase": words}))
-            .unwrap_or_else(|| format!("── {pod}: {words} ──"))
+    fn format_phase(&self, pod: &str, phase: &BootPhase) -> String {
+        if !self.json {
+            return format!("── {pod}: {phase} ──");
+        }
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "BootPhase",
+            "pod": pod,
+            "phase": phase.to_string(),
+        })
+        .to_string()
     }
 
-    fn line(&self, pod: &str, line: &Line, severity: Severity) -> String {
-        let text = character_codes::as_text(&line.text).into_owned();
-        let text = self.secrets.iter().fold(text, |text, secrets| secrets.redact(&text));
-        self.object(json!({"kind": "LogLine", "pod": pod, "time": line.time, "level": severity.word(), "line": text}))
-            .unwrap_or_else(|| format!("{pod} | {text}"))
-    }
+    fn format_line(&self, pod: &str, line: &Line, severity: Severity) -> String {
+        let mut text = character_codes::as_text(&line.text).into_owned();
+        for secrets in &self.secrets {
+            text = secrets.redact(&text);
+        }
 
-    /// Returns one JSON object on one line, so that programs can read a growing output. `None` for text output.
-    fn object(&self, mut object: Value) -> Option<String> {
-        object["apiVersion"] = json!("mqctl/v1");
-        self.json.then(|| object.to_string())
+        if !self.json {
+            return format!("{pod} | {text}");
+        }
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "LogLine",
+            "pod": pod,
+            "time": line.time,
+            "level": severity,
+            "line": text,
+        })
+        .to_string()
     }
 }
 
@@ -190,9 +212,20 @@ mod tests {
 
     #[test]
     fn splits_off_the_time_of_the_kubelet() {
-        let read = Line::read("2026-11-22T08:57:17.157753460Z 2026-11-22 08:57:17.15+00:00 [info] <0.1.0> hello");
-        assert_eq!(read, line("2026-11-22T08:57:17.157753460Z", "2026-11-22 08:57:17.15+00:00 [info] <0.1.0> hello"));
-        assert_eq!(Line::read("2026-11-22T08:57:17.157753460Z"), line("2026-11-22T08:57:17.157753460Z", ""));
+        let read = Line::read(
+            "2026-11-22T08:57:17.157753460Z 2026-11-22 08:57:17.15+00:00 [info] <0.1.0> hello",
+        );
+        assert_eq!(
+            read,
+            line(
+                "2026-11-22T08:57:17.157753460Z",
+                "2026-11-22 08:57:17.15+00:00 [info] <0.1.0> hello"
+            )
+        );
+        assert_eq!(
+            Line::read("2026-11-22T08:57:17.157753460Z"),
+            line("2026-11-22T08:57:17.157753460Z", "")
+        );
         assert_eq!(Line::read("failed to watch a file"), line("", "failed to watch a file"));
     }
 
@@ -202,10 +235,15 @@ mod tests {
         // Wherever the log is interrupted and starts again, each line appears once and in order.
         for (cut, begin) in [(1, 0), (2, 0), (2, 1), (3, 0), (3, 1), (4, 0), (4, 1), (4, 3)] {
             let mut cursor = Cursor::default();
-            let mut seen: Vec<&str> = log[..cut].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()).collect();
+            let mut seen: Vec<&str> =
+                log[..cut].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()).collect();
             cursor.start_again();
             seen.extend(log[begin..].iter().filter(|l| cursor.is_new(l)).map(|l| l.text.as_str()));
-            assert_eq!(seen, ["a", "b", "c", "d"], "interrupted at {cut}, started again at {begin}");
+            assert_eq!(
+                seen,
+                ["a", "b", "c", "d"],
+                "interrupted at {cut}, started again at {begin}"
+            );
         }
     }
 
@@ -220,7 +258,8 @@ mod tests {
         ];
         let filter = LogFilter { level: Some(Severity::Error), json: false, secrets: Vec::new() };
         let mut log = PodLog::default();
-        let shown: Vec<String> = lines.iter().flat_map(|text| log.next("q-0", &line("1", text), &filter)).collect();
+        let shown: Vec<String> =
+            lines.iter().flat_map(|text| log.next("q-0", &line("1", text), &filter)).collect();
         assert_eq!(shown, ["q-0 | t [error] <0.1.0> c", "q-0 |   more of c"]);
     }
 }

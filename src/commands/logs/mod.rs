@@ -1,82 +1,143 @@
 //! `mqctl logs NAME`
 
-pub(crate) mod follow;
-pub mod lines;
-
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use anyhow::Result;
+use clap::{Args, ValueEnum};
 
-use crate::cli::Logs;
-use crate::cluster::observe::secret_in_cluster;
 use crate::context::Context;
-use crate::credentials;
+use crate::context::globals::duration;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
-use crate::error::{self, Failure};
+use crate::error::{self, ErrorKind, Failure};
+use crate::kube::kubectl::{self, LogQuery};
 use crate::profile::Release;
-use crate::terminal::output;
-use crate::tools::kubectl::{self, LogQuery};
-use crate::tools::process::{CommandOutput, Program};
-use crate::tools::secret::SecretStore;
+use crate::release::credentials;
+use crate::release::observe::secret_in_cluster;
+use crate::system::process::Program;
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+use crate::ui::output;
 use follow::LogReader;
 use lines::{LogFilter, PodLog, Severity};
 
-pub(crate) fn run(args: &Logs, context: &Context) -> Result<ExitCode> {
+mod follow;
+pub mod lines;
+
+/// Show the logs of all brokers in one stream
+///
+/// Each line starts with the name of its pod. Separate lines mark the phases of a boot, unless you
+/// pass --level. The Erlang cookie and the password are masked.
+///
+/// --follow continues after container restarts and with new pods. It ends with Ctrl-C and exit code
+/// 130.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl logs prodmq --since 10m               show the last ten minutes
+  mqctl logs prodmq --follow --tail 20        show 20 lines per pod, then new ones
+  mqctl logs prodmq --pod 0 --previous        show why a container restarted
+  mqctl logs prodmq --level error -o json     print errors as JSON")]
+pub struct LogsArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Print new lines until Ctrl-C
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Show only lines newer than this, such as 90s or 10m (default: all)
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub since: Option<Duration>,
+    /// Show the log from before the last container restart
+    #[arg(long, conflicts_with = "follow")]
+    pub previous: bool,
+    /// Show only lines of this level or higher (default: all)
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    pub level: Option<Level>,
+    /// Show only the pod with this number (repeatable; default: all)
+    #[arg(long = "pod", value_name = "N")]
+    pub pods: Vec<u32>,
+    /// Start with the last N lines of each pod (default: all)
+    #[arg(long, value_name = "N")]
+    pub tail: Option<u32>,
+}
+
+/// The lowest level of the lines to show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Level {
+    Warning,
+    Error,
+}
+
+pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
     let pods = selected_pods(args, &release.names.pods)?;
-    let local = credentials::local_to_compare(context, &release.profile)?.secrets;
-    let secrets = [Some(local), secret_in_cluster(&context.tools, &release.target, &release.names.secret)?]
-        .into_iter()
-        .flatten()
-        .collect();
+
+    let mut secrets = vec![credentials::local_to_compare(context, &release.profile)?.secrets];
+    secrets.extend(secret_in_cluster(&context.tools, &release.target, &release.names.secret)?);
     let filter = LogFilter { level: args.level.map(Severity::from), json: context.json(), secrets };
-    let query = |pod| LogQuery {
+
+    let queries = pods.into_iter().map(|pod| LogQuery {
         target: &release.target,
         pod,
         follow: args.follow,
         previous: args.previous,
         since: args.since,
         tail: args.tail,
-    };
-    let interrupted = || context.interrupted();
-    let queries = pods.into_iter().map(query).collect();
-    let reader = LogReader { tools: &context.tools, queries, interrupted: &interrupted, over: AtomicBool::new(false) };
-    show(&reader, args.follow, &filter).map_err(|error| explained(context, &release, error))?;
+    });
+    let reader = LogReader::new(context, queries.collect());
+    print_lines(&reader, args.follow, &filter)
+        .map_err(|error| explain_missing_pods(context, &release, error))?;
+
     Ok(if context.interrupted() { ExitCode::Interrupted } else { ExitCode::Success })
 }
 
 /// Explains kubectl's error "pods not found" if the release is not installed or is stopped.
-fn explained(context: &Context, release: &Release, error: anyhow::Error) -> anyhow::Error {
+fn explain_missing_pods(
+    context: &Context,
+    release: &Release,
+    error: anyhow::Error,
+) -> anyhow::Error {
     let Release { profile, target, names } = release;
     if !error.to_string().contains("not found") {
         return error;
     }
-    let set = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
-    let is_whole = |reply: &CommandOutput| reply.success() && kubectl::is_whole(reply);
-    let reply = context.tools.run(&set, &SecretStore::default()).ok().filter(is_whole);
-    let Some(reply) = reply else { return error };
-    let (release, name) = (&target.release, &profile.name);
-    let (what, code, command) = match kubectl::items(&reply).first() {
-        None => (format!("not installed in namespace `{}`", target.namespace), ErrorCode::NotInstalled, "install"),
-        Some(set) if set["spec"]["replicas"] == 0 => ("stopped".to_owned(), ErrorCode::ScaledToZero, "start"),
+
+    let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
+    let stateful_sets = match context.tools.run(&get, &SecretStore::default()) {
+        Ok(reply) if reply.success() && kubectl::is_whole(&reply) => kubectl::items(&reply),
+        _ => return error,
+    };
+
+    let (state, code, command) = match stateful_sets.first() {
+        None => {
+            let state = format!("not installed in namespace `{}`", target.namespace);
+            (state, ErrorCode::NotInstalled, "install")
+        }
+        Some(stateful_set) if stateful_set["spec"]["replicas"] == 0 => {
+            ("stopped".to_owned(), ErrorCode::ScaledToZero, "start")
+        }
         Some(_) => return error,
     };
-    let failure = Failure::new(error::outcome_of(&error), format!("`{release}` is {what}, so it has no logs"));
-    failure.code(code).hint(format!("mqctl {command} {name}")).into()
+    let message = format!("`{}` is {state}, so it has no logs", target.release);
+    Failure::new(error::kind_of(&error), message)
+        .code(code)
+        .hint(mqctl![command, profile.name])
+        .into()
 }
 
 /// Prints the lines. If the reader closes the pipe (`| head`), the command ends without an error.
-fn show(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> {
+fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> {
     let mut logs: BTreeMap<String, PodLog> = BTreeMap::new();
-    let result = reader.each(follow, |pod, line| {
+    let result = reader.for_each_line(follow, |pod, line| {
         let lines = logs.entry(pod.to_owned()).or_default().next(pod, line, filter);
         let is_printed = lines.iter().all(|line| output::print_verbatim(line));
         if is_printed { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
+
     for line in logs.iter_mut().flat_map(|(pod, log)| log.finish(pod, filter)) {
         output::print_verbatim(&line);
     }
@@ -84,14 +145,19 @@ fn show(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Result<()> 
 }
 
 /// Returns the pods that `--pod` selects, or all pods without that flag.
-fn selected_pods<'a>(args: &Logs, all: &'a [String]) -> Result<Vec<&'a str>> {
+fn selected_pods<'a>(args: &LogsArgs, all: &'a [String]) -> Result<Vec<&'a str>> {
+    if args.pods.is_empty() {
+        return Ok(all.iter().map(String::as_str).collect());
+    }
+
     let mut pods = Vec::new();
-    for &n in &args.pods {
-        let Some(pod) = all.get(n as usize) else {
-            let text = format!("pod {n} does not exist: the profile has {}", all.join(", "));
-            return Err(Failure::new(ExitCode::Usage, text).into());
+    for &ordinal in &args.pods {
+        let Some(pod) = all.get(ordinal as usize) else {
+            let message =
+                format!("pod {ordinal} does not exist: the profile has {}", all.join(", "));
+            return Err(Failure::new(ErrorKind::Usage, message).into());
         };
         pods.push(pod.as_str());
     }
-    Ok(if pods.is_empty() { all.iter().map(String::as_str).collect() } else { pods })
+    Ok(pods)
 }

@@ -1,5 +1,5 @@
-//! The answer if the new chart can use the existing volumes: the reasons, the steps, the downtime and the rollback.
-//! mqctl changes nothing here, because the user edits the profile.
+//! The answer if the new chart can use the existing volumes: the reasons, the steps, the downtime
+//! and the rollback. mqctl changes nothing here, because the user edits the profile.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,9 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::translate::Translation;
-use crate::terminal::{command_name, output};
+use crate::text::{Style, Text, mqctl, text};
+use crate::ui::output;
+use crate::ui::page::Page;
 
 /// Prints the steps. `new` is the drafted profile, and `chart` is `builtin` or `operator`.
 pub(super) fn show(
@@ -18,41 +20,102 @@ pub(super) fn show(
     old: &OldRelease<'_>,
     new: &Profile,
     chart: &str,
-    rows: &[LayoutComparison],
+    layouts: &[LayoutComparison],
 ) -> ExitCode {
-    let profile = chart_change::with_chart(&old.release.profile, new);
-    let Translation { values, warnings, .. } = new_values(old, &profile, false);
+    let before = &old.release.profile;
+    let after = chart_change::with_chart(before, new);
+    let Translation { values, warnings, .. } = new_values(old, &after, false);
     for warning in warnings {
-        output::print_status(&format!("warning: {warning}"));
+        output::print_warning(warning);
     }
+
+    let change = InPlaceChange { before, after: &after, chart, values: values.into(), layouts };
     if context.json() {
-        let row = |row: &LayoutComparison| json!({"what": row.what, "old": row.old, "new": row.new});
-        output::print_result(&output::to_json_text(&json!({
-            "apiVersion": "mqctl/v1", "kind": "Fit", "inPlace": true,
-            "rows": rows.iter().map(row).collect::<Vec<_>>(), "profile": {"chart": chart, "values": values},
-        })));
-        return ExitCode::Success;
-    }
-    let (name, path) = (&old.release.profile.name, old.release.profile.path.display());
-    let [old_chart, new_chart] = [&old.release.profile, &profile].map(Profile::chart_title);
-    let [from, to] = [&old.release.profile, &profile].map(|profile| profile.names().client_service().to_owned());
-    let address =
-        if from == to { "at the same address".to_owned() } else { format!("at Service {to} instead of {from}") };
-    let mut lines = vec![format!("{new_chart} can use the volumes of {name} ({old_chart}); nothing was changed")];
-    lines.extend(rows.iter().map(|row| format!("  √ {:<20} {}", row.what, row.old)));
-    lines.extend([
-        "to change the chart in place, without moving messages:".to_owned(),
-        format!("  1  mqctl delete {name}      # keeps the volumes and the Secret; disconnects all clients"),
-        format!("  2  in {path}, replace `chart` and the `values` of the old chart with:"),
-        format!("     chart: {chart}"),
-        format!("     values: {}", Value::Object(values)),
-        format!("  3  mqctl install {name}     # uses the same volumes; clients can connect again, {address}"),
-        "the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` and repeat the steps"
-            .to_owned(),
-        format!("to migrate without downtime, run the same command with --as {}", new.name),
-    ]);
-    for line in lines {
-        output::print_result(&command_name::localize(&line));
+        output::print_json(&change.to_json());
+    } else {
+        output::print_result(change.page(&new.name));
     }
     ExitCode::Success
+}
+
+struct InPlaceChange<'a> {
+    before: &'a Profile,
+    /// The same profile with the new chart.
+    after: &'a Profile,
+    chart: &'a str,
+    /// The values for the new chart.
+    values: Value,
+    layouts: &'a [LayoutComparison],
+}
+
+impl InPlaceChange<'_> {
+    /// `new_name` is the name that a second release would get.
+    fn page(&self, new_name: &str) -> Page {
+        let name = &self.before.name;
+        let path = self.before.path.display();
+
+        let mut page = Page::new();
+        page.line(format!(
+            "{} can use the volumes of {name} ({}); nothing was changed",
+            self.after.chart_title(),
+            self.before.chart_title()
+        ));
+        for layout in self.layouts {
+            let head = text!["  ", Style::Good.text("√"), format!(" {:<20} ", layout.what)];
+            page.fact(head, &layout.old);
+        }
+
+        // The spaces after the commands align their comments.
+        let delete = text![mqctl!["delete", name], "   "]
+            .comment("keeps the volumes and the Secret; disconnects all clients");
+        let install = text![mqctl!["install", name], "  "].comment(format!(
+            "uses the same volumes; clients can connect again, {}",
+            self.describe_address()
+        ));
+
+        page.line("to change the chart in place, without moving messages:");
+        page.fact("  1  ", delete);
+        page.fact(
+            "  2  ",
+            format!("in {path}, replace `chart` and the `values` of the old chart with:"),
+        );
+        page.fact("     ", Text::setting(format!("chart: {}", self.chart)));
+        page.fact("     ", Text::setting(format!("values: {}", self.values)));
+        page.fact("  3  ", install);
+
+        page.line(
+            "the brokers are down between steps 1 and 3. To go back, restore `chart` and `values` \
+             and repeat the steps",
+        );
+        page.line(format!(
+            "to migrate without downtime, run the same command with --as {new_name}"
+        ));
+        page
+    }
+
+    fn describe_address(&self) -> String {
+        let from = self.before.names().client_service().to_owned();
+        let to = self.after.names().client_service().to_owned();
+        if from == to {
+            "at the same address".to_owned()
+        } else {
+            format!("at Service {to} instead of {from}")
+        }
+    }
+
+    fn to_json(&self) -> Value {
+        let rows: Vec<Value> = self
+            .layouts
+            .iter()
+            .map(|layout| json!({"what": layout.what, "old": layout.old, "new": layout.new}))
+            .collect();
+
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Fit",
+            "inPlace": true,
+            "rows": rows,
+            "profile": {"chart": self.chart, "values": self.values},
+        })
+    }
 }

@@ -1,36 +1,94 @@
 //! `mqctl migrate NAME --to-chart CHART [--as NEW] [--retire]`
 
 use anyhow::Result;
+use clap::Args;
 use serde_json::Value;
 
+use super::definitions::{backup, export_first};
+use super::deploy::install;
+use super::deploy::prerequisites::{self, OperatorArgs};
+use super::deploy::release_change::{Operation, OptIns};
+use super::expose::open_users;
 use super::init::read_files;
-use super::{delete, install, open_users};
-use crate::cli::{Delete, Migrate};
+use super::lifecycle::delete::{self, DeleteArgs};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
-use crate::execute::transfer::still_in_use;
-use crate::execute::{backup, export_first};
-use crate::plan::migrate::{self, MigrationInput, RetirementCheck};
-use crate::plan::release_change::{Operation, OptIns};
-use crate::plan::transfer::{TransferCheck, TransferStage};
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::helm::manifest_diff::{is_kept, object_name};
+use crate::kube::objects;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
-use crate::tools::helm::manifest_diff::{is_kept, object_name};
-use crate::tools::kubectl::objects;
-use crate::tools::secret::SecretStore;
-use crate::tools::{helm, yaml};
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
 use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
+use planner::{MigrationInput, RetirementCheck};
+use transfer::{TransferCheck, TransferStage};
 
 pub(crate) use old_release::first_step_of_delete;
 
 mod in_place;
 mod new_release;
 mod old_release;
+pub mod planner;
 mod queues;
+pub mod transfer;
 
-pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
+/// Move a release and its messages to another chart
+///
+/// If the new chart can use the existing volumes, mqctl changes nothing. It prints the steps for a
+/// change in place, during which no clients are served.
+///
+/// Otherwise, or with --as, mqctl installs a new release beside the old one, with the same size,
+/// credentials and RabbitMQ version. It copies the definitions, and shovels move the messages of
+/// all durable queues. Both releases serve clients meanwhile. Streams and queues that are not
+/// durable are not moved.
+///
+/// mqctl translates the values of the old chart. The plan names each setting that is left behind.
+///
+/// The same command resumes an interrupted migration; --to-chart is optional then. Exit code 75
+/// means that messages are left or that clients still use the old release. Exit code 3 means that
+/// queues or messages are missing in the new release.
+///
+/// --retire then stops and uninstalls the old release. Its volumes, Secret and profile are kept.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl migrate prodmq --to-chart builtin --dry-run       show the plan only
+  mqctl migrate prodmq --to-chart builtin                 move to prodmq-next
+  mqctl migrate prodmq --to-chart builtin --as shopmq     move to shopmq
+  mqctl migrate prodmq --to-chart operator                move to a RabbitmqCluster
+  mqctl migrate prodmq --retire                           uninstall prodmq")]
+pub struct MigrateArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Move to this chart; not needed to resume a migration
+    #[arg(long, value_name = "CHART", value_parser = ["builtin", "operator"])]
+    pub to_chart: Option<String>,
+    /// Name the new profile and release (default: NAME-next)
+    #[arg(long = "as", value_name = "NEW")]
+    pub new: Option<String>,
+    /// Run this image tag in the new release (default: the old version)
+    #[arg(long, value_name = "TAG", requires = "to_chart")]
+    pub image_tag: Option<String>,
+    /// Turn classic and mirrored queues into this type (default: keep)
+    ///
+    /// The plan names the arguments and policy keys that quorum queues do not take. Clients can
+    /// declare their queues as before. The new release needs RabbitMQ 3.12 or newer.
+    #[arg(long, value_name = "TYPE", value_parser = ["quorum"], conflicts_with = "retire")]
+    pub queues: Option<String>,
+    /// Uninstall the old release if no message and no client is left
+    #[arg(long)]
+    pub retire: bool,
+    #[command(flatten)]
+    pub operator: OperatorArgs,
+}
+
+pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     if args.retire {
@@ -39,17 +97,23 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
     if args.to_chart.is_some() {
         require_plain_listener(&release.profile)?;
     }
+
     let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
-    let rows = chart_change::compare_layouts(&release.profile, &new.release.profile);
-    let only_changes_chart = args.new.is_none() && args.queues.is_none() && args.image_tag.is_none();
-    let may_stay = only_changes_chart && old.state.migration().is_none() && new.draft.is_some();
-    if may_stay && rows.iter().all(LayoutComparison::fits) {
-        let reference = args.to_chart.as_deref().unwrap_or_default();
-        return Ok(in_place::show(context, &old, &new.release.profile, reference, &rows));
+    let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
+
+    // A second release is not needed if the new chart can use the volumes.
+    let only_changes_chart =
+        args.new.is_none() && args.queues.is_none() && args.image_tag.is_none();
+    let has_begun = old.state.migration().is_some() || new.draft.is_none();
+    if only_changes_chart && !has_begun && layouts.iter().all(LayoutComparison::fits) {
+        let chart = args.to_chart.as_deref().unwrap_or_default();
+        return Ok(in_place::show(context, &old, &new.release.profile, chart, &layouts));
     }
+
+    // The new release can only be planned when its operator is installed.
     let manifest = args.operator.install_operator.as_deref();
-    if let Some(plan) = install::prerequisites::operator(context, &new.release, "migrate", manifest)? {
+    if let Some(plan) = prerequisites::operator(context, &new.release, "migrate", manifest)? {
         if context.globals.dry_run {
             return context.run_plan(&plan, &mut SecretStore::default());
         }
@@ -58,7 +122,8 @@ pub(crate) fn run(args: &Migrate, context: &Context) -> Result<ExitCode> {
             return Ok(exit_code);
         }
     }
-    side_by_side(args, context, old, &new, &rows)
+
+    side_by_side(args, context, old, &new, &layouts)
 }
 
 /// Refuses a migration if the shovels could not connect to the old brokers.
@@ -66,129 +131,180 @@ fn require_plain_listener(old: &Profile) -> Result<()> {
     if !listeners::Listeners::from_profile(old).plain_is_off() {
         return Ok(());
     }
-    let name = &old.name;
-    let text =
-        format!("`{name}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move messages");
+
+    let message = format!(
+        "`{}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move \
+         messages",
+        old.name
+    );
     let hint = "enable it during the migration, then run the same command again";
-    Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into())
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
 /// Installs the new release and moves all messages to it.
 fn side_by_side(
-    args: &Migrate,
+    args: &MigrateArgs,
     context: &Context,
     mut old: OldRelease<'_>,
     new: &NewRelease,
-    rows: &[LayoutComparison],
+    layouts: &[LayoutComparison],
 ) -> Result<ExitCode> {
-    let (lease, external) = (old.lease(), old.external_service());
-    // The new release gets all users, except for a `guest` that anyone can log in as.
-    let warning = open_users::refuse(context, &old.release.target, &old.state, &["guest"])?;
-    let local = new.credentials(context, &mut old.credentials)?;
-    let mut installation =
-        install::prepare_for(context, &new.release, local, Some(Operation::Install), OptIns::default())?;
+    let profile = &new.release.profile;
+    let lease = old.lease();
+    let external = old.external_service();
 
+    // The new release gets all users, except for a `guest` that anyone can log in as.
+    let open_users = open_users::refuse(context, &old.release.target, &old.state, &["guest"])?;
+    let local = new.credentials(context, &mut old.credentials)?;
+    let mut installation = install::prepare_for(
+        context,
+        &new.release,
+        local,
+        Some(Operation::Install),
+        OptIns::default(),
+    )?;
+
+    // If an earlier run has installed the new release, find out what it lacks.
     let endpoint = endpoint(&new.release, &new.release.names.pods[0]);
     let is_installed = installation.plan.steps.is_empty();
     let inventory = if is_installed { Some(fetch_inventory(context, &endpoint)?) } else { None };
     let queues = if queues::wants_quorum(args, &old) {
-        queues::convert(context, &old, &new.release.profile, inventory.as_ref())?
+        queues::convert(context, &old, profile, inventory.as_ref())?
     } else {
-        queues::keep(context, &old, &new.release.profile)?
+        queues::keep(context, &old, profile)?
     };
     let mut missing = Vec::new();
     if is_installed {
-        let mut desired = old.fetch_definitions(context, &new.release.profile)?;
+        let mut desired = old.fetch_definitions(context, profile)?;
         desired.set_queue_types(queues.types);
         missing = desired.missing(&backup::fetch(context, &endpoint.target, &endpoint.pod)?);
     }
-    let mut plan = migrate::migrate(MigrationInput {
+
+    let mut plan = planner::migrate(MigrationInput {
         mark: old.state.migration(),
         old: old.endpoint,
         new: endpoint,
-        profile: &new.release.profile,
+        profile,
         external: external.as_deref(),
         lease,
         old_inventory: &old.inventory,
         new_inventory: inventory.as_ref(),
         files: new.draft.as_ref().map(|draft| read_files(draft, false)).transpose()?,
         install: installation.plan,
-        rows,
+        layouts,
         queues,
         missing: &missing,
         backup: backup::file(context, &old.release.target)?,
-        timeout: context.timeout_or(new.release.profile.timeouts.boot),
+        timeout: context.timeout_or(profile.timeouts.boot),
     })?;
-    plan.warnings.extend(new.warnings.iter().cloned().chain(warning));
-    if !old.release.profile.users.is_empty() && new.release.profile.users.is_empty() {
-        let path = new.release.profile.path.display();
-        plan.warnings.push(format!("all users move; to keep managing them, copy `users` to {path} afterwards"));
+
+    plan.warnings.extend(new.warnings.iter().map(Text::from));
+    plan.warnings.extend(open_users);
+    if !old.release.profile.users.is_empty() && profile.users.is_empty() {
+        let path = profile.path.display();
+        let warning =
+            format!("all users move; to keep managing them, copy `users` to {path} afterwards");
+        plan.warnings.push(warning.into());
     }
     context.run_plan(&plan, &mut installation.found.secrets)
 }
 
 /// Deletes the old release after its messages have moved. Its volumes stay.
-fn retire(args: &Migrate, context: &Context, release: &Release) -> Result<ExitCode> {
+fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<ExitCode> {
     let profile = &release.profile;
-    let delete = Delete { name: args.name.clone(), purge: false, repair_record: false };
+    let delete = DeleteArgs { name: args.name.clone(), purge: false, repair_record: false };
     let (deletion, state) = delete::plan(context, release, &delete)?;
-    if state.migration().is_none() && state.stateful_set.is_some() {
-        let name = &profile.name;
-        let text = format!("`{name}` was not migrated, so it cannot be retired");
-        let hint = format!("mqctl migrate {name} --to-chart builtin   # migrate it first");
-        return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
-    }
+
     let mut plan = match state.migration() {
+        None if state.stateful_set.is_some() => {
+            let name = &profile.name;
+            let message = format!("`{name}` was not migrated, so it cannot be retired");
+            let hint = mqctl!["migrate", name, "--to-chart", "builtin"].comment("migrate it first");
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
+        }
         Some(mark) if !is_half_stopped(profile, &state) => {
             let new = new_release::load(context, profile, args.new.as_deref().unwrap_or(&mark.to))?;
-            require_independent(context, release, &new)?;
-            let ingress = ingress_reminder(&new);
-            let new = context.release(new)?;
-            let new = endpoint(&new, &new.names.pods[0]);
-            let old = ready_endpoint(release, &state)?;
-            let transfer = TransferCheck { old, new, stage: TransferStage::ReadyToRetire };
-            let (new, old) = (fetch_inventory(context, &transfer.new)?, fetch_inventory(context, &transfer.old)?);
-            if let Some(failure) = still_in_use(&transfer, &old, &new) {
-                return Err(failure.into());
-            }
-            let mut plan =
-                migrate::retire(deletion, profile, Some(&RetirementCheck { transfer, old: &old, new: &new }));
-            plan.next_steps.extend(ingress);
-            plan
+            plan_checked_retirement(context, release, &state, new, deletion)?
         }
-        _ => migrate::retire(deletion, profile, None),
+        // An earlier run has counted the messages, and has begun to stop the brokers.
+        _ => planner::retire(deletion, profile, None),
     };
-    if state.ready().next().is_some() {
-        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
+
+    let ready: Vec<&str> = state.ready().collect();
+    if !ready.is_empty() {
+        export_first::if_possible(context, &mut plan, &ready)?;
     }
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
-/// Refuses to uninstall the old release together with a Secret or ConfigMap that the new profile names.
+/// Plans the retirement, if neither clients nor the new release need the old one any more.
+fn plan_checked_retirement(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    new_profile: Profile,
+    deletion: Plan,
+) -> Result<Plan> {
+    require_independent(context, release, &new_profile)?;
+    let ingress_reminder = ingress_reminder(&new_profile);
+    let new_release = context.release(new_profile)?;
+
+    let transfer = TransferCheck {
+        old: ready_endpoint(release, state)?,
+        new: endpoint(&new_release, &new_release.names.pods[0]),
+        stage: TransferStage::ReadyToRetire,
+    };
+    let new = fetch_inventory(context, &transfer.new)?;
+    let old = fetch_inventory(context, &transfer.old)?;
+    transfer.require_unused(&old, &new)?;
+
+    let check = RetirementCheck { transfer, old: &old, new: &new };
+    let mut plan = planner::retire(deletion, &release.profile, Some(&check));
+    plan.next_steps.extend(ingress_reminder);
+    Ok(plan)
+}
+
+/// Refuses to uninstall the old release together with a Secret or ConfigMap that the new profile
+/// names.
 fn require_independent(context: &Context, old: &Release, new: &Profile) -> Result<()> {
-    let manifest = helm::read_manifest(&context.tools.run(&helm::manifest(&old.target), &SecretStore::default())?)?;
+    let reply = context.tools.run(&helm::manifest(&old.target), &SecretStore::default())?;
+    let manifest = helm::read_manifest(&reply)?;
     let values = Value::from(new.values.clone()).to_string();
+
     for object in yaml::parse_documents(&manifest) {
+        if !["Secret", "ConfigMap"].contains(&objects::kind(&object)) || is_kept(&object) {
+            continue;
+        }
+
+        let quoted_name = &object["metadata"]["name"];
         let keys = ["name", "secretName", "existingSecret", "tlsSecret"];
-        let is_named = keys.iter().any(|key| values.contains(&format!("\"{key}\":{}", object["metadata"]["name"])));
-        if is_named && ["Secret", "ConfigMap"].contains(&objects::kind(&object)) && !is_kept(&object) {
-            let text = format!(
+        if keys.iter().any(|key| values.contains(&format!("\"{key}\":{quoted_name}"))) {
+            let message = format!(
                 "`{}` uses `{}`, which Helm would delete with `{}`",
                 new.name,
                 object_name(&object),
                 old.name()
             );
-            let hint =
-                format!("copy it to a new name, use that in {}, then: mqctl upgrade {}", new.path.display(), new.name);
-            return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
+            let hint = text![
+                format!("copy it to a new name, use that in {}, then: ", new.path.display()),
+                mqctl!["upgrade", new.name]
+            ];
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
     }
     Ok(())
 }
 
 /// Returns how to turn on an Ingress that had to wait for the host name of the old release.
-fn ingress_reminder(new: &Profile) -> Option<String> {
-    let (ingress, path) = (new.values.get("ingress")?, new.path.display());
-    (ingress["enabled"] == false && ingress["host"].is_string())
-        .then(|| format!("set `values.ingress.enabled: true` in {path}, then: mqctl upgrade {}", new.name))
+fn ingress_reminder(new: &Profile) -> Option<Text> {
+    let ingress = new.values.get("ingress")?;
+    let is_waiting = ingress["enabled"] == false && ingress["host"].is_string();
+    if !is_waiting {
+        return None;
+    }
+
+    Some(text![
+        format!("set `values.ingress.enabled: true` in {}, then: ", new.path.display()),
+        mqctl!["upgrade", new.name]
+    ])
 }

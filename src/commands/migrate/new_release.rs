@@ -1,30 +1,30 @@
-//! The new release of a migration: its profile, which exists or is drafted from the old one, and its secrets.
+//! The new release of a migration: its profile, which exists or is drafted from the old one, and
+//! its secrets.
 
-use std::io::ErrorKind;
+use std::io;
 
 use anyhow::Result;
 use serde_json::Value;
 
-use super::{OldRelease, queues};
+use super::{MigrateArgs, OldRelease, queues};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::cli::Migrate;
-use crate::cluster::queue_type::INITIAL_QUEUE_TYPE;
 use crate::context::Context;
-use crate::credentials::{self, CredentialOrigin, ResolvedCredentials};
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
 use crate::profile::helm::chart_change;
 use crate::profile::listeners::Listeners;
 use crate::profile::translate::{Translation, translate};
 use crate::profile::{self, LoadError, Profile, Release};
-use crate::terminal::prompt::Interactivity;
-use crate::tools::rabbitmq::shovels;
-use crate::tools::secret::SecretKind;
-use crate::tools::secrets_file::secrets_file_path;
-use crate::tools::units::ReleaseName;
-use crate::tools::yaml;
+use crate::rabbitmq::shovels;
+use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::release::queue_type::INITIAL_QUEUE_TYPE;
+use crate::system::secret::SecretKind;
+use crate::system::secrets_file::secrets_file_path;
+use crate::system::units::ReleaseName;
+use crate::system::yaml;
+use crate::text::{Text, mqctl, text};
+use crate::ui::prompt::Interactivity;
 
 /// The new release of a migration.
 pub(super) struct NewRelease {
@@ -39,92 +39,136 @@ impl NewRelease {
     /// Loads the profile of the new release from the folder of the old profile, or drafts it.
     ///
     /// # Errors
-    /// The chart is no target for a migration, the name is invalid, or the existing profile is for something else.
-    pub(super) fn find(args: &Migrate, context: &Context, old: &OldRelease<'_>) -> Result<Self> {
-        let (name, own) = (new_name(args, old)?, &old.release.profile.name);
-        let (mut draft, mut warnings) = (None, Vec::new());
-        let profile = if args.to_chart.is_some() {
-            // The translation needs the names of the new release, which only a first draft tells.
-            let new = draft_profile(args, context, old, &name, &Translation::default())?;
-            require_another_chart(&old.release.profile, &new.profile)?;
-            if let Some(profile) = load_existing(context, &old.release.profile, &name)? {
-                require_same_place(&profile, &new.profile)?;
-                require_tag(&profile, args.image_tag.as_deref())?;
-                require_shovel_plugin(&profile)?;
-                profile
-            } else {
-                let translation = new_values(old, &new.profile, queues::wants_quorum(args, old));
-                require_tls(&translation, &new.profile, own)?;
-                warnings.clone_from(&translation.warnings);
-                draft.insert(draft_profile(args, context, old, &name, &translation)?).profile.clone()
+    /// The chart is no target for a migration, the name is invalid, or the existing profile is for
+    /// something else.
+    pub(super) fn find(
+        args: &MigrateArgs,
+        context: &Context,
+        old: &OldRelease<'_>,
+    ) -> Result<Self> {
+        let name = new_name(args, old)?;
+        let old_profile = &old.release.profile;
+        let old_name = &old_profile.name;
+
+        if args.to_chart.is_none() {
+            if old.state.migration().is_none() {
+                let message =
+                    format!("--to-chart is required to start a migration of `{old_name}`");
+                let hint = mqctl!["migrate", old_name, "--to-chart", "builtin"];
+                return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
             }
-        } else if old.state.migration().is_some() {
-            let profile = load(context, &old.release.profile, &name)?;
-            require_shovel_plugin(&profile)?;
-            profile
-        } else {
-            let text = format!("--to-chart is required to start a migration of `{own}`");
-            let hint = format!("mqctl migrate {own} --to-chart builtin");
-            return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
-        };
-        require_own_pods(&old.release.profile, &profile)?;
-        if draft.is_none() && serves_tls(&old.release.profile) && !serves_tls(&profile) {
-            warnings
-                .push(format!("`{own}` has listeners with TLS and `{name}` has none; clients with TLS cannot connect"));
+            let existing = load(context, old_profile, &name)?;
+            return Self::from_existing(context, old_profile, existing, &name);
         }
-        Ok(Self { release: context.release(profile)?, draft, warnings })
+
+        // The translation needs the names of the new release, which only a first draft tells.
+        let first_draft =
+            draft_profile(args, context, old, &name, &Translation::default())?.profile;
+        require_another_chart(old_profile, &first_draft)?;
+
+        if let Some(existing) = load_existing(context, old_profile, &name)? {
+            require_same_place(&existing, &first_draft)?;
+            require_tag(&existing, args.image_tag.as_deref())?;
+            return Self::from_existing(context, old_profile, existing, &name);
+        }
+
+        let translation = new_values(old, &first_draft, queues::wants_quorum(args, old));
+        require_tls(&translation, &first_draft, old_name)?;
+        let draft = draft_profile(args, context, old, &name, &translation)?;
+        require_own_pods(old_profile, &draft.profile)?;
+
+        Ok(Self {
+            release: context.release(draft.profile.clone())?,
+            draft: Some(draft),
+            warnings: translation.warnings,
+        })
+    }
+
+    fn from_existing(context: &Context, old: &Profile, new: Profile, name: &str) -> Result<Self> {
+        require_shovel_plugin(&new)?;
+        require_own_pods(old, &new)?;
+
+        let mut warnings = Vec::new();
+        if serves_tls(old) && !serves_tls(&new) {
+            warnings.push(format!(
+                "`{}` has listeners with TLS and `{name}` has none; clients with TLS cannot \
+                 connect",
+                old.name
+            ));
+        }
+        Ok(Self { release: context.release(new)?, draft: None, warnings })
     }
 
     /// Returns the credentials of the new release, which are those of the old one.
     ///
     /// # Errors
     /// The new release already has other credentials: exit 78, nothing changed.
-    pub(super) fn credentials(&self, context: &Context, old: &mut ResolvedCredentials) -> Result<ResolvedCredentials> {
-        let mut found = credentials::local(context, &self.release.profile)?;
-        for name in SecretKind::BOTH {
-            let Some(secret) = old.secrets.remove(name) else { continue };
-            match found.secrets.get(name) {
-                None => found.insert(name, secret, CredentialOrigin::Cluster),
-                Some(own) if own.fingerprint() == secret.fingerprint() => {}
-                Some(_) => {
-                    let text =
-                        format!("the {name} of `{}` differs from that of the old release", self.release.profile.name);
-                    let file = secrets_file_path(&self.release.profile.path, &self.release.profile.name);
-                    let hint = format!("move {} away: mqctl writes it with the old credentials", file.display());
-                    return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
-                }
+    pub(super) fn credentials(
+        &self,
+        context: &Context,
+        old: &mut ResolvedCredentials,
+    ) -> Result<ResolvedCredentials> {
+        let profile = &self.release.profile;
+        let mut local = credentials::local(context, profile)?;
+
+        for kind in SecretKind::BOTH {
+            let Some(secret) = old.secrets.remove(kind) else { continue };
+            let Some(existing) = local.secrets.get(kind) else {
+                local.insert(kind, secret, CredentialOrigin::Cluster);
+                continue;
+            };
+
+            if existing.fingerprint() != secret.fingerprint() {
+                let name = &profile.name;
+                let message =
+                    format!("the {kind} of `{name}` differs from that of the old release");
+                let hint = format!(
+                    "move {} away: mqctl writes it with the old credentials",
+                    secrets_file_path(&profile.path, name).display()
+                );
+                return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                    .hint(hint)
+                    .into());
             }
         }
-        Ok(found)
+        Ok(local)
     }
 }
 
-/// Returns the name from `--as`, from the migration in progress, or derived from the old profile's name.
-fn new_name(args: &Migrate, old: &OldRelease<'_>) -> Result<String> {
-    let own = &old.release.profile.name;
+/// Returns the name from `--as`, from the migration in progress, or derived from the old profile's
+/// name.
+fn new_name(args: &MigrateArgs, old: &OldRelease<'_>) -> Result<String> {
+    let old_name = &old.release.profile.name;
     let current = old.state.migration().map(|mark| &mark.to);
     if let (Some(new), Some(current)) = (&args.new, current)
         && new != current
     {
-        let text = format!("`{own}` is already being migrated to `{current}`");
-        return Err(Failure::before_changes(ExitCode::Usage, text).hint("omit --as to continue").into());
+        let message = format!("`{old_name}` is already being migrated to `{current}`");
+        return Err(Failure::before_changes(ErrorKind::Usage, message)
+            .hint("omit --as to continue")
+            .into());
     }
-    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{own}-next"));
+
+    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{old_name}-next"));
     let problem = match name.parse::<ReleaseName>() {
         Err(expected) => expected.to_string(),
-        Ok(release) if release == old.release.profile.release || name == *own => {
+        Ok(release) if release == old.release.profile.release || name == *old_name => {
             "the old release has this name".to_owned()
         }
         Ok(_) => return Ok(name),
     };
-    let text = format!("`--as`: `{}` cannot be the name of the new profile: {problem}", yaml::sanitize(&name));
-    let hint = format!("mqctl migrate {own} --to-chart builtin --as NEW");
-    Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into())
+
+    let message = format!(
+        "`--as`: `{}` cannot be the name of the new profile: {problem}",
+        yaml::sanitize(&name)
+    );
+    let hint = mqctl!["migrate", old_name, "--to-chart", "builtin", "--as", "NEW"];
+    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
 }
 
 /// Drafts the new profile. It has the settings of the old one, on the other chart.
 fn draft_profile(
-    args: &Migrate,
+    args: &MigrateArgs,
     context: &Context,
     old: &OldRelease<'_>,
     name: &str,
@@ -133,6 +177,7 @@ fn draft_profile(
     let profile = &old.release.profile;
     let path = profile.path.with_file_name(format!("{name}.yaml"));
     let (repository, tag) = chart_change::image(profile, &old.inventory.version);
+
     let mut answers = InitAnswers::default()
         .with(InitField::Namespace, &old.release.target.namespace)
         .with(InitField::Repository, repository)
@@ -140,11 +185,13 @@ fn draft_profile(
         .with(InitField::Replicas, profile.replicas.to_string())
         .with(InitField::Size, profile.storage.size.as_str())
         .with(InitField::Username, &profile.credentials.username);
-    for (field, text) in [(InitField::Context, &profile.context), (InitField::Class, &profile.storage.class)] {
-        if let Some(text) = text {
-            answers = answers.with(field, text);
-        }
+    if let Some(kube_context) = &profile.context {
+        answers = answers.with(InitField::Context, kube_context);
     }
+    if let Some(class) = &profile.storage.class {
+        answers = answers.with(InitField::Class, class);
+    }
+
     let lookup = chart_lookup(context);
     let chart = args.to_chart.as_deref().unwrap_or_default();
     let release = ImportedRelease {
@@ -161,8 +208,10 @@ fn draft_profile(
 
 /// Returns the values with which the chart of `new` serves the clients of the old release.
 pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
-    let (profile, active) = (&old.release.profile, &old.inventory.plugins);
+    let profile = &old.release.profile;
+    let active = &old.inventory.plugins;
     let mut translation = translate(profile, new);
+
     let mut plugins = chart_change::needed(active);
     for plugin in chart_change::community_plugins(active) {
         if chart_change::keeps_community_plugins(profile, new) {
@@ -178,26 +227,101 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
     if !plugins.is_empty() {
         translation.values.extend(chart_change::with_plugins(&plugins));
     }
+
     if profile.chart == new.chart && !to_quorum {
         // Clients that declare queues without a type need the same default as before.
-        translation
-            .values
-            .extend(old.state.initial_queue_type().map(|kind| (INITIAL_QUEUE_TYPE.to_owned(), kind.into())));
+        if let Some(kind) = old.state.initial_queue_type() {
+            translation.values.insert(INITIAL_QUEUE_TYPE.to_owned(), kind.into());
+        }
     } else {
         queues::add_values(&mut translation.values, new, to_quorum);
     }
     translation
 }
 
-/// Refuses two releases if the Services of one would also select the pods of the other. The operator selects pods only
-/// by a label that most charts set to `rabbitmq`.
+/// Loads the profile of the new release, which must exist.
+///
+/// # Errors
+/// The profile does not exist or has mistakes.
+pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profile> {
+    if let Some(profile) = load_existing(context, old, name)? {
+        return Ok(profile);
+    }
+
+    let message = format!("profile `{name}` was not found beside the profile of `{}`", old.name);
+    let hint = "pass the name of the new release: --as NEW";
+    Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
+}
+
+/// Returns the profile with the new name, if its file exists.
+fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<Profile>> {
+    let path = old.path.with_file_name(format!("{name}.yaml"));
+    let lookup = chart_lookup(context);
+    match profile::load_with(&path, &|request| lookup.metadata(request)) {
+        Ok(profile) => Ok(Some(profile)),
+        Err(LoadError::Unreadable(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(LoadError::ChartLookup(error)) => Err(error),
+        Err(error) => Err(Failure::new(ErrorKind::InvalidProfile, error.to_string()).into()),
+    }
+}
+
+fn chart_lookup(context: &Context) -> ChartLookup<'_> {
+    ChartLookup {
+        tools: &context.tools,
+        interactivity: Interactivity::NonInteractive,
+        policy: LookupPolicy::Always,
+    }
+}
+
+/// Reports mistakes by the names of the fields, because there is no file with line numbers yet.
+fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
+    let mut message = format!("cannot create a profile for chart `{chart}`");
+    for mistake in &error.mistakes {
+        message.push_str(&format!("\n  `{}`: {}", mistake.path, mistake.message));
+    }
+    Failure::before_changes(ErrorKind::Usage, message)
+}
+
+fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
+    if old.chart != new.chart || old.embedded != new.embedded {
+        return Ok(());
+    }
+
+    let name = &old.name;
+    let message = format!("`{name}` already uses this chart: {}", old.chart_title());
+    let hint = text!["to change its settings, edit the profile, then: ", mqctl!["upgrade", name]];
+    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
+}
+
+/// Checks that the existing profile has the requested chart and the namespace of the draft.
+fn require_same_place(existing: &Profile, draft: &Profile) -> Result<()> {
+    let path = existing.path.display();
+    let message = if existing.chart != draft.chart || existing.embedded != draft.embedded {
+        format!("`{path}` uses {}, not {}", existing.chart_title(), draft.chart_title())
+    } else if existing.namespace != draft.namespace {
+        format!("`{path}` is in namespace `{}`, not `{}`", existing.namespace, draft.namespace)
+    } else {
+        return Ok(());
+    };
+    Err(Failure::before_changes(ErrorKind::Usage, message)
+        .hint("choose another name: --as NEW")
+        .into())
+}
+
+/// Refuses two releases if the Services of one would also select the pods of the other. The
+/// operator selects pods only by a label that most charts set to `rabbitmq`.
 fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
-    for (one, other) in [(old, new), (new, old)] {
-        if one.uses_operator() && other.pod_labels()[one.release_label()] == one.release.as_str() {
-            let (name, other) = (&one.release, &other.release);
-            let text = format!("the operator's Service `{name}` would also send clients to the pods of `{other}`");
+    for (selecting, other) in [(old, new), (new, old)] {
+        let name = &selecting.release;
+        if selecting.uses_operator()
+            && other.pod_labels()[selecting.release_label()] == name.as_str()
+        {
+            let message = format!(
+                "the operator's Service `{name}` would also send clients to the pods of `{}`",
+                other.release
+            );
             let hint = format!("migrate to or from a RabbitmqCluster that is not named `{name}`");
-            return Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into());
+            return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
         }
     }
     Ok(())
@@ -212,78 +336,30 @@ fn require_tls(translation: &Translation, new: &Profile, old: &str) -> Result<()
     if !translation.loses_tls {
         return Ok(());
     }
-    let text =
-        format!("`{old}` has listeners with TLS, but its values name no Secret with a certificate and a plain key");
-    Err(Failure::before_changes(ExitCode::Mismatch, text)
-        .hint(format!("put both into a Secret of type kubernetes.io/tls, and name it in the values of `{old}`"))
+
+    let message = format!(
+        "`{old}` has listeners with TLS, but its values name no Secret with a certificate and a \
+         plain key"
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(format!(
+            "put both into a Secret of type kubernetes.io/tls, and name it in the values of \
+             `{old}`"
+        ))
         .hint(format!("or write {} yourself, with `tls`", new.path.display()))
         .into())
 }
 
 fn require_tag(existing: &Profile, tag: Option<&str>) -> Result<()> {
     let Some(tag) = tag.filter(|tag| *tag != existing.image.tag) else { return Ok(()) };
-    let text = format!("`{}` has the image tag {}, not {tag}", existing.path.display(), existing.image.tag);
-    Err(Failure::before_changes(ExitCode::Usage, text).hint("change the profile, or omit --image-tag").into())
-}
-
-fn chart_lookup(context: &Context) -> ChartLookup<'_> {
-    ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy: LookupPolicy::Always }
-}
-
-/// Reports mistakes by the names of the fields, because there is no file with line numbers yet.
-fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
-    let lines: Vec<String> = error.mistakes.iter().map(|m| format!("\n  `{}`: {}", m.path, m.message)).collect();
-    let text = format!("cannot create a profile for chart `{chart}`{}", lines.concat());
-    Failure::before_changes(ExitCode::Usage, text)
-}
-
-fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
-    if old.chart != new.chart || old.embedded != new.embedded {
-        return Ok(());
-    }
-
-    let name = &old.name;
-    let text = format!("`{name}` already uses this chart: {}", old.chart_title());
-    let hint = format!("to change its settings, edit the profile, then: mqctl upgrade {name}");
-    Err(Failure::before_changes(ExitCode::Usage, text).hint(hint).into())
-}
-
-/// Returns the profile with the new name, if its file exists.
-fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<Profile>> {
-    let path = old.path.with_file_name(format!("{name}.yaml"));
-    let lookup = chart_lookup(context);
-    match profile::load_with(&path, &|request| lookup.metadata(request)) {
-        Ok(profile) => Ok(Some(profile)),
-        Err(LoadError::Unreadable(error)) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(LoadError::ChartLookup(error)) => Err(error),
-        Err(error) => Err(Failure::new(ExitCode::InvalidProfile, error.to_string()).into()),
-    }
-}
-
-/// Loads the profile of the new release, which must exist.
-///
-/// # Errors
-/// The profile does not exist or has mistakes.
-pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profile> {
-    if let Some(profile) = load_existing(context, old, name)? {
-        return Ok(profile);
-    }
-    let text = format!("profile `{name}` was not found beside the profile of `{}`", old.name);
-    let hint = "pass the name of the new release: --as NEW";
-    Err(Failure::before_changes(ExitCode::InvalidProfile, text).hint(hint).into())
-}
-
-/// Checks that the existing profile has the requested chart and the namespace of the draft.
-fn require_same_place(existing: &Profile, draft: &Profile) -> Result<()> {
-    let path = existing.path.display();
-    let text = if existing.chart != draft.chart || existing.embedded != draft.embedded {
-        format!("`{path}` uses {}, not {}", existing.chart_title(), draft.chart_title())
-    } else if existing.namespace != draft.namespace {
-        format!("`{path}` is in namespace `{}`, not `{}`", existing.namespace, draft.namespace)
-    } else {
-        return Ok(());
-    };
-    Err(Failure::before_changes(ExitCode::Usage, text).hint("choose another name: --as NEW").into())
+    let message = format!(
+        "`{}` has the image tag {}, not {tag}",
+        existing.path.display(),
+        existing.image.tag
+    );
+    Err(Failure::before_changes(ErrorKind::Usage, message)
+        .hint("change the profile, or omit --image-tag")
+        .into())
 }
 
 /// Checks that the brokers of an existing profile can run the shovels that move the messages.
@@ -293,12 +369,15 @@ fn require_shovel_plugin(profile: &Profile) -> Result<()> {
     }
 
     let path = profile.path.display();
-    let text = format!("`{path}`: `values.plugins` lacks the plugin {}, which moves the messages", shovels::PLUGIN);
+    let message = format!(
+        "`{path}`: `values.plugins` lacks the plugin {}, which moves the messages",
+        shovels::PLUGIN
+    );
     let values = Value::Object(chart_change::with_plugins(&[shovels::PLUGIN]));
     let hint = if profile.has_shortcut("plugins") {
-        format!("add {} to `plugins` in the profile", shovels::PLUGIN)
+        text!["add ", shovels::PLUGIN, " to `plugins` in the profile"]
     } else {
-        format!("in the profile: values: {values}")
+        text!["in the profile: ", Text::setting(format!("values: {values}"))]
     };
-    Err(Failure::before_changes(ExitCode::InvalidProfile, text).hint(hint).into())
+    Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
 }

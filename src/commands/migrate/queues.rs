@@ -3,21 +3,19 @@
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-use super::OldRelease;
-use crate::chart::ChartRef;
+use super::planner::QueueChange;
+use super::{MigrateArgs, OldRelease};
 use crate::chart::families::table::BUILTIN_SHORTCUTS;
-use crate::cli::Migrate;
+use crate::chart::{self, ChartRef};
 use crate::context::Context;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::plan::migrate::QueueChange;
-use crate::profile::Profile;
+use crate::error::{ErrorKind, Failure};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::definitions::queue_types::{self, QueueTypes, RELAXED_CHECKS};
-use crate::tools::rabbitmq::inventory::ClusterInventory;
-use crate::tools::rabbitmq::queues::QueueType;
-use crate::tools::rabbitmq::versions::Series;
-use crate::tools::units::named;
+use crate::profile::{Image, Profile};
+use crate::rabbitmq::inventory::ClusterInventory;
+use crate::rabbitmq::queues::QueueType;
+use crate::rabbitmq::versions::Series;
+use crate::system::units::named;
 
 /// The first series in which all versions have a default queue type and `RELAXED_CHECKS`.
 const CONVERTS: Series = Series(3, 12);
@@ -25,37 +23,8 @@ const CONVERTS: Series = Series(3, 12);
 const NO_MIRRORS: Series = Series(4, 0);
 
 /// Returns whether this command, or the migration that it resumes, has `--queues quorum`.
-pub(super) fn wants_quorum(args: &Migrate, old: &OldRelease<'_>) -> bool {
+pub(super) fn wants_quorum(args: &MigrateArgs, old: &OldRelease<'_>) -> bool {
     args.queues.is_some() || old.state.migration().is_some_and(|mark| mark.to_quorum)
-}
-
-/// Adds the values with which clients can declare their queues as before.
-pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quorum: bool) {
-    if to_quorum {
-        let shortcuts = &BUILTIN_SHORTCUTS;
-        let lines = crate::chart::find_in(values, shortcuts.configuration).and_then(Value::as_str).unwrap_or_default();
-        let mut more = Value::Null;
-        crate::chart::set(&mut more, shortcuts.configuration, format!("{lines}{RELAXED_CHECKS}\n").into());
-        values.extend(more.as_object().cloned().unwrap_or_default());
-    }
-
-    if !mentions(values, "default_queue_type") {
-        // The migration converts the virtual hosts in any case. Quorum as the default of the brokers too would refuse
-        // some MQTT subscriptions, and does not work in all versions of RabbitMQ 3.
-        let supports_quorum =
-            Series::parse(&new.image.tag).is_some_and(|series| series >= NO_MIRRORS) && !mentions(values, "mqtt");
-        let kind = if to_quorum && supports_quorum { DefaultQueueType::Quorum } else { DefaultQueueType::Classic };
-        values.insert(default_queue_type::KEY.to_owned(), kind.as_str().into());
-    }
-}
-
-fn mentions(values: &Map<String, Value>, text: &str) -> bool {
-    values.values().any(|value| value.to_string().contains(text))
-}
-
-/// Returns whether the new brokers are older than `series`. A tag without a version counts as the old version.
-fn is_before(series: Series, old: &OldRelease<'_>, new: &Profile) -> bool {
-    Series::parse(&new.image.tag).or(Series::parse(&old.inventory.version)).is_some_and(|own| own < series)
 }
 
 /// Plans a migration in which each queue keeps its type.
@@ -63,24 +32,35 @@ fn is_before(series: Series, old: &OldRelease<'_>, new: &Profile) -> bool {
 /// # Errors
 /// The old release has mirrored queues, and the new version does not support them.
 pub(super) fn keep(context: &Context, old: &OldRelease<'_>, new: &Profile) -> Result<QueueChange> {
-    let change = |types| Ok(QueueChange { types, converted: 0, warnings: Vec::new() });
     if is_before(NO_MIRRORS, old, new) {
-        return change(QueueTypes::AsExported);
+        let types = QueueTypes::AsExported;
+        return Ok(QueueChange { types, converted: 0, warnings: Vec::new() });
     }
+
     if Series::parse(&old.inventory.version).is_some_and(|series| series < NO_MIRRORS) {
-        let policies = queue_types::mirroring_policies(&old.fetch_definitions(context, new)?.document.to_map());
+        let definitions = old.fetch_definitions(context, new)?.document.to_map();
+        let policies = queue_types::mirroring_policies(&definitions);
         if !policies.is_empty() {
-            let text = format!("RabbitMQ 4 has no mirrored queues, but policies ask for them: {}", named(&policies));
+            let message = format!(
+                "RabbitMQ 4 has no mirrored queues, but policies ask for them: {}",
+                named(&policies)
+            );
             let hint = "add --queues quorum to turn them into quorum queues";
-            return Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
     }
+
     let has_own_default = mentions(&old.release.profile.values, "default_queue_type");
-    let is_classic = new.chart == ChartRef::Builtin && !has_own_default;
-    change(if is_classic { QueueTypes::KeepClassic } else { QueueTypes::AsExported })
+    let types = if new.chart == ChartRef::Builtin && !has_own_default {
+        QueueTypes::KeepClassic
+    } else {
+        QueueTypes::AsExported
+    };
+    Ok(QueueChange { types, converted: 0, warnings: Vec::new() })
 }
 
-/// Plans the conversion to quorum queues. `existing` is the inventory of the new release, if it runs already.
+/// Plans the conversion to quorum queues. `existing` is the inventory of the new release, if it
+/// runs already.
 ///
 /// # Errors
 /// The new version is too old, or the new release has some of the queues as classic queues.
@@ -90,34 +70,84 @@ pub(super) fn convert(
     new: &Profile,
     existing: Option<&ClusterInventory>,
 ) -> Result<QueueChange> {
-    let refusal = |text: String, hint: &str| Err(Failure::before_changes(ExitCode::Mismatch, text).hint(hint).into());
     if is_before(CONVERTS, old, new) {
-        let text =
-            format!("--queues quorum needs RabbitMQ {CONVERTS} or newer in `{}`, not {}", new.name, new.image.tag);
-        return refusal(text, &format!("choose a newer version: --image-tag {}", crate::profile::Image::TAG));
+        let message = format!(
+            "--queues quorum needs RabbitMQ {CONVERTS} or newer in `{}`, not {}",
+            new.name, new.image.tag
+        );
+        let hint = format!("choose a newer version: --image-tag {}", Image::TAG);
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
+
     let mut definitions = old.fetch_definitions(context, new)?.document.to_map();
     let converted = queue_types::convertible_queues(&definitions);
+
     let mut classic = Vec::new();
-    for queue in existing.map_or(&[][..], |inventory| &inventory.queues) {
+    for queue in existing.iter().flat_map(|inventory| &inventory.queues) {
         if queue.kind == QueueType::Classic && converted.contains(&queue.title()) {
             classic.push(queue.title());
         }
     }
     if !classic.is_empty() {
-        let text = format!("`{}` has these queues as classic queues already: {}", new.name, named(&classic));
-        return refusal(text, "omit --queues: a queue cannot change its type");
+        let message = format!(
+            "`{}` has these queues as classic queues already: {}",
+            new.name,
+            named(&classic)
+        );
+        let hint = "omit --queues: a queue cannot change its type";
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
+
     let mut warnings = QueueTypes::Quorum.apply(&mut definitions);
     warnings.push("quorum queues refuse consumers that use a global prefetch".to_owned());
     if !is_before(NO_MIRRORS, old, new) {
-        let text =
-            "quorum queues drop or dead-letter a message after 20 redeliveries; the policy key is `delivery-limit`";
-        warnings.push(text.to_owned());
+        let warning = "quorum queues drop or dead-letter a message after 20 redeliveries; the \
+                       policy key is `delivery-limit`";
+        warnings.push(warning.to_owned());
     }
     if !mentions(&new.values, RELAXED_CHECKS) {
         let path = new.path.display();
-        warnings.push(format!("clients that declare the type `classic` need `{RELAXED_CHECKS}` in {path}"));
+        warnings.push(format!(
+            "clients that declare the type `classic` need `{RELAXED_CHECKS}` in {path}"
+        ));
     }
     Ok(QueueChange { types: QueueTypes::Quorum, converted: converted.len(), warnings })
+}
+
+/// Adds the values with which clients can declare their queues as before.
+pub(super) fn add_values(values: &mut Map<String, Value>, new: &Profile, to_quorum: bool) {
+    if to_quorum {
+        let path = BUILTIN_SHORTCUTS.configuration;
+        let lines = chart::find_in(values, path).and_then(Value::as_str).unwrap_or_default();
+        let mut relaxed = Value::Null;
+        chart::set(&mut relaxed, path, format!("{lines}{RELAXED_CHECKS}\n").into());
+        values.extend(relaxed.as_object().cloned().unwrap_or_default());
+    }
+
+    if !mentions(values, "default_queue_type") {
+        // The migration converts the virtual hosts in any case. Quorum as the default of the
+        // brokers too would refuse some MQTT subscriptions, and does not work in all versions of
+        // RabbitMQ 3.
+        let supports_quorum = Series::parse(&new.image.tag)
+            .is_some_and(|series| series >= NO_MIRRORS)
+            && !mentions(values, "mqtt");
+        let kind = if to_quorum && supports_quorum {
+            DefaultQueueType::Quorum
+        } else {
+            DefaultQueueType::Classic
+        };
+        values.insert(default_queue_type::KEY.to_owned(), kind.as_str().into());
+    }
+}
+
+fn mentions(values: &Map<String, Value>, text: &str) -> bool {
+    values.values().any(|value| value.to_string().contains(text))
+}
+
+/// Returns whether the new brokers are older than `series`. A tag without a version counts as the
+/// old version.
+fn is_before(series: Series, old: &OldRelease<'_>, new: &Profile) -> bool {
+    Series::parse(&new.image.tag)
+        .or(Series::parse(&old.inventory.version))
+        .is_some_and(|version| version < series)
 }

@@ -1,110 +1,176 @@
-//! `mqctl profile check NAME`: checks the profile, its secrets file and its sources of secrets without a cluster.
+//! `mqctl profile check NAME`: checks the profile, its secrets file and its sources of secrets
+//! without a cluster.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use clap::Args;
 use serde_json::{Value, json};
 
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::cli::Check;
 use crate::context::Context;
-use crate::credentials::{self, SourceCheck};
-use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::profile::definitions::{CheckedDefinitions, DefinitionsFile};
 use crate::profile::{self, LoadError, Profile, secret_variables};
-use crate::terminal::output;
-use crate::terminal::prompt::Interactivity;
-use crate::tools::secret::{SecretKind, SecretStore};
-use crate::tools::yaml::Diagnostic;
-use crate::tools::{git, secrets_file};
+use crate::release::credentials::{self, SourceCheck};
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::yaml::Diagnostic;
+use crate::system::{git, secrets_file};
+use crate::text::Text;
+use crate::ui::output;
+use crate::ui::page::{Page, Table};
+use crate::ui::prompt::Interactivity;
 
-pub(crate) fn run(args: &Check, context: &Context) -> Result<ExitCode> {
+/// Check a profile and its secrets without a cluster
+///
+/// Reports all mistakes of the profile and its definitions file at once, with line, column and
+/// field. Exit code 65 means that there are mistakes, and 69 that Helm could not read the chart.
+///
+/// mqctl also checks the secrets file. Only its owner may have access to it, and Git must not track
+/// it.
+///
+/// If the profile names sources for secrets, mqctl checks that they return usable values, and never
+/// prints them. It runs only commands that you have approved, or all with --allow-commands. `mqctl
+/// credentials verify` checks secrets that are in the cluster.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl profile check prodmq                                     check profiles/prodmq.yaml
+  mqctl profile check --profile profiles/prodmq.yaml -o json     check another file
+  mqctl profile check prodmq --no-sources                        skip its secret sources")]
+pub struct CheckArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Do not read the secret sources: variables, files and commands
+    #[arg(long)]
+    pub no_sources: bool,
+}
+
+pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let path = context.profile_path(args.name.as_deref())?;
-    let checked = ProfileCheck::new(path, args, context);
-    let failure = checked.failure();
+    let check = ProfileCheck::new(path, args, context);
+    let failure = check.failure();
+
     if context.json() {
-        output::print_result(&output::to_json_text(&checked.to_json()));
+        output::print_json(&check.to_json());
     } else if failure.is_none() {
-        output::print_result(&checked.to_text());
+        output::print_result(check.page());
     }
-    checked.warnings().iter().for_each(|warning| output::print_status(&format!("warning: {warning}")));
-    failure.map_or(Ok(ExitCode::Success), |failure| Err(failure.into()))
+    for warning in check.warnings() {
+        output::print_warning(warning);
+    }
+
+    match failure {
+        Some(failure) => Err(failure.into()),
+        None => Ok(ExitCode::Success),
+    }
 }
 
 /// The results for the profile and the files that belong to it.
 struct ProfileCheck {
     path: PathBuf,
     profile: Result<Profile, LoadError>,
-    file: PathBuf,
+    secrets_path: PathBuf,
     secrets: Result<SecretStore>,
     sources: Vec<SourceCheck>,
     /// The path and the content of the definitions file, if the profile names one.
     definitions: Option<(PathBuf, Result<CheckedDefinitions, Failure>)>,
     /// Whether Git tracks the secrets file. `None` without Git or without a repository.
-    tracked: Option<bool>,
+    is_tracked: Option<bool>,
+}
+
+/// Something that makes the check fail.
+struct Problem {
+    message: String,
+    hint: Option<Text>,
 }
 
 impl ProfileCheck {
-    fn new(path: PathBuf, args: &Check, context: &Context) -> Self {
+    fn new(path: PathBuf, args: &CheckArgs, context: &Context) -> Self {
         let tools = &context.tools;
-        let lookup =
-            ChartLookup { tools, interactivity: Interactivity::NonInteractive, policy: LookupPolicy::IfNeeded };
+        let lookup = ChartLookup {
+            tools,
+            interactivity: Interactivity::NonInteractive,
+            policy: LookupPolicy::IfNeeded,
+        };
         tools.remove_from_env(secret_variables::in_file(&path));
         let profile = profile::load_with(&path, &|request| lookup.metadata(request));
-        let (mut sources, mut definitions) = (Vec::new(), None);
+
+        let mut sources = Vec::new();
+        let mut definitions = None;
         if let Ok(profile) = &profile {
             if !args.no_sources {
                 sources = credentials::try_sources(context, profile);
             }
-            definitions = DefinitionsFile::from_profile(profile).map(|file| (file.file.clone(), file.examine(profile)));
+            definitions = DefinitionsFile::from_profile(profile)
+                .map(|file| (file.file.clone(), file.examine(profile)));
         }
-        let file = secrets_file::secrets_file_path(&path, &profile::name_of(&path));
-        let real = secrets_file::real_path(&file);
-        let file = real.as_ref().cloned().unwrap_or(file);
-        let secrets = real.and_then(|real| secrets_file::read_file(&real));
-        let tracked = git::is_tracked(tools.run(&git::tracked(&file), &SecretStore::default()));
-        Self { path, profile, file, secrets, sources, definitions, tracked }
+
+        let secrets_path = secrets_file::secrets_file_path(&path, &profile::name_of(&path));
+        let real_path = secrets_file::real_path(&secrets_path);
+        let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
+        let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
+        let is_tracked =
+            git::is_tracked(tools.run(&git::tracked(&secrets_path), &SecretStore::default()));
+
+        Self { path, profile, secrets_path, secrets, sources, definitions, is_tracked }
     }
 
-    /// Returns all mistakes in one error. The hints about secrets come first.
+    /// All problems in one error.
     fn failure(&self) -> Option<Failure> {
-        let mut errors: Vec<(String, Option<String>)> = Vec::new();
+        let problems = self.problems();
+        let kind = match (problems.len(), &self.profile) {
+            (0, _) => return None,
+            // An unreachable chart repository is no mistake of the profile.
+            (1, Err(LoadError::ChartLookup(_))) => ErrorKind::Unreachable,
+            _ => ErrorKind::InvalidProfile,
+        };
+
+        let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
+        let mut failure = Failure::new(kind, messages.join("\n"));
+        failure.hints = problems.into_iter().filter_map(|problem| problem.hint).take(2).collect();
+        Some(failure)
+    }
+
+    /// Those of the secrets file come first, because only the first hints are shown.
+    fn problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
         if let Err(error) = &self.secrets {
-            let hint = error.downcast_ref::<Failure>().and_then(|failure| failure.hints.first().cloned());
-            errors.push((format!("{error:#}"), hint));
+            let hint = error.downcast_ref::<Failure>().and_then(|failure| failure.hints.first());
+            problems.push(Problem { message: format!("{error:#}"), hint: hint.cloned() });
         }
-        if self.tracked == Some(true) {
-            errors.push((git::tracked_text(&self.file), Some(git::untrack(&self.file))));
+        if self.is_tracked == Some(true) {
+            problems.push(Problem {
+                message: git::tracked_warning(&self.secrets_path),
+                hint: Some(git::untrack(&self.secrets_path)),
+            });
         }
-        errors.extend(self.definitions_error());
-        errors.extend(self.sources.iter().filter_map(|source| Some((source.error_message()?, None))));
+
+        problems.extend(self.definitions_problem());
+        for message in self.sources.iter().filter_map(source_error) {
+            problems.push(Problem { message, hint: None });
+        }
         if let Err(error) = &self.profile {
-            errors.push((error.to_string(), error.hint()));
+            problems.push(Problem { message: error.to_string(), hint: error.hint() });
         }
-        if errors.is_empty() {
-            return None;
-        }
-        // An unreachable chart repository is no mistake of the profile.
-        let is_unreachable = errors.len() == 1 && matches!(self.profile, Err(LoadError::ChartLookup(_)));
-        let exit_code = if is_unreachable { ExitCode::Unreachable } else { ExitCode::InvalidProfile };
-        let (texts, hints): (Vec<String>, Vec<Option<String>>) = errors.into_iter().unzip();
-        let failure = Failure::new(exit_code, texts.join("\n"));
-        Some(hints.into_iter().flatten().take(2).fold(failure, Failure::hint))
+        problems
     }
 
-    /// Returns why the definitions cannot be imported, with a hint.
-    fn definitions_error(&self) -> Option<(String, Option<String>)> {
-        let text = |failure: &Failure| (failure.message.clone(), failure.hints.first().cloned());
-        match &self.definitions.as_ref()?.1 {
-            Ok(examined) => examined.failure().as_ref().map(text),
-            Err(failure) => Some(text(failure)),
-        }
+    /// Why the definitions cannot be imported.
+    fn definitions_problem(&self) -> Option<Problem> {
+        let (_, definitions) = self.definitions.as_ref()?;
+        let failure = match definitions {
+            Ok(checked) => &checked.failure()?,
+            Err(failure) => failure,
+        };
+        Some(Problem { message: failure.message.clone(), hint: failure.hints.first().cloned() })
     }
 
-    fn examined(&self) -> Option<(&Path, &CheckedDefinitions)> {
-        let (path, examined) = self.definitions.as_ref()?;
-        Some((path, examined.as_ref().ok()?))
+    fn checked_definitions(&self) -> Option<(&Path, &CheckedDefinitions)> {
+        let (path, checked) = self.definitions.as_ref()?;
+        Some((path, checked.as_ref().ok()?))
     }
 
     fn warnings(&self) -> Vec<String> {
@@ -113,69 +179,111 @@ impl ProfileCheck {
             Err(LoadError::Invalid(error)) => &error.warnings,
             Err(_) => &[],
         };
-        let warnings = warnings.iter().map(|warning| format!("`{}`: {}", warning.path, warning.text));
-        warnings.chain(self.examined().into_iter().flat_map(|(_, examined)| examined.warnings())).collect()
+
+        let mut lines: Vec<String> = warnings
+            .iter()
+            .map(|warning| format!("`{}`: {}", warning.path, warning.text))
+            .collect();
+        if let Some((_, definitions)) = self.checked_definitions() {
+            lines.extend(definitions.warnings());
+        }
+        lines
     }
 
-    /// Returns the secrets that the secrets file contains.
     fn stored_secrets(&self) -> Vec<SecretKind> {
         let Ok(secrets) = &self.secrets else { return Vec::new() };
         SecretKind::BOTH.into_iter().filter(|name| secrets.get(*name).is_some()).collect()
     }
 
-    fn to_text(&self) -> String {
+    fn page(&self) -> Page {
         let stored: Vec<String> = self.stored_secrets().iter().map(ToString::to_string).collect();
-        let stored =
-            if stored.is_empty() { "no secrets yet".to_owned() } else { format!("ok: {}", stored.join(" and ")) };
-        let git = if self.tracked == Some(false) { ", not tracked by Git" } else { "" };
-        let row = |path: &Path, text: String| vec![path.display().to_string(), text];
-        let mut rows = vec![row(&self.path, "ok".to_owned()), row(&self.file, stored + git)];
-        rows.extend(self.examined().map(|(path, examined)| row(path, format!("ok: {}", examined.summary()))));
-        for source in &self.sources {
-            let result = source.usable.as_ref().err().unwrap_or(&"ok");
-            rows.push(vec![format!("credentials.{}", source.name.key()), format!("{}: {result}", source.source)]);
+        let mut secrets = if stored.is_empty() {
+            "no secrets yet".to_owned()
+        } else {
+            format!("ok: {}", stored.join(" and "))
+        };
+        if self.is_tracked == Some(false) {
+            secrets.push_str(", not tracked by Git");
         }
-        output::table(&rows).join("\n")
+
+        let mut rows = vec![
+            [self.path.display().to_string(), "ok".to_owned()],
+            [self.secrets_path.display().to_string(), secrets],
+        ];
+        if let Some((path, definitions)) = self.checked_definitions() {
+            rows.push([path.display().to_string(), format!("ok: {}", definitions.summary())]);
+        }
+        for check in &self.sources {
+            let result = check.usable.as_ref().err().unwrap_or(&"ok");
+            rows.push([
+                format!("credentials.{}", check.name.key()),
+                format!("{}: {result}", check.source),
+            ]);
+        }
+        Table::new(rows).into()
     }
 
     fn to_json(&self) -> Value {
         let mistakes: Vec<Value> = match &self.profile {
-            Err(LoadError::Invalid(error)) => error.mistakes.iter().map(mistake).collect(),
-            Err(LoadError::ChartLookup(error)) => vec![json!({"path": "chart.ref", "message": error.to_string()})],
+            Err(LoadError::Invalid(error)) => error.mistakes.iter().map(mistake_json).collect(),
+            Err(LoadError::ChartLookup(error)) => {
+                vec![json!({"path": "chart.ref", "message": error.to_string()})]
+            }
             _ => Vec::new(),
         };
-        let holds: Vec<&str> = self.stored_secrets().into_iter().map(SecretKind::key).collect();
-        let secrets = self.secrets.as_ref().err().map(|error| format!("{error:#}"));
-        let definitions = self.definitions.as_ref().map(|(path, read)| {
-            let examined = read.as_ref().ok();
-            let mistakes: Vec<Value> = examined.into_iter().flat_map(|e| &e.mistakes).map(mistake).collect();
-            json!({
-                "path": path, "holds": examined.map(CheckedDefinitions::summary), "mistakes": mistakes,
-                "message": self.definitions_error().map(|(text, _)| text),
-            })
-        });
+        let sources: Vec<Value> = self.sources.iter().map(source_json).collect();
+        let stored: Vec<&str> = self.stored_secrets().into_iter().map(SecretKind::key).collect();
+
         json!({
-            "apiVersion": "mqctl/v1", "kind": "ProfileCheck", "ok": self.failure().is_none(), "path": self.path,
-            "mistakes": mistakes, "warnings": self.warnings(),
-            "definitions": definitions,
-            "sources": self.sources.iter().map(SourceCheck::to_json).collect::<Vec<_>>(),
-            "secretsFile": {"path": self.file, "holds": holds, "message": secrets, "tracked": self.tracked},
+            "apiVersion": "mqctl/v1",
+            "kind": "ProfileCheck",
+            "ok": self.failure().is_none(),
+            "path": self.path,
+            "mistakes": mistakes,
+            "warnings": self.warnings(),
+            "definitions": self.definitions_json(),
+            "sources": sources,
+            "secretsFile": {
+                "path": self.secrets_path,
+                "holds": stored,
+                "message": self.secrets.as_ref().err().map(|error| format!("{error:#}")),
+                "tracked": self.is_tracked,
+            },
         })
     }
+
+    fn definitions_json(&self) -> Option<Value> {
+        let (path, checked) = self.definitions.as_ref()?;
+        let mistakes: Vec<Value> = match checked {
+            Ok(checked) => checked.mistakes.iter().map(mistake_json).collect(),
+            Err(_) => Vec::new(),
+        };
+        Some(json!({
+            "path": path,
+            "holds": checked.as_ref().ok().map(CheckedDefinitions::summary),
+            "mistakes": mistakes,
+            "message": self.definitions_problem().map(|problem| problem.message),
+        }))
+    }
 }
 
-impl SourceCheck {
-    fn error_message(&self) -> Option<String> {
-        self.usable.as_ref().ok()?.as_ref().err().map(ToString::to_string)
-    }
-
-    fn to_json(&self) -> Value {
-        let usable = self.usable.as_ref().ok().map(Result::is_ok);
-        json!({"field": self.name.key(), "source": self.source, "usable": usable, "message": self.error_message()})
+fn source_error(check: &SourceCheck) -> Option<String> {
+    match &check.usable {
+        Ok(Err(failure)) => Some(failure.to_string()),
+        _ => None,
     }
 }
 
-fn mistake(mistake: &Diagnostic) -> Value {
+fn source_json(check: &SourceCheck) -> Value {
+    json!({
+        "field": check.name.key(),
+        "source": check.source,
+        "usable": check.usable.as_ref().ok().map(Result::is_ok),
+        "message": source_error(check),
+    })
+}
+
+fn mistake_json(mistake: &Diagnostic) -> Value {
     let (line, column) = mistake.position.unzip();
     json!({"line": line, "column": column, "path": mistake.path, "message": mistake.message})
 }

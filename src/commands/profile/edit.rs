@@ -5,18 +5,23 @@ use anyhow::Result;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::profile::{self, Profile};
-use crate::tools::input_file;
+use crate::system::input_file;
 
-/// Returns the file's text after the edit, and the profile that this text describes. Returns `None` if the edit is not
-/// possible or makes the profile invalid.
+/// Returns the file's text after the edit, and the profile that this text describes. Returns `None`
+/// if the edit is not possible or makes the profile invalid.
 pub(crate) fn preview(
     context: &Context,
     profile: &Profile,
     edit: impl FnOnce(&str) -> Option<String>,
 ) -> Result<Option<(Profile, String)>> {
-    let lookup =
-        ChartLookup { tools: &context.tools, interactivity: context.interactivity, policy: LookupPolicy::IfNeeded };
     let old = input_file::read_if_present(&profile.path)?.unwrap_or_default();
-    let check = |text: &str| profile::read_with(text, &profile.path, &|wanted| lookup.metadata(wanted)).ok();
-    Ok(edit(&old).and_then(|text| Some((check(&text)?, text))))
+    let Some(new) = edit(&old) else { return Ok(None) };
+
+    let lookup = ChartLookup {
+        tools: &context.tools,
+        interactivity: context.interactivity,
+        policy: LookupPolicy::IfNeeded,
+    };
+    let edited = profile::read_with(&new, &profile.path, &|request| lookup.metadata(request));
+    Ok(edited.ok().map(|profile| (profile, new)))
 }

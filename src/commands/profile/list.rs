@@ -1,75 +1,112 @@
 //! `mqctl profile list`
 
-use std::path::Path;
-
+use clap::Args;
 use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::profile::{self, LoadError, Profile, ProfileEntry};
-use crate::terminal::shell;
-use crate::terminal::{command_name, output};
+use crate::profile::{self, LoadError, Profile, ProfileEntry, SearchPath};
+use crate::text::{Text, mqctl, text};
+use crate::ui::output;
+use crate::ui::page::{Page, Table};
+
+/// List all profiles that mqctl finds
+///
+/// mqctl searches the directory `profiles`, then `$MQCTL_PROFILES`, then mqctl/profiles in your
+/// configuration directory. If two profiles have the same name, mqctl uses the first one.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl profile list                                        show a table
+  mqctl profile list -o json | jq -r '.profiles[].name'     print the names only")]
+pub struct ListArgs {}
+
+struct ListedProfile {
+    entry: ProfileEntry,
+    profile: Result<Profile, LoadError>,
+}
 
 pub(crate) fn run(context: &Context) -> ExitCode {
-    let places = context.search_path();
-    let found: Vec<Row> =
-        profile::list(&places).into_iter().map(|entry| Row { profile: profile::load(&entry.path), entry }).collect();
+    let search_path = context.search_path();
+    let profiles: Vec<ListedProfile> = profile::list(&search_path)
+        .into_iter()
+        .map(|entry| ListedProfile { profile: profile::load(&entry.path), entry })
+        .collect();
+
     if context.json() {
-        output::print_result(&output::to_json_text(&to_json(&found, &places.folders().collect::<Vec<_>>())));
-    } else if !found.is_empty() {
-        output::print_result(&command_name::localize(&to_text(&found)));
+        output::print_json(&to_json(&profiles, &search_path));
+    } else if !profiles.is_empty() {
+        output::print_result(page(&profiles));
     }
-    if found.is_empty() {
-        let folders: Vec<String> = places.folders().map(|folder| folder.display().to_string()).collect();
-        output::print_status(&format!("no profile in {}", folders.join(", ")));
+
+    if profiles.is_empty() {
+        let folders: Vec<String> =
+            search_path.folders().map(|folder| folder.display().to_string()).collect();
+        output::print_status(format!("no profile in {}", folders.join(", ")));
     }
     ExitCode::Success
 }
 
-struct Row {
-    profile: Result<Profile, LoadError>,
-    entry: ProfileEntry,
+fn page(profiles: &[ListedProfile]) -> Page {
+    let mut rows = vec![["profile", "namespace", "release", "chart", "file", ""].map(Text::from)];
+    rows.extend(profiles.iter().map(ListedProfile::row));
+    Table::new(rows).into()
 }
 
-fn to_text(found: &[Row]) -> String {
-    let head = ["profile", "namespace", "release", "chart", "file", ""].map(str::to_owned).to_vec();
-    let rows: Vec<Vec<String>> = std::iter::once(head).chain(found.iter().map(row)).collect();
-    output::table(&rows).join("\n")
+fn to_json(profiles: &[ListedProfile], search_path: &SearchPath) -> Value {
+    json!({
+        "apiVersion": "mqctl/v1",
+        "kind": "ProfileList",
+        "places": search_path.folders().collect::<Vec<_>>(),
+        "profiles": profiles.iter().map(ListedProfile::to_json).collect::<Vec<_>>(),
+    })
 }
 
-fn row(Row { profile, entry }: &Row) -> Vec<String> {
-    let [namespace, release, chart] = match profile {
-        Ok(profile) => [profile.namespace.to_string(), profile.release.to_string(), profile.chart_reference()],
-        Err(_) => ["-"; 3].map(str::to_owned),
-    };
-    let file = entry.path.display().to_string();
-    vec![entry.name.clone(), namespace, release, chart, file, note(profile, entry)]
-}
-
-/// Returns why the profile may not be usable: another file hides it, it has mistakes, or only Helm knows its chart.
-fn note(profile: &Result<Profile, LoadError>, entry: &ProfileEntry) -> String {
-    match (profile, &entry.hidden_by) {
-        (_, Some(other)) => format!("hidden by {}", other.display()),
-        (Err(LoadError::Invalid(_)), None) => {
-            format!("has mistakes: mqctl profile check {}", shell::quote(&entry.name))
-        }
-        (Err(LoadError::Unreadable(_)), None) => "cannot be read".to_owned(),
-        (Err(LoadError::ChartLookup(_)), None) => {
-            format!("chart not checked: mqctl inspect {}", shell::quote(&entry.name))
-        }
-        (Ok(_), None) => String::new(),
+impl ListedProfile {
+    fn row(&self) -> [Text; 6] {
+        let [namespace, release, chart] = match &self.profile {
+            Ok(profile) => [
+                profile.namespace.to_string().into(),
+                profile.release.to_string().into(),
+                profile.chart_reference().into(),
+            ],
+            Err(_) => ["-"; 3].map(Text::from),
+        };
+        let file = self.entry.path.display().to_string();
+        [Text::from(&self.entry.name), namespace, release, chart, file.into(), self.note()]
     }
-}
 
-fn to_json(found: &[Row], places: &[&Path]) -> Value {
-    let one = |Row { profile, entry }: &Row| {
-        let profile = profile.as_ref().ok();
+    /// Why the profile may not be usable: another file hides it, it has mistakes, or only Helm can
+    /// identify its chart.
+    fn note(&self) -> Text {
+        if let Some(other) = &self.entry.hidden_by {
+            return format!("hidden by {}", other.display()).into();
+        }
+
+        let name = &self.entry.name;
+        match &self.profile {
+            Ok(_) => Text::default(),
+            Err(LoadError::Invalid(_)) => {
+                text!["has mistakes: ", mqctl!["profile", "check", name].offline()]
+            }
+            Err(LoadError::Unreadable(_)) => "cannot be read".into(),
+            Err(LoadError::ChartLookup(_)) => {
+                text!["chart not checked: ", mqctl!["inspect", name].offline()]
+            }
+        }
+    }
+
+    fn to_json(&self) -> Value {
+        let profile = self.profile.as_ref().ok();
         json!({
-            "name": entry.name, "path": entry.path, "place": entry.path.parent(), "hiddenBy": entry.hidden_by,
-            "valid": profile.is_some(), "namespace": profile.map(|p| &p.namespace), "release": profile.map(|p| &p.release),
+            "name": self.entry.name,
+            "path": self.entry.path,
+            "place": self.entry.path.parent(),
+            "hiddenBy": self.entry.hidden_by,
+            "valid": profile.is_some(),
+            "namespace": profile.map(|profile| &profile.namespace),
+            "release": profile.map(|profile| &profile.release),
             "chart": profile.map(Profile::chart_reference),
         })
-    };
-    let profiles: Vec<Value> = found.iter().map(one).collect();
-    json!({"apiVersion": "mqctl/v1", "kind": "ProfileList", "places": places, "profiles": profiles})
+    }
 }

@@ -1,100 +1,162 @@
 //! `mqctl rebuild NAME`
 
-mod source;
+use std::iter;
+use std::path::PathBuf;
 
 use anyhow::Result;
+use clap::Args;
 
-use super::install::{self, PreparedPlan, prerequisites};
+use super::definitions::backup_folder::BackupFolder;
+use super::definitions::export_first::Exporter;
+use super::deploy::install::{self, PreparedPlan};
+use super::deploy::prerequisites;
+use super::deploy::release_change::{Operation, OptIns};
+use super::deploy::steps::pending_release;
 use crate::chart::lookup::LookupPolicy;
-use crate::cli::Rebuild;
-use crate::cluster::observe::{StateQuery, fetch_all_objects, fetch_state, require_permissions};
-use crate::cluster::permissions::{REBUILD_NOTE_PERMISSIONS, REBUILD_PERMISSIONS};
-use crate::cluster::{ClusterState, users};
 use crate::context::Context;
-use crate::credentials::{self, ResolvedCredentials, broker_check};
+use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
-use crate::execute::backup_folder::BackupFolder;
-use crate::execute::export_first::Exporter;
-use crate::execute::lease;
-use crate::plan::pending_release;
-use crate::plan::rebuild::{self, RebuildInput};
-use crate::plan::release_change::{Operation, OptIns};
+use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::Release;
-use crate::tools::kubectl::rebuild_note::RebuildNote;
-use crate::tools::machine;
-use crate::tools::rabbitmq::inventory::{self, ClusterInventory};
-use crate::tools::secret::{SecretKind, SecretStore};
+use crate::rabbitmq::inventory::{self, ClusterInventory};
+use crate::release::credentials::{self, ResolvedCredentials, broker_check};
+use crate::release::observe::{StateQuery, fetch_all_objects, fetch_state, require_permissions};
+use crate::release::permissions::{REBUILD_NOTE_PERMISSIONS, REBUILD_PERMISSIONS};
+use crate::release::state::ClusterState;
+use crate::release::users;
+use crate::system::machine;
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::text::Text;
+use planner::RebuildInput;
 use source::SourceInput;
 
-pub(crate) fn run(args: &Rebuild, context: &Context) -> Result<ExitCode> {
+pub mod planner;
+mod source;
+
+/// Replace a cluster with a new one that has the same definitions
+///
+/// This is the last resort if `mqctl recover` cannot help: all messages are lost. mqctl counts the
+/// messages, saves the definitions, deletes the release and its volumes, installs the profile,
+/// imports the definitions and compares the brokers with them. The Erlang cookie, the password and
+/// the Service of `mqctl expose` stay the same.
+///
+/// If no broker answers, mqctl imports the last backup. The plan shows its age. A rebuild needs the
+/// release name, typed or as --confirm RELEASE. The same command finishes an interrupted rebuild,
+/// with the same backup.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl rebuild prodmq --dry-run              show the plan and the messages that would be lost
+  mqctl rebuild prodmq                        show the plan and ask for the release name
+  mqctl rebuild prodmq --file backup.json     import this backup")]
+pub struct RebuildArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Import this file (default: a new export, or the last backup)
+    #[arg(long, value_name = "PATH", group = "source")]
+    pub file: Option<PathBuf>,
+    /// Import no backup; only what the profile declares comes back
+    #[arg(long, group = "source")]
+    pub no_import: bool,
+    /// Cancel an interrupted rebuild, and leave the cluster as it is
+    #[arg(long, group = "source")]
+    pub abandon: bool,
+}
+
+pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
     context.require_tools()?;
     if args.abandon {
-        let state =
-            lease::fetch_when_free(context, &StateQuery::new(&release, &REBUILD_NOTE_PERMISSIONS), fetch_state)?;
-        require_permissions(&state, &release.target)?;
-        return context.run_plan(&rebuild::abandon(&release, &state), &mut SecretStore::default());
+        return abandon(context, &release);
     }
+
     let local = credentials::local(context, &release.profile)?;
-    let mut state = read(context, &release)?;
-    if rebuild::has_just_finished(&state) {
-        return context.run_plan(&rebuild::finished(&release, &state), &mut SecretStore::default());
+    let mut state = fetch_release(context, &release)?;
+    if planner::has_just_finished(&state) {
+        return context.run_plan(&planner::finished(&release, &state), &mut SecretStore::default());
     }
-    let found = credentials::check_against_cluster(local, &release.profile, &mut state)?;
-    let PreparedPlan { plan, mut found, .. } = prepare(args, context, &release, state, found)?;
-    context.run_plan(&plan, &mut found.secrets)
+
+    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+    let mut prepared = prepare(args, context, &release, state, credentials)?;
+    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
 }
 
-/// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and checks that Helm
-/// can delete it.
-fn read(context: &Context, release: &Release) -> Result<ClusterState> {
+fn abandon(context: &Context, release: &Release) -> Result<ExitCode> {
+    let query = StateQuery::new(release, &REBUILD_NOTE_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    require_permissions(&state, &release.target)?;
+    context.run_plan(&planner::abandon(release, &state), &mut SecretStore::default())
+}
+
+/// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
+/// checks that Helm can delete it.
+fn fetch_release(context: &Context, release: &Release) -> Result<ClusterState> {
     let mut state = install::read_to_change(context, release, false, OptIns::default())?;
-    let mut labelled = fetch_all_objects(&context.tools, &StateQuery::new(release, &REBUILD_PERMISSIONS))?;
+
+    let mut labelled =
+        fetch_all_objects(&context.tools, &StateQuery::new(release, &REBUILD_PERMISSIONS))?;
     require_permissions(&labelled, &release.target)?;
     labelled.pods.retain(|pod| !release.names.pods.contains(&pod.name));
     labelled.claims.retain(|claim| !release.names.claims.contains(&claim.metadata.name));
     state.pods.extend(labelled.pods);
     state.claims.extend(labelled.claims);
-    rebuild::require_own_release(&release.profile, &state)?;
+
+    planner::require_own_release(&release.profile, &state)?;
     prerequisites::repair(context, release, &state, OptIns::default())?;
     pending_release::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
 }
 
 fn prepare(
-    args: &Rebuild,
+    args: &RebuildArgs,
     context: &Context,
     release: &Release,
     mut state: ClusterState,
-    found: ResolvedCredentials,
+    credentials: ResolvedCredentials,
 ) -> Result<PreparedPlan> {
-    let noted = state.rebuild();
-    let is_replaced = noted.as_ref().is_some_and(|note| rebuild::is_replaced(&state, note));
-    // After an interruption, only an old cluster that is still whole has better definitions than the noted backup.
-    let is_whole = state.stateful_set.as_ref().is_some_and(|set| set.all_ready() && set.replicas > 0);
-    let asked: Vec<&str> = state.running().filter(|_| noted.is_none() || (is_whole && !is_replaced)).collect();
-    let exporter = Exporter::find(context, &release.target, &asked)?;
+    let interrupted = state.rebuild();
+    let is_replaced = interrupted.as_ref().is_some_and(|note| planner::is_replaced(&state, note));
+
+    // After an interruption, only an old cluster that is still whole has better definitions than
+    // the noted backup.
+    let is_whole =
+        state.stateful_set.as_ref().is_some_and(|set| set.all_ready() && set.replicas > 0);
+    let may_export = interrupted.is_none() || (is_whole && !is_replaced);
+    let pods: Vec<&str> = if may_export { state.running().collect() } else { Vec::new() };
+    let exporter = Exporter::find(context, &release.target, &pods)?;
+
     let folder = BackupFolder::of(context, &release.target)?;
-    let source = SourceInput { release, state: &state, folder: &folder, exporter: exporter.as_ref() }.select(args)?;
-    let pod = exporter.as_ref().map(|exporter| exporter.pod.as_str());
-    let inventory = pod.map(|pod| ask_broker(context, release, pod, &found)).transpose()?.flatten();
+    let source =
+        SourceInput { release, state: &state, folder: &folder, exporter: exporter.as_ref() }
+            .select(args)?;
+    let inventory = match &exporter {
+        Some(exporter) => ask_broker(context, release, &exporter.pod, &credentials)?,
+        None => None,
+    };
 
     let note = RebuildNote {
-        old_objects: noted.filter(|_| is_replaced).map_or_else(|| rebuild::identities(&state), |note| note.old_objects),
+        old_objects: match interrupted {
+            Some(note) if is_replaced => note.old_objects,
+            _ => planner::identities(&state),
+        },
         queue_type: state.initial_queue_type().map(str::to_owned),
         backup: source.import.as_ref().map(|import| import.definitions.file.clone()),
     };
+
+    // The installation is planned for the cluster as the deletion leaves it.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
-    let mut prepared = plan_installation(context, release, state, found, old.is_some())?;
-    prepared.plan.warnings.extend(source.warning);
-    let unexported =
-        exporter.as_ref().zip(inventory.as_ref()).and_then(|(exporter, all)| exporter.unexported_queues(all));
-    prepared.plan.warnings.extend(unexported);
-    prepared.plan = rebuild::rebuild(RebuildInput {
+    let mut prepared = plan_installation(context, release, state, credentials, old.is_some())?;
+
+    prepared.plan.warnings.extend(source.warning.map(Text::from));
+    if let (Some(exporter), Some(inventory)) = (&exporter, &inventory) {
+        prepared.plan.warnings.extend(exporter.unexported_queues(inventory).map(Text::from));
+    }
+
+    prepared.plan = planner::rebuild(RebuildInput {
         release,
         old: old.as_ref(),
         inventory: inventory.as_ref(),
-        export: pod.map(|pod| (pod, folder.new_file())),
+        export: exporter.as_ref().map(|exporter| (exporter.pod.as_str(), folder.new_file())),
         import: source.import,
         overridden: source.overridden,
         note: &note,
@@ -104,21 +166,32 @@ fn prepare(
     Ok(prepared)
 }
 
-/// Counts the messages. Checks the password too: the new brokers get mqctl's, so clients with another would be locked
-/// out.
+/// Counts the messages. Checks the password too: the new brokers get mqctl's, so clients with
+/// another would be locked out.
 fn ask_broker(
     context: &Context,
     release: &Release,
     pod: &str,
-    found: &ResolvedCredentials,
+    credentials: &ResolvedCredentials,
 ) -> Result<Option<ClusterInventory>> {
     let Release { profile, target, .. } = release;
-    if found.secrets.get(SecretKind::NextPassword).is_none() {
-        let answers =
-            broker_check::ask(context, target, &profile.credentials.username, std::iter::once(pod), &found.secrets)?;
-        credentials::check_against_brokers(found, release, &answers, &[SecretKind::Password])?;
+    if credentials.secrets.get(SecretKind::NextPassword).is_none() {
+        let answers = broker_check::ask(
+            context,
+            target,
+            &profile.credentials.username,
+            iter::once(pod),
+            &credentials.secrets,
+        )?;
+        credentials::check_against_brokers(
+            credentials,
+            release,
+            &answers,
+            &[SecretKind::Password],
+        )?;
     }
-    let reply = context.tools.run(&inventory::question(target, pod), &SecretStore::default())?;
+
+    let reply = context.tools.run(&inventory::query(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     Ok(inventory::read(&reply))
 }
@@ -127,14 +200,16 @@ fn plan_installation(
     context: &Context,
     release: &Release,
     mut state: ClusterState,
-    found: ResolvedCredentials,
+    credentials: ResolvedCredentials,
     replaces_release: bool,
 ) -> Result<PreparedPlan> {
     state.users = users::fetch(&context.tools, release, &state)?;
-    // The import may give the profile's `users` old passwords, so the plan writes all of them afterwards.
+    // The import may give the profile's `users` old passwords, so the plan writes all of them
+    // afterwards.
     if let Some(report) = state.users.as_mut().and_then(|users| users.report.as_mut().ok()) {
         report.existing.clear();
     }
+
     let opt_ins = OptIns { replaces_release, ..OptIns::default() };
-    install::plan_change(context, release, &state, found, Some(Operation::Install), opt_ins)
+    install::plan_change(context, release, &state, credentials, Some(Operation::Install), opt_ins)
 }

@@ -4,22 +4,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::cli::Rebuild;
-use crate::cluster::ClusterState;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::execute::backup_folder::BackupFolder;
-use crate::execute::export_first::{Exporter, no_export};
+use super::RebuildArgs;
+use crate::commands::definitions::backup_folder::BackupFolder;
+use crate::commands::definitions::export_first::{Exporter, no_export};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::Release;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
-use crate::tools::kubectl::rebuild_note::RebuildNote;
+use crate::release::state::ClusterState;
+use crate::text::mqctl;
 
 /// The definitions to import.
 pub(super) struct Source {
     pub(super) import: Option<Import>,
     /// Says what the new cluster lacks, unless the definitions are exported right now.
     pub(super) warning: Option<String>,
-    /// Names the entries for which the profile's `definitions` have other values. That file is imported last.
+    /// Names the entries for which the profile's `definitions` have other values. That file is
+    /// imported last.
     pub(super) overridden: Option<String>,
 }
 
@@ -31,44 +32,49 @@ pub(super) struct SourceInput<'a> {
 }
 
 impl SourceInput<'_> {
-    /// Prefers the flags, then a new export, then the backup of the interrupted rebuild, then the last backup.
-    pub(super) fn select(&self, args: &Rebuild) -> Result<Source> {
+    /// Prefers the flags, then a new export, then the backup of the interrupted rebuild, then the
+    /// last backup.
+    pub(super) fn select(&self, args: &RebuildArgs) -> Result<Source> {
         if args.no_import {
-            return Ok(nothing());
+            return Ok(no_import());
         }
         if let Some(file) = &args.file {
-            return self.saved(&std::path::absolute(file)?);
+            return self.read_file(&std::path::absolute(file)?);
         }
         if let Some(exporter) = self.exporter {
-            return self.exported(exporter);
+            return self.read_export(exporter);
         }
+
         match self.state.rebuild() {
-            Some(RebuildNote { backup: Some(file), .. }) => self.saved(&self.locate(file)?),
-            Some(_) => Ok(nothing()),
-            None => self.saved(&self.last_backup()?),
+            Some(RebuildNote { backup: Some(file), .. }) => self.read_file(&self.locate(file)?),
+            Some(_) => Ok(no_import()),
+            None => self.read_file(&self.last_backup()?),
         }
     }
 
-    fn exported(&self, exporter: &Exporter) -> Result<Source> {
-        let Release { profile, .. } = self.release;
-        let mut checked =
-            DefinitionsFile::new(self.folder.new_file(), profile).examine_text(exporter.json(), profile)?;
+    fn read_export(&self, exporter: &Exporter) -> Result<Source> {
+        let profile = &self.release.profile;
+        let mut checked = DefinitionsFile::new(self.folder.new_file(), profile)
+            .examine_text(exporter.json(), profile)?;
         if !checked.mistakes.is_empty() {
             // The file is not written yet.
             checked.definitions.file = format!("the export of {}", exporter.pod).into();
         }
-        let name = &profile.name;
-        let correct =
-            format!("mqctl definitions export {name} --file fixed.json   # correct it, then add --file fixed.json");
+
         let overridden = self.overridden(&checked.content);
-        let import = checked.import().map_err(|failure| Failure { unchanged: true, ..failure }.hint(correct))?;
+        let import = checked.import().map_err(|failure| {
+            let export = mqctl!["definitions", "export", profile.name, "--file", "fixed.json"];
+            Failure { unchanged: true, ..failure }
+                .hint(export.comment("correct it, then add --file fixed.json"))
+        })?;
         Ok(Source { import: Some(import), warning: None, overridden })
     }
 
-    fn saved(&self, file: &Path) -> Result<Source> {
+    fn read_file(&self, file: &Path) -> Result<Source> {
         let profile = &self.release.profile;
         let checked = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?;
         let overridden = self.overridden(&checked.content);
+
         let origin = match self.folder.backup(file) {
             Some(backup) => format!("the backup of {backup}"),
             None => file.display().to_string(),
@@ -85,37 +91,52 @@ impl SourceInput<'_> {
     }
 
     /// Finds the backup of an interrupted rebuild, which may have begun on another computer.
-    fn locate(&self, noted: PathBuf) -> Result<PathBuf, Failure> {
-        let Release { profile, .. } = self.release;
-        let text = format!("the backup of the interrupted rebuild was not found: `{}`", noted.display());
-        let moved = self.folder.path.join(noted.file_name().unwrap_or_default());
-        [noted, moved].into_iter().find(|file| file.metadata().is_ok()).ok_or_else(|| {
-            Failure::before_changes(ExitCode::Mismatch, text)
-                .hint("run the same command on the computer that began the rebuild")
-                .hint(format!("mqctl rebuild {} --file PATH   # a copy, or another backup", profile.name))
-        })
+    fn locate(&self, original: PathBuf) -> Result<PathBuf, Failure> {
+        if original.metadata().is_ok() {
+            return Ok(original);
+        }
+        let moved = self.folder.path.join(original.file_name().unwrap_or_default());
+        if moved.metadata().is_ok() {
+            return Ok(moved);
+        }
+
+        let message = format!(
+            "the backup of the interrupted rebuild was not found: `{}`",
+            original.display()
+        );
+        let from_file = mqctl!["rebuild", self.release.profile.name, "--file", "PATH"];
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint("run the same command on the computer that began the rebuild")
+            .hint(from_file.comment("a copy, or another backup")))
     }
 
     fn last_backup(&self) -> Result<PathBuf> {
         let Release { profile, target, .. } = self.release;
-        let from_file = format!("mqctl rebuild {} --file PATH", profile.name);
+        let from_file = mqctl!["rebuild", profile.name, "--file", "PATH"];
+
         // A failed call must not make a rebuild replace the current definitions with old ones.
         if self.state.ready().next().is_some() {
-            return Err(no_export(target, format!("{from_file}   # {}", self.folder.describe_last())).into());
+            return Err(no_export(target, from_file.comment(self.folder.describe_last())).into());
         }
-        let Some(backup) = self.folder.last()? else {
-            let (release, folder) = (&target.release, self.folder.path.display());
-            let text = format!("no broker of `{release}` exports its definitions, and `{folder}` contains no backup");
-            return Err(Failure::before_changes(ExitCode::Mismatch, text)
-                .hint(format!("{from_file}   # a backup in another place"))
-                .hint(format!("mqctl rebuild {} --no-import   # only what the profile declares", profile.name))
-                .into());
-        };
-        Ok(backup.file)
+        if let Some(backup) = self.folder.last()? {
+            return Ok(backup.file);
+        }
+
+        let message = format!(
+            "no broker of `{}` exports its definitions, and `{}` contains no backup",
+            target.release,
+            self.folder.path.display()
+        );
+        let without_import = mqctl!["rebuild", profile.name, "--no-import"];
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(from_file.comment("a backup in another place"))
+            .hint(without_import.comment("only what the profile declares"))
+            .into())
     }
 }
 
-fn nothing() -> Source {
-    let warning = "no backup is imported: the new cluster has only the users and queues that the profile declares";
+fn no_import() -> Source {
+    let warning = "no backup is imported: the new cluster has only the users and queues that the \
+                   profile declares";
     Source { import: None, warning: Some(warning.to_owned()), overridden: None }
 }

@@ -2,27 +2,33 @@
 
 use serde_json::{Value, json};
 
+use crate::commands::definitions::backup_folder::{Backup, BackupFolder};
 use crate::context::Context;
-use crate::execute::backup_folder::{Backup, BackupFolder};
-use crate::terminal::output::format_age;
-use crate::tools::target::Target;
+use crate::kube::target::Target;
+use crate::text::{Style, Text, mqctl, text};
+use crate::ui::output::format_age;
 
-pub(crate) struct LastBackup(anyhow::Result<Option<Backup>>);
+pub(super) struct LastBackup(anyhow::Result<Option<Backup>>);
 
 impl LastBackup {
     pub(super) fn of(context: &Context, target: &Target) -> Self {
         Self(BackupFolder::of(context, target).and_then(|folder| folder.last()))
     }
 
-    pub(super) fn to_text(&self, profile: &str) -> String {
+    pub(super) fn text(&self, profile: &str) -> Text {
         match &self.0 {
-            Ok(Some(backup)) => format!("{} ago (definitions, no messages)", format_age(backup.age_seconds)),
-            Ok(None) => format!("none: mqctl definitions export {profile}"),
-            Err(error) => format!("unknown: {error}"),
+            Ok(Some(backup)) => {
+                text![format_age(backup.age_seconds), " ago (definitions, no messages)"]
+            }
+            Ok(None) => text!["none: ", mqctl!["definitions", "export", profile]],
+            Err(error) => text![Style::Warning.text("unknown"), format!(": {error}")],
         }
     }
 
     pub(super) fn to_json(&self) -> Value {
-        self.0.as_ref().map_or_else(|error| json!({"message": error.to_string()}), |backup| json!(backup))
+        match &self.0 {
+            Ok(backup) => json!(backup),
+            Err(error) => json!({"message": error.to_string()}),
+        }
     }
 }

@@ -1,16 +1,16 @@
-//! The queues on the page of `status`: how many are in each state, and the largest ones. Pure.
+//! The queues on the page of `status`: how many are in each state, and the largest ones.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::doctor::snapshot::USUAL_START;
-use crate::recovery::queue_faults;
-use crate::tools::rabbitmq::queue_report::{LARGEST, QueueSize};
-use crate::tools::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
-use crate::tools::rabbitmq::{BrokerStatus, pod_of};
-use crate::tools::verdict::FailedRead;
+use crate::commands::doctor::snapshot::USUAL_START;
+use crate::commands::recover::queues::faults;
+use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
+use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
+use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::release::verdict::FailedRead;
 
-pub(crate) struct Queues {
+pub(super) struct Queues {
     /// `None` if no broker has reported the queues.
     pub(super) total: Option<u64>,
     /// The number of queues in each state that occurs. `None` if the states are unknown.
@@ -28,52 +28,48 @@ pub(super) struct MissingCopies {
     pub(super) details: Vec<String>,
 }
 
-impl MissingCopies {
-    fn find(impaired: &ClusterQueues, answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Option<Self> {
-        let has_just_started = |pod: &str| {
-            let answer = answers.iter().flatten().find(|answer| pod_of(&answer.node) == pod);
-            answer.and_then(|answer| answer.uptime).is_some_and(|seconds| seconds < USUAL_START.unsigned_abs())
-        };
-        let faults = queue_faults::find(impaired, pods);
-        let faults: Vec<_> = faults.iter().filter(|fault| fault.lacks_copies(has_just_started)).collect();
-        faults.first()?;
-
-        Some(Self { message: queue_faults::describe_missing_copies(&faults), details: queue_faults::describe(faults) })
-    }
-}
-
 impl Queues {
     /// `pods` are the pods that the release has or should have.
     pub(super) fn from_answers(answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Self {
-        let running = || answers.iter().flatten().filter(|answer| answer.running == Some(true));
-        let mut largest: Vec<QueueSize> = running().filter_map(|answer| answer.largest.clone()).flatten().collect();
+        let running: Vec<&BrokerStatus> =
+            answers.iter().flatten().filter(|answer| answer.running == Some(true)).collect();
+
+        let mut largest: Vec<QueueSize> =
+            running.iter().filter_map(|answer| answer.largest.clone()).flatten().collect();
         largest.sort_by_key(|queue| Reverse(queue.messages));
         largest.truncate(LARGEST);
-        let total = running().filter_map(|answer| answer.queues).max();
+
+        let total = running.iter().filter_map(|answer| answer.queues).max();
         let mut queues = Self { total, states: None, largest, missing_copies: None, failed: None };
-        let Some(report) = running().find_map(|answer| answer.queue_report.as_ref()) else { return queues };
+
+        let Some(report) = running.iter().find_map(|answer| answer.queue_report.as_ref()) else {
+            return queues;
+        };
         match (report.total, &report.impaired) {
             (Some(total), Some(impaired)) if impaired.silent.is_empty() => {
                 queues.total = Some(total);
-                queues.states = Some(count(total, impaired.queues.iter().map(Queue::state)));
+                queues.states = Some(count_states(total, &impaired.queues));
                 queues.missing_copies = MissingCopies::find(impaired, answers, pods);
             }
             _ => {
-                queues.failed = Some(FailedRead::new("the states of the queues", "not every broker has reported them"));
+                let reason = "not every broker has reported them";
+                queues.failed = Some(FailedRead::new("the states of the queues", reason));
             }
         }
         queues
     }
 
-    /// Returns whether a queue certainly does not serve clients.
+    /// Whether a queue certainly does not serve clients.
     pub(super) fn has_fault(&self) -> bool {
         self.states.iter().flatten().any(|(state, _)| *state != QueueState::Running)
     }
 
-    /// Returns a text such as `35 running` or `35: 33 running, 2 without a majority`.
+    /// A text such as `35 running` or `35: 33 running, 2 without a majority`.
     pub(super) fn describe(&self) -> Option<String> {
+        let states = self.states.iter().flatten();
         let parts: Vec<String> =
-            self.states.iter().flatten().map(|(state, n)| format!("{n} {}", word(*state))).collect();
+            states.map(|(state, number)| format!("{number} {}", word(*state))).collect();
+
         Some(match parts.as_slice() {
             [] => self.total?.to_string(),
             [only] => only.clone(),
@@ -81,24 +77,60 @@ impl Queues {
         })
     }
 
-    /// Returns a text such as `orders 900, bills in shop 12`, or `None` if no queue has a message.
+    /// A text such as `orders 900, bills in shop 12`, or `None` if no queue has a message.
     pub(super) fn describe_largest(&self) -> Option<String> {
-        let one = |QueueSize { vhost, name, messages }: &QueueSize| match vhost.as_str() {
-            "/" => format!("{name} {messages}"),
-            _ => format!("{name} in {vhost} {messages}"),
+        if self.largest.is_empty() {
+            return None;
+        }
+
+        let mut parts = Vec::new();
+        for QueueSize { vhost, name, messages } in &self.largest {
+            parts.push(match vhost.as_str() {
+                "/" => format!("{name} {messages}"),
+                _ => format!("{name} in {vhost} {messages}"),
+            });
+        }
+        Some(parts.join(", "))
+    }
+}
+
+impl MissingCopies {
+    fn find(
+        impaired: &ClusterQueues,
+        answers: &[Result<BrokerStatus, String>],
+        pods: &[String],
+    ) -> Option<Self> {
+        let has_just_started = |pod: &str| {
+            let answer = answers.iter().flatten().find(|answer| pod_of(&answer.node) == pod);
+            let uptime = answer.and_then(|answer| answer.uptime);
+            uptime.is_some_and(|seconds| seconds < USUAL_START.unsigned_abs())
         };
-        (!self.largest.is_empty()).then(|| self.largest.iter().map(one).collect::<Vec<_>>().join(", "))
+
+        let faults = faults::find(impaired, pods);
+        let lacking: Vec<_> =
+            faults.iter().filter(|fault| fault.lacks_copies(has_just_started)).collect();
+        if lacking.is_empty() {
+            return None;
+        }
+
+        Some(Self {
+            message: faults::describe_missing_copies(&lacking),
+            details: faults::describe(lacking),
+        })
     }
 }
 
 /// Counts the states of the impaired queues. All other queues run.
-fn count(total: u64, impaired: impl Iterator<Item = QueueState>) -> BTreeMap<QueueState, u64> {
+fn count_states(total: u64, impaired: &[Queue]) -> BTreeMap<QueueState, u64> {
     let mut states = BTreeMap::new();
-    for state in impaired.filter(|state| *state != QueueState::Running) {
+    for state in impaired.iter().map(Queue::state).filter(|state| *state != QueueState::Running) {
         *states.entry(state).or_default() += 1;
     }
+
     let running = total.saturating_sub(states.values().sum());
-    states.extend((running > 0).then_some((QueueState::Running, running)));
+    if running > 0 {
+        states.insert(QueueState::Running, running);
+    }
     states
 }
 

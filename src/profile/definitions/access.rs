@@ -1,4 +1,4 @@
-//! What an import lets users do, and what it no longer lets them do. Pure.
+//! What an import lets users do, and what it no longer lets them do.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::diff::tags;
 use super::{Document, KINDS, Kind};
-use crate::tools::rabbitmq::connections::may_restrict;
+use crate::rabbitmq::connections::may_restrict;
 
 const PATTERNS: [&str; 3] = ["configure", "write", "read"];
 
@@ -18,19 +18,28 @@ impl Kind {
 
 /// Returns the tags of a user or the patterns of a permission, and nothing for other kinds.
 pub(super) fn grants(kind: &Kind, entry: &Value) -> Vec<String> {
-    if kind.key == "users" {
-        return vec![format!("tags {}", Value::from_iter(tags(entry)))];
+    match kind.key {
+        "users" => vec![format!("tags {}", Value::from_iter(tags(entry)))],
+        "permissions" | "topic_permissions" => PATTERNS
+            .into_iter()
+            .filter(|field| entry[*field].is_string())
+            .map(|field| format!("{field} {}", entry[field]))
+            .collect(),
+        _ => Vec::new(),
     }
-    let fields = PATTERNS.into_iter().filter(|field| kind.grants_access() && entry[*field].is_string());
-    fields.map(|field| format!("{field} {}", entry[field])).collect()
 }
 
 /// Returns a line with its grants for each user and each permission that `is_listed` accepts.
-pub(super) fn lines(document: &Document, sign: char, is_listed: impl Fn(&Kind, &Value) -> bool) -> Vec<String> {
+pub(super) fn lines(
+    document: &Document,
+    sign: char,
+    is_listed: impl Fn(&Kind, &Value) -> bool,
+) -> Vec<String> {
     let mut lines = Vec::new();
     for kind in KINDS.iter().filter(|kind| kind.grants_access()) {
         for entry in document.entries(kind.key).filter(|entry| is_listed(kind, entry)) {
-            lines.push(format!("{sign} {}: {}", kind.describe(&entry), grants(kind, &entry).join(", ")));
+            let grants = grants(kind, &entry).join(", ");
+            lines.push(format!("{sign} {}: {grants}", kind.describe(&entry)));
         }
     }
     lines
@@ -38,20 +47,30 @@ pub(super) fn lines(document: &Document, sign: char, is_listed: impl Fn(&Kind, &
 
 /// Returns the name of the user that an entry is about.
 pub(super) fn user<'a>(kind: &Kind, entry: &'a Value) -> Option<&'a str> {
-    entry[if kind.key == "users" { "name" } else { "user" }].as_str().filter(|_| kind.grants_access())
+    match kind.key {
+        "users" => entry["name"].as_str(),
+        "permissions" | "topic_permissions" => entry["user"].as_str(),
+        _ => None,
+    }
 }
 
 /// Returns the lines for what these users keep. A new password hands all of that over.
-pub(super) fn kept(exported: &Document, users: &BTreeSet<String>, changed: &BTreeSet<String>) -> Vec<String> {
+pub(super) fn kept(
+    exported: &Document,
+    users: &BTreeSet<String>,
+    changed: &BTreeSet<String>,
+) -> Vec<String> {
     if users.is_empty() {
         return Vec::new();
     }
     lines(exported, '=', |kind, entry| {
-        user(kind, entry).is_some_and(|name| users.contains(name)) && !changed.contains(&kind.describe(entry))
+        user(kind, entry).is_some_and(|name| users.contains(name))
+            && !changed.contains(&kind.describe(entry))
     })
 }
 
-/// Returns whether the entry may refuse what its user can do now. Without a topic permission, all topics are allowed.
+/// Returns whether the entry may refuse what its user can do now. Without a topic permission, all
+/// topics are allowed.
 pub(super) fn may_take_access(kind: &Kind, desired: &Value, existing: Option<&Value>) -> bool {
     let unset = match kind.key {
         "permissions" => "",

@@ -1,4 +1,4 @@
-//! Describes how two sets of definitions differ, without printing a password hash or a URI. Pure.
+//! Describes how two sets of definitions differ, without printing a password hash or a URI.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,9 +7,10 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::diff::{is_same, pairs, tags};
+use super::document::Index;
 use super::{Definitions, KINDS, Kind, access};
-use crate::tools::rabbitmq::definitions::Identity;
-use crate::tools::secret::detector::contains_secret;
+use crate::rabbitmq::definitions::Identity;
+use crate::system::secret::detector::contains_secret;
 
 /// One entry that differs between the old and the new definitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -31,8 +32,8 @@ pub(crate) enum ChangeKind {
 }
 
 impl Change {
-    /// Returns an added or removed entry. For a binding it includes the arguments, which are part of its identity. For
-    /// a new user or permission it includes what the entry allows.
+    /// Returns an added or removed entry. For a binding it includes the arguments, which are part
+    /// of its identity. For a new user or permission it includes what the entry allows.
     pub(super) fn of_entry(change: ChangeKind, kind: &Kind, entry: &Value) -> Self {
         let mut described = Self { kind: change, ..Self::removal(&kind.identify(entry)) };
         if change == ChangeKind::Added {
@@ -42,14 +43,21 @@ impl Change {
     }
 
     pub(crate) fn removal(entry: &Identity) -> Self {
-        let arguments = (!entry.arguments.is_empty()).then(|| Value::from(entry.arguments.clone()).to_string());
-        let arguments =
-            arguments.map(|text| format!("arguments {}", if contains_secret(&text) { "(hidden)" } else { &text }));
-        Self { kind: ChangeKind::Removed, object: entry.description.clone(), fields: Vec::from_iter(arguments) }
+        let mut fields = Vec::new();
+        if !entry.arguments.is_empty() {
+            let arguments = Value::from(entry.arguments.clone()).to_string();
+            let shown = if contains_secret(&arguments) { "(hidden)" } else { &arguments };
+            fields.push(format!("arguments {shown}"));
+        }
+        Self { kind: ChangeKind::Removed, object: entry.description.clone(), fields }
     }
 
     pub(super) fn between(kind: &Kind, old: &Value, new: &Value) -> Self {
-        Self { kind: ChangeKind::Changed, object: kind.describe(new), fields: changed_fields(kind, old, new) }
+        Self {
+            kind: ChangeKind::Changed,
+            object: kind.describe(new),
+            fields: changed_fields(kind, old, new),
+        }
     }
 }
 
@@ -65,25 +73,26 @@ impl fmt::Display for Change {
     }
 }
 
-/// Compares all fields of all entries. The order of the entries and the format of the files do not matter.
+/// Compares all fields of all entries. The order of the entries and the format of the files do not
+/// matter.
 pub(crate) fn between_files(old: &Definitions, new: &Definitions) -> Vec<Change> {
     let mut changes = Vec::new();
     for kind in &KINDS {
-        let (old_index, new_index) = (old.document.index(kind), new.document.index(kind));
-        // The arguments of a binding are part of its identity.
-        let counterpart = |entry: &Value, others: Vec<Value>| {
-            others.into_iter().find(|other| kind.key != "bindings" || changed_fields(kind, other, entry).is_empty())
-        };
+        let old_index = old.document.index(kind);
         for entry in new.document.entries(kind.key) {
-            let name = kind.describe(&entry);
-            match counterpart(&entry, old_index.find(&name)).map(|old| Change::between(kind, &old, &entry)) {
-                Some(change) if change.fields.is_empty() => {}
-                change => changes.push(change.unwrap_or_else(|| Change::of_entry(ChangeKind::Added, kind, &entry))),
+            let Some(old_entry) = counterpart(kind, &entry, &old_index) else {
+                changes.push(Change::of_entry(ChangeKind::Added, kind, &entry));
+                continue;
+            };
+            let change = Change::between(kind, &old_entry, &entry);
+            if !change.fields.is_empty() {
+                changes.push(change);
             }
         }
+
+        let new_index = new.document.index(kind);
         for entry in old.document.entries(kind.key) {
-            let name = kind.describe(&entry);
-            if counterpart(&entry, new_index.find(&name)).is_none() {
+            if counterpart(kind, &entry, &new_index).is_none() {
                 changes.push(Change::of_entry(ChangeKind::Removed, kind, &entry));
             }
         }
@@ -91,34 +100,60 @@ pub(crate) fn between_files(old: &Definitions, new: &Definitions) -> Vec<Change>
     changes
 }
 
-/// Returns texts such as `priority 1 -> 2`. Fields that may contain a secret are only named.
+/// The same entry in the other file. The arguments of a binding are part of its identity.
+fn counterpart(kind: &Kind, entry: &Value, other_file: &Index<'_>) -> Option<Value> {
+    other_file
+        .find(&kind.describe(entry))
+        .into_iter()
+        .find(|other| kind.key != "bindings" || changed_fields(kind, other, entry).is_empty())
+}
+
 fn changed_fields(kind: &Kind, old: &Value, new: &Value) -> Vec<String> {
-    let (old, new) = (normalized(kind, old), normalized(kind, new));
+    let old = normalized(kind, old);
+    let new = normalized(kind, new);
+
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let describe = |key: &String| {
-        if key == "value" {
-            return changed_keys(old.get(key), new.get(key))
-                .map_or_else(|| key.clone(), |keys| format!("value of {keys}"));
-        }
-        let shown = |entry: &Map<String, Value>| entry.get(key).map_or_else(|| "none".to_owned(), Value::to_string);
-        let (old, new) = (shown(&old), shown(&new));
-        let is_secret = key.starts_with("password") || contains_secret(&old) || contains_secret(&new);
-        if is_secret { key.clone() } else { format!("{key} {old} -> {new}") }
-    };
-    keys.into_iter().filter(|key| old.get(*key) != new.get(*key)).map(describe).collect()
+    keys.into_iter()
+        .filter(|key| old.get(*key) != new.get(*key))
+        .map(|key| describe_field(key, old.get(key), new.get(key)))
+        .collect()
 }
 
-/// Returns the keys in which the values of a parameter differ. Returns `None` if they are not objects.
+/// A text such as `priority 1 -> 2`. A field that may contain a secret is only named.
+fn describe_field(key: &str, old: Option<&Value>, new: Option<&Value>) -> String {
+    if key == "value" {
+        return match changed_keys(old, new) {
+            Some(keys) => format!("value of {keys}"),
+            None => key.to_owned(),
+        };
+    }
+
+    let [old, new] =
+        [old, new].map(|value| value.map_or_else(|| "none".to_owned(), Value::to_string));
+    if key.starts_with("password") || contains_secret(&old) || contains_secret(&new) {
+        return key.to_owned();
+    }
+    format!("{key} {old} -> {new}")
+}
+
+/// Returns the keys in which the values of a parameter differ. Returns `None` if they are not
+/// objects.
 fn changed_keys(old: Option<&Value>, new: Option<&Value>) -> Option<String> {
-    let [old, new] = [old, new].map(|value| value.map_or(Some(BTreeMap::new()), pairs));
-    let (old, new) = (old?, new?);
-    let keys: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
-    let differs = |key: &&str| !new.get(key).zip(old.get(key)).is_some_and(|(new, old)| is_same(new, old));
-    Some(keys.into_iter().filter(differs).collect::<Vec<_>>().join(", "))
-        .filter(|keys| !keys.is_empty() && !contains_secret(keys))
+    let old = old.map_or(Some(BTreeMap::new()), pairs)?;
+    let new = new.map_or(Some(BTreeMap::new()), pairs)?;
+
+    let mut keys: BTreeSet<&str> = old.keys().chain(new.keys()).copied().collect();
+    keys.retain(|key| match (new.get(key), old.get(key)) {
+        (Some(new), Some(old)) => !is_same(new, old),
+        _ => true,
+    });
+
+    let keys = keys.into_iter().collect::<Vec<_>>().join(", ");
+    (!keys.is_empty() && !contains_secret(&keys)).then_some(keys)
 }
 
-/// Returns the fields of an entry in a form that does not depend on the version of RabbitMQ that exported it.
+/// Returns the fields of an entry in a form that does not depend on the version of RabbitMQ that
+/// exported it.
 fn normalized(kind: &Kind, entry: &Value) -> Map<String, Value> {
     let mut fields = entry.as_object().cloned().unwrap_or_default();
     for value in fields.values_mut() {
@@ -126,13 +161,20 @@ fn normalized(kind: &Kind, entry: &Value) -> Map<String, Value> {
             *value = object;
         }
     }
+
     if kind.key == "users" {
         fields.insert("tags".to_owned(), tags(entry).into_iter().collect());
     }
-    if kind.key == "queues" {
-        let argument = fields.get_mut("arguments").and_then(|all| all.as_object_mut()?.remove("x-queue-type"));
-        fields.extend(argument.map(|name| ("type".to_owned(), name)));
+    if kind.key == "queues"
+        && let Some(Value::Object(arguments)) = fields.get_mut("arguments")
+        && let Some(queue_type) = arguments.remove("x-queue-type")
+    {
+        fields.insert("type".to_owned(), queue_type);
     }
-    fields.retain(|_, value| !(value.is_null() || *value == false || pairs(value).is_some_and(|all| all.is_empty())));
+
+    fields.retain(|_, value| {
+        let is_empty = pairs(value).is_some_and(|pairs| pairs.is_empty());
+        !(value.is_null() || *value == false || is_empty)
+    });
     fields
 }

@@ -1,7 +1,8 @@
-//! Definitions that mqctl imports, in RabbitMQ's JSON format. They contain password hashes, so mqctl never prints them.
+//! Reads a definitions file, and selects the entries that mqctl imports.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,15 +10,34 @@ use semver::Version;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
+use super::document::text_field;
+use super::queue_types::QueueTypes;
+use super::{DefinitionsDiff, Document, LeftOut, diff, left_out};
+use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
-use crate::profile::definitions::queue_types::QueueTypes;
-use crate::profile::definitions::{DefinitionsDiff, Document, LeftOut, diff, left_out};
-use crate::terminal::output;
-use crate::tools::input_file;
-use crate::tools::process::{CommandOutput, StdinSource};
-use crate::tools::units::named;
+use crate::system::input_file;
+use crate::system::process::{CommandOutput, StdinSource};
+use crate::system::units::{self, named};
+use crate::text::mqctl;
+use crate::ui::output;
+
+/// Source: RabbitMQ documentation, Definition Export and Import.
+pub(crate) const KINDS: [Kind; 10] = [
+    kind("vhosts", "virtual host", &["name"]),
+    kind("users", "user", &["name"]),
+    kind("permissions", "permission", &["vhost", "user"]),
+    kind("topic_permissions", "topic permission", &["vhost", "user", "exchange"]),
+    kind("global_parameters", "global parameter", &["name"]),
+    kind("parameters", "parameter", &["vhost", "component", "name"]),
+    kind("policies", "policy", &["vhost", "name"]),
+    kind("exchanges", "exchange", &["vhost", "name"]),
+    kind("queues", "queue", &["vhost", "name"]),
+    kind(
+        "bindings",
+        "binding",
+        &["vhost", "source", "destination_type", "destination", "routing_key"],
+    ),
+];
 
 /// The definitions file that a profile names, and which of its entries mqctl imports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,9 +45,11 @@ pub struct DefinitionsFile {
     pub file: PathBuf,
     /// The profile's own user. It is not imported, because its password comes from the profile.
     pub excluded_user: String,
-    /// The names in `users` of the profile. A backup may have old passwords for them, or lack mqctl's tag.
+    /// The names in `users` of the profile. A backup may have old passwords for them, or lack
+    /// mqctl's tag.
     pub managed_users: Vec<String>,
-    /// Whether durable auto-delete queues are imported. A migration moves their messages, so it needs these queues.
+    /// Whether durable auto-delete queues are imported. A migration moves their messages, so it
+    /// needs these queues.
     pub with_auto_delete: bool,
     /// The names of the entries to import. `None` imports all entries.
     pub only: Option<Arc<BTreeSet<String>>>,
@@ -42,7 +64,8 @@ pub struct Import {
     pub left_out: LeftOut,
     /// The tags and the permission patterns of each user that the import adds or changes.
     pub access: Vec<String>,
-    /// What the import may do to existing messages and clients. The plan then needs the release's name.
+    /// What the import may do to existing messages and clients. The plan then needs the release's
+    /// name.
     pub harm: Option<&'static str>,
     /// Entries that the broker lacks or has with other values. `None` for the first import.
     pub diff: Option<DefinitionsDiff>,
@@ -50,7 +73,8 @@ pub struct Import {
     pub warnings: Vec<String>,
 }
 
-/// One kind of definition: its key in the file, the word for one entry, and the fields that identify an entry.
+/// One kind of definition: its key in the file, the word for one entry, and the fields that
+/// identify an entry.
 pub(crate) struct Kind {
     pub(crate) key: &'static str,
     pub(crate) word: &'static str,
@@ -58,36 +82,31 @@ pub(crate) struct Kind {
 }
 
 impl Kind {
-    /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``. Comparisons use this text as
-    /// a key, so names with spaces are quoted. So are those with a line break, which would begin a line of a plan.
+    /// Returns the kind and the identity of an entry, such as ``queue `/ orders` ``. Comparisons
+    /// use this text as a key, so names with spaces are quoted. So are those with a line break,
+    /// which would begin a line of a plan.
     pub(super) fn describe(&self, entry: &Value) -> String {
         let mut identity = Vec::new();
         for field in self.identity {
-            let name = entry[*field].as_str().unwrap_or_default();
+            let name = text_field(entry, field);
             let needs_quotes = name.contains(|c: char| c == ' ' || c == '"' || c.is_control());
             identity.push(if needs_quotes { entry[*field].to_string() } else { name.to_owned() });
         }
         format!("{} `{}`", self.word, identity.join(" "))
+    }
+
+    /// A text such as `3 queues`.
+    pub(super) fn count(&self, number: usize) -> String {
+        match self.word {
+            "policy" if number != 1 => format!("{number} policies"),
+            word => units::count(number, word),
+        }
     }
 }
 
 const fn kind(key: &'static str, word: &'static str, identity: &'static [&'static str]) -> Kind {
     Kind { key, word, identity }
 }
-
-/// Source: RabbitMQ documentation, Definition Export and Import.
-pub(crate) const KINDS: [Kind; 10] = [
-    kind("vhosts", "virtual host", &["name"]),
-    kind("users", "user", &["name"]),
-    kind("permissions", "permission", &["vhost", "user"]),
-    kind("topic_permissions", "topic permission", &["vhost", "user", "exchange"]),
-    kind("global_parameters", "global parameter", &["name"]),
-    kind("parameters", "parameter", &["vhost", "component", "name"]),
-    kind("policies", "policy", &["vhost", "name"]),
-    kind("exchanges", "exchange", &["vhost", "name"]),
-    kind("queues", "queue", &["vhost", "name"]),
-    kind("bindings", "binding", &["vhost", "source", "destination_type", "destination", "routing_key"]),
-];
 
 /// The definitions to import, without the entries that mqctl leaves out.
 pub struct Definitions {
@@ -133,28 +152,29 @@ impl DefinitionsFile {
         Some(Self::new(profile.definitions.clone()?, profile))
     }
 
-    /// Returns the definitions of the profile's file, to compare them with the brokers. If the file cannot be read,
-    /// mqctl prints a warning and skips the comparison.
+    /// Returns the definitions of the profile's file, to compare them with the brokers. If the file
+    /// cannot be read, mqctl prints a warning and skips the comparison.
     pub(crate) fn readable(profile: &Profile) -> Option<Definitions> {
         match Self::from_profile(profile)?.read() {
             Ok(definitions) => Some(definitions),
             Err(error) => {
-                output::print_status(&format!("warning: {error}; mqctl did not compare the brokers with this file"));
+                output::print_warning(format!(
+                    "{error}; mqctl did not compare the brokers with this file"
+                ));
                 None
             }
         }
     }
 
-    /// Reads the file.
+    /// Reads the entries to import.
     ///
     /// # Errors
-    /// The file cannot be read, or it is not a RabbitMQ export. The error names the position in the file, but never the
-    /// content. Exit code 65.
+    /// The file cannot be read, or it is not a RabbitMQ export. The error names the position in the
+    /// file, but never the content. Exit code 65.
     pub fn read(&self) -> Result<Definitions, Failure> {
         Ok(self.selected(read_document(&self.file)?))
     }
 
-    /// Returns the definitions to import from the content of the file.
     pub(crate) fn selected(&self, document: Document) -> Definitions {
         let mut content = Definitions::select(document, &self.excluded_user, self.with_auto_delete);
         content.managed_users.clone_from(&self.managed_users);
@@ -168,19 +188,21 @@ impl DefinitionsFile {
 
 /// Reads all entries of a file. The errors are those of `DefinitionsFile::read`.
 pub(crate) fn read_document(file: &Path) -> Result<Document, Failure> {
-    let text = input_file::read_text(file, input_file::Kind::Definitions).map_err(|error| reason(&error));
-    text.and_then(parse).map_err(|why| invalid(file, &why))
+    let text = input_file::read_text(file, input_file::Kind::Definitions)
+        .map_err(|error| invalid(file, &reason(&error)))?;
+    parse(text).map_err(|why| invalid(file, &why))
 }
 
 pub(super) fn invalid(file: &Path, why: &str) -> Failure {
-    Failure::new(ExitCode::InvalidProfile, format!("`definitions`: `{}`: {why}", file.display()))
-        .hint("mqctl definitions export NAME --file FILE   # creates the file from running brokers")
+    let export = mqctl!["definitions", "export", "NAME", "--file", "FILE"];
+    Failure::new(ErrorKind::InvalidProfile, format!("`definitions`: `{}`: {why}", file.display()))
+        .hint(export.comment("creates the file from running brokers"))
 }
 
 /// Returns the reason without the path, because the message already contains the path.
-fn reason(error: &std::io::Error) -> String {
+fn reason(error: &io::Error) -> String {
     match error.kind() {
-        std::io::ErrorKind::NotFound => "file not found".to_owned(),
+        io::ErrorKind::NotFound => "file not found".to_owned(),
         // An error with an error code comes from the operating system. Its kind says enough.
         kind if error.raw_os_error().is_some() => kind.to_string(),
         _ => error.to_string(),
@@ -189,7 +211,11 @@ fn reason(error: &std::io::Error) -> String {
 
 pub(crate) fn parse(text: Zeroizing<String>) -> Result<Document, String> {
     let document = Document::parse(text)?;
-    if KINDS.iter().all(|kind| document.count(kind.key) == 0 && !document.fields.contains_key(kind.key)) {
+
+    let has_definitions = KINDS
+        .iter()
+        .any(|kind| document.count(kind.key) > 0 || document.fields.contains_key(kind.key));
+    if !has_definitions {
         let keys = KINDS.map(|kind| kind.key).join(", ");
         return Err(format!("no definitions found; expected at least one of {keys}"));
     }
@@ -197,12 +223,23 @@ pub(crate) fn parse(text: Zeroizing<String>) -> Result<Document, String> {
 }
 
 impl Definitions {
-    pub(crate) fn select(document: impl Into<Document>, own_user: &str, with_auto_delete: bool) -> Self {
+    pub(crate) fn select(
+        document: impl Into<Document>,
+        own_user: &str,
+        with_auto_delete: bool,
+    ) -> Self {
         let mut document = document.into();
-        let (left_out, left_out_names) = left_out::leave_out(&mut document, own_user, with_auto_delete);
+        let (left_out, left_out_names) =
+            left_out::leave_out(&mut document, own_user, with_auto_delete);
         document.update("vhosts", &remove_undefined_queue_type);
         restore_objects(&mut document);
-        Self { document, left_out, left_out_names, own_user: own_user.to_owned(), managed_users: Vec::new() }
+        Self {
+            document,
+            left_out,
+            left_out_names,
+            own_user: own_user.to_owned(),
+            managed_users: Vec::new(),
+        }
     }
 
     pub(crate) fn set_queue_types(&mut self, types: QueueTypes) {
@@ -213,14 +250,19 @@ impl Definitions {
         }
     }
 
-    /// Returns whether the brokers' default decides the type of a queue, because neither its arguments nor its virtual
-    /// host name one.
+    /// Returns whether the brokers' default decides the type of a queue, because neither its
+    /// arguments nor its virtual host name one.
     pub(crate) fn has_untyped_queues(&self) -> bool {
-        let vhosts = self.document.entries("vhosts");
-        let typed: Vec<Value> = vhosts.filter(|vhost| vhost["metadata"]["default_queue_type"].is_string()).collect();
-        let has_default = |name: &Value| typed.iter().any(|vhost| vhost["name"] == *name);
-        let mut queues = self.document.entries("queues");
-        queues.any(|queue| queue["arguments"]["x-queue-type"].is_null() && !has_default(&queue["vhost"]))
+        let vhosts_with_type: Vec<Value> = self
+            .document
+            .entries("vhosts")
+            .filter(|vhost| vhost["metadata"]["default_queue_type"].is_string())
+            .collect();
+
+        self.document.entries("queues").any(|queue| {
+            queue["arguments"]["x-queue-type"].is_null()
+                && vhosts_with_type.iter().all(|vhost| vhost["name"] != queue["vhost"])
+        })
     }
 
     /// Returns all definitions of an export, in an order that does not depend on the broker.
@@ -265,45 +307,72 @@ impl Definitions {
         Some(kind.describe(&self.document.entries(key).nth(position)?))
     }
 
-    /// Returns the definitions that the broker's export lacks. An import reports success even if it did not create the
-    /// quorum queues.
+    /// Returns the definitions that the broker's export lacks. An import reports success even if it
+    /// did not create the quorum queues.
     pub(crate) fn missing(&self, exported: &Document) -> Vec<String> {
         let mut missing = Vec::new();
         for kind in &KINDS {
             let existing = exported.index(kind);
-            let required = self.document.entries(kind.key).filter(|entry| !may_be_missing(kind, entry));
-            missing.extend(required.map(|entry| kind.describe(&entry)).filter(|name| existing.find(name).is_empty()));
+            for entry in self.document.entries(kind.key) {
+                let name = kind.describe(&entry);
+                if !may_be_missing(kind, &entry) && existing.find(&name).is_empty() {
+                    missing.push(name);
+                }
+            }
         }
         missing
     }
 }
 
 impl Document {
-    /// Returns a warning if this export lacks some of these queues, each given as virtual host and name. RabbitMQ leaves
-    /// out classic queues that do not run.
+    /// Returns a warning if this export lacks some of these queues, each given as virtual host and
+    /// name. RabbitMQ leaves out classic queues that do not run.
     pub(crate) fn unexported_queues(&self, queues: &[[String; 2]]) -> Option<String> {
-        let kind = KINDS.iter().find(|kind| kind.key == "queues").filter(|_| !queues.is_empty())?;
+        if queues.is_empty() {
+            return None;
+        }
+
+        let kind = KINDS.iter().find(|kind| kind.key == "queues")?;
         let exported = self.index(kind);
-        let names = queues.iter().map(|[vhost, name]| kind.describe(&json!({"vhost": vhost, "name": name})));
-        let missing: Vec<String> = names.filter(|name| exported.find(name).is_empty()).collect();
-        let text = "RabbitMQ does not export queues that do not run; declare them and their bindings again";
-        (!missing.is_empty()).then(|| format!("{text} after an import: {}", named(&missing)))
+        let missing: Vec<String> = queues
+            .iter()
+            .map(|[vhost, name]| kind.describe(&json!({"vhost": vhost, "name": name})))
+            .filter(|name| exported.find(name).is_empty())
+            .collect();
+        if missing.is_empty() {
+            return None;
+        }
+
+        Some(format!(
+            "RabbitMQ does not export queues that do not run; declare them and their bindings \
+             again after an import: {}",
+            named(&missing)
+        ))
     }
 }
 
-/// Returns a text such as `2 users, 3 queues`. `count` returns the number of entries for the key of a kind.
+/// Returns a text such as `2 users, 3 queues`. `count` returns the number of entries for the key of
+/// a kind.
 pub(crate) fn summarize(count: &dyn Fn(&str) -> usize) -> String {
-    let counted = KINDS.iter().map(|kind| (count(kind.key), kind.word)).filter(|(count, _)| *count > 0);
-    counted.map(|(count, word)| counted_words(count, word)).collect::<Vec<_>>().join(", ")
+    let mut parts = Vec::new();
+    for kind in &KINDS {
+        let number = count(kind.key);
+        if number > 0 {
+            parts.push(kind.count(number));
+        }
+    }
+    parts.join(", ")
 }
 
-/// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints some objects in this
-/// form. An import refuses such an operator policy, and stores such a global parameter as a list.
+/// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints
+/// some objects in this form. An import refuses such an operator policy, and stores such a global
+/// parameter as a list.
 fn restore_objects(document: &mut Document) {
     let exported_by = document.version().and_then(|version| Version::parse(version).ok());
     if exported_by.is_some_and(|version| version >= Version::new(4, 2, 6)) {
         return;
     }
+
     for (kind, pointer) in [("parameters", "/value/definition"), ("global_parameters", "/value")] {
         document.update(kind, &|entry| {
             let Some(value) = entry.pointer_mut(pointer) else { return };
@@ -315,35 +384,30 @@ fn restore_objects(document: &mut Document) {
     }
 }
 
-/// Removes an undefined default queue type. RabbitMQ 3.11 to 3.13 export it for a virtual host that has no default
-/// queue type, and 4.0 refuses it.
+/// Removes an undefined default queue type. RabbitMQ 3.11 to 3.13 export it for a virtual host that
+/// has no default queue type, and 4.0 refuses it.
 fn remove_undefined_queue_type(vhost: &mut Value) {
     const KEY: &str = "default_queue_type";
     for pointer in ["", "/metadata"] {
         if let Some(Value::Object(map)) = vhost.pointer_mut(pointer)
-            && map.get(KEY).is_some_and(|kind| matches!(kind.as_str(), None | Some("" | "undefined")))
+            && map
+                .get(KEY)
+                .is_some_and(|kind| matches!(kind.as_str(), None | Some("" | "undefined")))
         {
             map.remove(KEY);
         }
     }
 }
 
-/// Returns whether a broker's export may lack this entry. Brokers create some entries themselves, and delete others
-/// when nothing uses them.
+/// Returns whether a broker's export may lack this entry. Brokers create some entries themselves,
+/// and delete others when nothing uses them.
 fn may_be_missing(kind: &Kind, entry: &Value) -> bool {
-    let name = |field: &str| entry[field].as_str().unwrap_or_default();
     match kind.key {
-        "exchanges" => left_out::is_built_in(name("name")) || entry["auto_delete"] == true,
-        "bindings" => name("source").is_empty(),
+        "exchanges" => {
+            left_out::is_built_in(text_field(entry, "name")) || entry["auto_delete"] == true
+        }
+        "bindings" => text_field(entry, "source").is_empty(),
         "queues" => entry["auto_delete"] == true || !entry["arguments"]["x-expires"].is_null(),
         _ => false,
-    }
-}
-
-pub(crate) fn counted_words(n: usize, word: &str) -> String {
-    match (n, word.strip_suffix('y')) {
-        (1, _) => format!("1 {word}"),
-        (n, Some(stem)) => format!("{n} {stem}ies"),
-        (n, None) => format!("{n} {word}s"),
     }
 }

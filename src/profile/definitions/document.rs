@@ -1,5 +1,6 @@
-//! The JSON text of a definitions file or of an export, whose entries are parsed one at a time. A parsed queue needs
-//! ten times the memory of its text, and a cluster may have tens of thousands of queues. Pure.
+//! The JSON text of a definitions file or of an export, whose entries are parsed one at a time. A
+//! parsed queue needs ten times the memory of its text, and a cluster may have tens of thousands of
+//! queues.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -12,7 +13,8 @@ use zeroize::Zeroizing;
 
 use super::{KINDS, Kind};
 
-/// Definitions in RabbitMQ's JSON format. It does not implement `Debug`, because it contains password hashes.
+/// Definitions in RabbitMQ's JSON format. It does not implement `Debug`, because it contains
+/// password hashes.
 #[derive(Default)]
 pub struct Document {
     text: Zeroizing<String>,
@@ -31,7 +33,9 @@ enum Entry {
 impl Entry {
     fn parse(&self, text: &str) -> Value {
         match self {
-            Self::Unchanged(range) => serde_json::from_str(&text[range.clone()]).unwrap_or_default(),
+            Self::Unchanged(range) => {
+                serde_json::from_str(&text[range.clone()]).unwrap_or_default()
+            }
             Self::Changed(value) => (**value).clone(),
         }
     }
@@ -41,12 +45,15 @@ impl Document {
     /// # Errors
     /// The text is not a JSON object. The error names the position, but never the content.
     pub(crate) fn parse(text: Zeroizing<String>) -> Result<Self, String> {
-        match Self::split(&text) {
-            Ok(document) => Ok(Self { text, ..document }),
-            Err(_) => Err(match serde_json::from_str::<Value>(&text) {
-                Ok(_) => "expected a JSON object".to_owned(),
-                Err(error) => format!("invalid JSON at line {}, column {}", error.line(), error.column()),
-            }),
+        if let Ok(document) = Self::split(&text) {
+            return Ok(Self { text, ..document });
+        }
+
+        match serde_json::from_str::<Value>(&text) {
+            Ok(_) => Err("expected a JSON object".to_owned()),
+            Err(error) => {
+                Err(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
+            }
         }
     }
 
@@ -58,9 +65,11 @@ impl Document {
                 document.fields.insert(key, serde_json::from_str(value.get())?);
                 continue;
             }
+
             let mut list = Vec::new();
             for entry in serde_json::from_str::<Vec<&RawValue>>(value.get())? {
                 serde_json::from_str::<Value>(entry.get())?;
+                // A `RawValue` borrows from the text, so the pointers give its offset.
                 let start = entry.get().as_ptr().addr() - text.as_ptr().addr();
                 list.push(Entry::Unchanged(start..start + entry.get().len()));
             }
@@ -76,7 +85,9 @@ impl Document {
 
     /// Returns the version of the broker that exported the definitions.
     pub(super) fn version(&self) -> Option<&str> {
-        ["rabbitmq_version", "rabbit_version"].iter().find_map(|key| self.fields.get(*key)?.as_str())
+        ["rabbitmq_version", "rabbit_version"]
+            .iter()
+            .find_map(|key| self.fields.get(*key)?.as_str())
     }
 
     /// Returns whether the document has a list for this kind, even an empty one.
@@ -137,6 +148,11 @@ impl Document {
     }
 }
 
+/// A field of an entry, or an empty text if it is missing or has another type.
+pub(super) fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
+    entry[field].as_str().unwrap_or_default()
+}
+
 impl From<Map<String, Value>> for Document {
     fn from(map: Map<String, Value>) -> Self {
         Self::from(&Value::Object(map))
@@ -153,8 +169,12 @@ impl From<&Value> for Document {
 /// Writes the fields and the lists with sorted keys.
 impl Serialize for Document {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let keys: BTreeMap<&str, Field<'_>> =
-            self.fields.keys().chain(self.lists.keys()).map(|key| (key.as_str(), Field(self, key))).collect();
+        let keys: BTreeMap<&str, Field<'_>> = self
+            .fields
+            .keys()
+            .chain(self.lists.keys())
+            .map(|key| (key.as_str(), Field(self, key)))
+            .collect();
         keys.serialize(serializer)
     }
 }
@@ -172,7 +192,8 @@ impl Serialize for Field<'_> {
     }
 }
 
-/// Finds the entries of one kind by name. It stores hashes, because the names need as much memory as the text.
+/// Finds the entries of one kind by name. It stores hashes, because the names need as much memory
+/// as the text.
 pub(super) struct Index<'a> {
     document: &'a Document,
     kind: &'a Kind,
@@ -182,12 +203,18 @@ pub(super) struct Index<'a> {
 }
 
 impl Index<'_> {
-    /// Returns the entries that `Kind::describe` gives this name. Only bindings can have the same name.
+    /// Returns the entries that `Kind::describe` gives this name. Only bindings can have the same
+    /// name.
     pub(super) fn find(&self, name: &str) -> Vec<Value> {
-        let (hash, list) = (self.hasher.hash_one(name), self.document.list(self.kind.key));
+        let list = self.document.list(self.kind.key);
+        let hash = self.hasher.hash_one(name);
         let first = self.positions.partition_point(|(other, _)| *other < hash);
-        let candidates = self.positions[first..].iter().take_while(|(other, _)| *other == hash);
-        let entries = candidates.map(|(_, position)| list[*position].parse(&self.document.text));
-        entries.filter(|entry| self.kind.describe(entry) == name).collect()
+
+        self.positions[first..]
+            .iter()
+            .take_while(|(other, _)| *other == hash)
+            .map(|(_, position)| list[*position].parse(&self.document.text))
+            .filter(|entry| self.kind.describe(entry) == name)
+            .collect()
     }
 }

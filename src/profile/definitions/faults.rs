@@ -1,18 +1,23 @@
-//! Finds all faults of a definitions file before a broker reads it. Entries that RabbitMQ would refuse and users that
-//! everyone can log in as are errors. Entries that RabbitMQ imports, but that do not work afterwards, are warnings.
+//! Finds all faults of a definitions file before a broker reads it. Entries that RabbitMQ would
+//! refuse and users that everyone can log in as are errors. Entries that RabbitMQ imports, but that
+//! do not work afterwards, are warnings.
 
 use std::collections::{BTreeSet, HashSet};
 
 use serde_json::{Map, Value};
 
+use super::document::text_field;
 use super::known::{self, Support};
 use super::left_out::{ImportFilter, Reason, is_built_in};
 use super::{Document, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
-use crate::profile::helm::chart_change;
-use crate::tools::rabbitmq::versions::Series;
-use crate::tools::yaml::walk;
+use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
+use crate::rabbitmq::versions::Series;
+use crate::system::yaml::walk;
+
+/// The newest series of which mqctl knows what it refuses.
+const NEWEST_EXAMINED: Series = Series(4, 3);
 
 /// One fault and the path of its value, such as `queues/3/arguments`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,12 +28,12 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    pub(super) fn error(path: &str, text: String) -> Self {
-        Self { path: path.to_owned(), text, is_error: true }
+    pub(super) fn error(path: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { path: path.into(), text: text.into(), is_error: true }
     }
 
-    pub(super) fn warning(path: &str, text: String) -> Self {
-        Self { path: path.to_owned(), text, is_error: false }
+    pub(super) fn warning(path: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { path: path.into(), text: text.into(), is_error: false }
     }
 }
 
@@ -39,279 +44,368 @@ struct Checker<'a> {
     filter: &'a ImportFilter<'a>,
     /// `None` if the image's tag contains no version.
     series: Option<Series>,
-    /// The enabled plugins. For an external chart, all values of the profile as one text, because any of them may name
-    /// a plugin.
+    /// The enabled plugins. For an external chart, all values of the profile as one text, because
+    /// any of them may name a plugin.
     plugins: Vec<String>,
     /// Whether the profile lists all plugins, as it does for the built-in chart.
     lists_plugins: bool,
-    found: Vec<Fault>,
+    faults: Vec<Fault>,
     missing_plugins: BTreeSet<&'static str>,
 }
 
-/// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks some.
-pub(super) fn find(content: &Document, own_user: &str, profile: &Profile) -> (Vec<Fault>, Option<Vec<String>>) {
+/// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks
+/// some.
+pub(super) fn find(
+    content: &Document,
+    own_user: &str,
+    profile: &Profile,
+) -> (Vec<Fault>, Option<Vec<String>>) {
     let lists_plugins = profile.chart == ChartRef::Builtin;
     let plugins = if lists_plugins {
         profile.builtin_plugins().into_iter().map(str::to_owned).collect()
     } else {
         vec![Value::Object(profile.values.clone()).to_string()]
     };
-    let filter = &ImportFilter::new(content, own_user, false);
-    let series = Series::parse(&profile.image.tag);
+
+    let filter = ImportFilter::new(content, own_user, false);
     let mut checker = Checker {
         content,
         own_user,
-        filter,
-        series,
+        filter: &filter,
+        series: Series::parse(&profile.image.tag),
         plugins,
         lists_plugins,
-        found: Vec::new(),
+        faults: Vec::new(),
         missing_plugins: BTreeSet::new(),
     };
     checker.run();
-    let lacks_plugins = lists_plugins && !checker.missing_plugins.is_empty();
-    checker.plugins.extend(checker.missing_plugins.into_iter().map(str::to_owned));
-    checker.plugins.retain(|plugin| !chart_change::BUILTIN_PLUGINS.contains(&plugin.as_str()));
-    (checker.found, lacks_plugins.then_some(checker.plugins))
+
+    let Checker { faults, mut plugins, missing_plugins, .. } = checker;
+    if !lists_plugins || missing_plugins.is_empty() {
+        return (faults, None);
+    }
+    plugins.extend(missing_plugins.into_iter().map(str::to_owned));
+    plugins.retain(|plugin| !BUILTIN_PLUGINS.contains(&plugin.as_str()));
+    (faults, Some(plugins))
 }
 
 impl<'a> Checker<'a> {
     fn run(&mut self) {
-        for (n, user) in self.imported("users") {
-            let faults = users::faults(&user, self.content.version()).into_iter();
-            self.found.extend(faults.map(|fault| Fault { path: format!("users/{n}/{}", fault.path), ..fault }));
-        }
-        self.virtual_hosts();
-        for kind in ["permissions", "topic_permissions"] {
-            self.permissions(kind);
-        }
-        self.parameters();
-        self.policies();
-        self.exchanges();
-        self.queues();
-        self.bindings();
-        self.nulls();
+        self.check_users();
+        self.check_virtual_hosts();
+        self.check_permissions("permissions");
+        self.check_permissions("topic_permissions");
+        self.check_parameters();
+        self.check_policies();
+        self.check_exchanges();
+        self.check_queues();
+        self.check_transient_queues();
+        self.check_bindings();
+        self.check_nulls();
     }
 
-    /// Returns the series of the image, or a current series if the image's tag contains no version.
     fn series(&self) -> Series {
-        self.series.unwrap_or(Series(4, 3))
+        self.series.unwrap_or(NEWEST_EXAMINED)
     }
 
     fn names(&self, kind: &str) -> HashSet<String> {
-        self.content.entries(kind).filter_map(|entry| Some(entry["name"].as_str()?.to_owned())).collect()
+        self.content
+            .entries(kind)
+            .filter_map(|entry| Some(entry["name"].as_str()?.to_owned()))
+            .collect()
     }
 
     /// Returns the entries that are imported, with their indexes in the list.
     fn imported(&self, kind: &'static str) -> impl Iterator<Item = (usize, Value)> + use<'a> {
         let filter = self.filter;
-        self.content.entries(kind).enumerate().filter(move |(_, entry)| filter.reason(kind, entry).is_none())
+        self.content
+            .entries(kind)
+            .enumerate()
+            .filter(move |(_, entry)| filter.reason(kind, entry).is_none())
     }
 
     fn error(&mut self, path: String, text: String) {
-        self.found.push(Fault { path, text, is_error: true });
+        self.faults.push(Fault::error(path, text));
     }
 
     fn warn(&mut self, path: String, text: String) {
-        self.found.push(Fault { path, text, is_error: false });
+        self.faults.push(Fault::warning(path, text));
     }
 
-    /// Reports entries whose virtual host is not in the file. Every broker has the virtual host `/`, so the file may
-    /// lack that one.
-    fn virtual_hosts(&mut self) {
+    /// Adds an error if the image has a known version that mqctl's tables cover. For other images
+    /// adds a warning, because RabbitMQ may accept the value.
+    fn refused(&mut self, path: String, text: String) {
+        let is_error = self.series.is_some_and(|series| series <= NEWEST_EXAMINED);
+        self.faults.push(Fault { path, text, is_error });
+    }
+
+    fn check_users(&mut self) {
+        for (index, user) in self.imported("users") {
+            for fault in users::faults(&user, self.content.version()) {
+                self.faults.push(Fault { path: format!("users/{index}/{}", fault.path), ..fault });
+            }
+        }
+    }
+
+    /// Reports entries whose virtual host is not in the file. Every broker has the virtual host
+    /// `/`, so the file may lack that one.
+    fn check_virtual_hosts(&mut self) {
         let vhosts = self.names("vhosts");
         for kind in KINDS.iter().filter(|kind| kind.identity.contains(&"vhost")) {
-            for (n, entry) in self.imported(kind.key) {
+            for (index, entry) in self.imported(kind.key) {
                 let vhost = text_field(&entry, "vhost");
                 if vhost != "/" && !vhosts.contains(vhost) {
-                    let text = format!("virtual host `{vhost}` is not in the file: add it to `vhosts`");
-                    self.error(format!("{}/{n}/vhost", kind.key), text);
+                    let text =
+                        format!("virtual host `{vhost}` is not in the file: add it to `vhosts`");
+                    self.error(format!("{}/{index}/vhost", kind.key), text);
                 }
             }
         }
     }
 
-    fn permissions(&mut self, kind: &'static str) {
+    fn check_permissions(&mut self, kind: &'static str) {
         let users = self.names("users");
-        for (n, permission) in self.imported(kind) {
+        for (index, permission) in self.imported(kind) {
             let user = text_field(&permission, "user");
             if user != self.own_user && !users.contains(user) {
-                let text = format!("user `{user}` is not in the file: add it to `users`, or delete the permission");
-                self.error(format!("{kind}/{n}/user"), text);
+                let text = format!(
+                    "user `{user}` is not in the file: add it to `users`, or delete the permission"
+                );
+                self.error(format!("{kind}/{index}/user"), text);
             }
         }
     }
 
-    fn parameters(&mut self) {
-        let queues = if self.content.count("parameters") > 0 { self.names("queues") } else { HashSet::new() };
-        for (n, parameter) in self.imported("parameters") {
-            let (component, name) = (text_field(&parameter, "component"), text_field(&parameter, "name"));
+    fn check_parameters(&mut self) {
+        // This saves parsing all queues.
+        if self.content.count("parameters") == 0 {
+            return;
+        }
+
+        let queues = self.names("queues");
+        for (index, parameter) in self.imported("parameters") {
+            let component = text_field(&parameter, "component");
+            let name = text_field(&parameter, "name");
+
+            let path = format!("parameters/{index}/component");
             let subject = format!("{component} `{name}`");
-            self.require(&format!("parameters/{n}/component"), &subject, component, known::component(component));
+            self.require(path, &subject, component, known::component(component));
             if component == "shovel" {
-                self.shovel(n, name, &parameter, &queues);
+                self.check_shovel(index, name, &parameter, &queues);
             }
         }
     }
 
-    /// Warns if the file lacks a queue that a shovel uses. A shovel to another broker uses queues of that broker, so
-    /// only local addresses are checked.
-    fn shovel(&mut self, n: usize, name: &str, shovel: &Value, queues: &HashSet<String>) {
-        for (side, verb) in [("src", "reads from"), ("dest", "writes to")] {
+    /// Warns if the file lacks a queue that a shovel uses. A shovel to another broker uses queues
+    /// of that broker, so only local addresses are checked.
+    fn check_shovel(&mut self, index: usize, name: &str, shovel: &Value, queues: &HashSet<String>) {
+        for (side, action) in [("src", "reads from"), ("dest", "writes to")] {
             let uri = &shovel["value"][format!("{side}-uri")];
             let uri = uri.as_str().or_else(|| uri.get(0)?.as_str()).unwrap_or_default();
-            let is_local =
-                uri.split_once("://").is_some_and(|(_, rest)| rest.is_empty() || rest.starts_with(['/', '?']));
+            let is_local = uri
+                .split_once("://")
+                .is_some_and(|(_, rest)| rest.is_empty() || rest.starts_with(['/', '?']));
+
             let field = format!("{side}-queue");
             if let Some(queue) = shovel["value"][&field].as_str()
                 && is_local
                 && !queues.contains(queue)
             {
-                let text = format!("shovel `{name}` {verb} the queue `{queue}`, which is not in the file");
-                self.warn(format!("parameters/{n}/value/{field}"), text);
+                let text = format!(
+                    "shovel `{name}` {action} the queue `{queue}`, which is not in the file"
+                );
+                self.warn(format!("parameters/{index}/value/{field}"), text);
             }
         }
     }
 
-    fn policies(&mut self) {
-        const TARGETS: [&str; 6] = ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
-        for (n, policy) in self.imported("policies") {
+    fn check_policies(&mut self) {
+        const TARGETS: [&str; 6] =
+            ["all", "queues", "exchanges", "classic_queues", "quorum_queues", "streams"];
+
+        for (index, policy) in self.imported("policies") {
             let subject = format!("policy `{}`", text_field(&policy, "name"));
-            let path = format!("policies/{n}/definition");
-            let keys = policy["definition"].as_object().into_iter().flat_map(Map::keys);
+            let path = format!("policies/{index}/definition");
+
             let mut removed = Vec::new();
-            for key in keys {
+            for key in policy["definition"].as_object().into_iter().flat_map(Map::keys) {
                 match known::policy_key(key, self.series()) {
                     Support::Removed(_) => removed.push(format!("`{key}`")),
-                    support => self.require(&format!("{path}/{key}"), &subject, key, support),
+                    support => self.require(format!("{path}/{key}"), &subject, key, support),
                 }
             }
             if !removed.is_empty() {
                 let text = format!(
-                    "{subject}: RabbitMQ 4.0 removed mirrored queues and refuses {}; delete these keys, and use quorum \
-                     queues: `\"arguments\": {{\"x-queue-type\": \"quorum\"}}`",
+                    "{subject}: RabbitMQ 4.0 removed mirrored queues and refuses {}; delete these \
+                     keys, and use quorum queues: `\"arguments\": {{\"x-queue-type\": \
+                     \"quorum\"}}`",
                     removed.join(", ")
                 );
                 self.refused(path, text);
             }
-            if let Some(target) = policy["apply-to"].as_str().filter(|target| !TARGETS.contains(target)) {
-                let text = format!("{subject}: expected one of {}, found `{target}`", TARGETS.join(", "));
-                self.error(format!("policies/{n}/apply-to"), text);
+
+            if let Some(target) = policy["apply-to"].as_str()
+                && !TARGETS.contains(&target)
+            {
+                let text =
+                    format!("{subject}: expected one of {}, found `{target}`", TARGETS.join(", "));
+                self.error(format!("policies/{index}/apply-to"), text);
             }
         }
     }
 
-    /// Adds an error if the image has a known version up to 4.3. For other images adds a warning, because RabbitMQ may
-    /// accept the value.
-    fn refused(&mut self, path: String, text: String) {
-        let is_error = self.series.is_some_and(|series| series <= Series(4, 3));
-        self.found.push(Fault { path, text, is_error });
-    }
-
-    fn exchanges(&mut self) {
-        for (n, exchange) in self.imported("exchanges") {
-            let (name, kind) = (text_field(&exchange, "name"), text_field(&exchange, "type"));
-            if !is_built_in(name) {
-                let support = known::exchange_type(kind, self.series());
-                self.require(&format!("exchanges/{n}/type"), &format!("exchange `{name}`"), kind, support);
+    fn check_exchanges(&mut self) {
+        for (index, exchange) in self.imported("exchanges") {
+            let name = text_field(&exchange, "name");
+            if is_built_in(name) {
+                continue;
             }
+
+            let kind = text_field(&exchange, "type");
+            let path = format!("exchanges/{index}/type");
+            let support = known::exchange_type(kind, self.series());
+            self.require(path, &format!("exchange `{name}`"), kind, support);
         }
     }
 
-    fn queues(&mut self) {
-        for (n, queue) in self.imported("queues") {
+    fn check_queues(&mut self) {
+        for (index, queue) in self.imported("queues") {
+            let name = text_field(&queue, "name");
             let arguments = &queue["arguments"];
-            let (name, path) = (text_field(&queue, "name"), format!("queues/{n}/arguments"));
+            let path = format!("queues/{index}/arguments");
+
             let kind = arguments["x-queue-type"].as_str().unwrap_or("classic");
-            if !["classic", "quorum", "stream"].contains(&kind) {
-                let text = format!("queue `{name}`: expected the type classic, quorum or stream, found `{kind}`");
+            if !matches!(kind, "classic" | "quorum" | "stream") {
+                let text = format!(
+                    "queue `{name}`: expected the type classic, quorum or stream, found `{kind}`"
+                );
                 self.refused(format!("{path}/x-queue-type"), text);
             }
-            let refused = known::refused_arguments(kind).iter().filter(|key| !arguments[**key].is_null());
-            for key in refused {
-                let text = format!("queue `{name}`: RabbitMQ refuses `{key}` for a {kind} queue; delete it");
-                self.refused(format!("{path}/{key}"), text);
+
+            for &key in known::refused_arguments(kind) {
+                if !arguments[key].is_null() {
+                    let text = format!(
+                        "queue `{name}`: RabbitMQ refuses `{key}` for a {kind} queue; delete it"
+                    );
+                    self.refused(format!("{path}/{key}"), text);
+                }
             }
+
             if !arguments["x-ha-policy"].is_null() && self.series() >= Series(4, 0) {
-                let text = format!("queue `{name}`: RabbitMQ 4.0 removed mirrored queues; use `x-queue-type: quorum`");
+                let text = format!(
+                    "queue `{name}`: RabbitMQ 4.0 removed mirrored queues; use \
+                     `x-queue-type: quorum`"
+                );
                 self.warn(format!("{path}/x-ha-policy"), text);
             }
         }
+    }
+
+    fn check_transient_queues(&mut self) {
         let mut transient = Vec::new();
-        for (n, queue) in self.content.entries("queues").enumerate() {
-            if queue["durable"] == false && queue["auto_delete"] != true && queue["exclusive"] != true {
-                transient.push((n, text_field(&queue, "name").to_owned()));
+        for (index, queue) in self.content.entries("queues").enumerate() {
+            if queue["durable"] == false
+                && queue["auto_delete"] != true
+                && queue["exclusive"] != true
+            {
+                transient.push((index, text_field(&queue, "name").to_owned()));
             }
         }
-        let text = "neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out";
-        self.warn_once("queues", &transient, text);
+
+        let problem = "neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl \
+                       leaves it out";
+        self.warn_once("queues", &transient, problem);
     }
 
     /// Warns about bindings to queues that are not in the file.
-    fn bindings(&mut self) {
+    fn check_bindings(&mut self) {
         if self.content.count("bindings") == 0 {
             return;
         }
+
         let queues = self.names("queues");
         let mut dangling = Vec::new();
-        for (n, binding) in self.content.entries("bindings").enumerate() {
+        for (index, binding) in self.content.entries("bindings").enumerate() {
             let destination = text_field(&binding, "destination");
             let is_left_out = self.filter.reason("bindings", &binding) == Some(Reason::Client);
             if is_left_out && !queues.contains(destination) && !destination.starts_with("amq.") {
-                dangling.push((n, destination.to_owned()));
+                dangling.push((index, destination.to_owned()));
             }
         }
-        self.warn_once("bindings", &dangling, "not in the file, so mqctl leaves out the binding to it");
+
+        let problem = "not in the file, so mqctl leaves out the binding to it";
+        self.warn_once("bindings", &dangling, problem);
     }
 
-    /// Reports `null` in the arguments of an entry or in the definition of a policy. RabbitMQ aborts the import with
-    /// `null_not_allowed` and does not name the entry. Source: `rabbit_misc:to_amqp_table`.
-    fn nulls(&mut self) {
+    /// Reports `null` in the arguments of an entry or in the definition of a policy. RabbitMQ
+    /// aborts the import with `null_not_allowed` and does not name the entry. Source:
+    /// `rabbit_misc:to_amqp_table`.
+    fn check_nulls(&mut self) {
         for kind in &KINDS {
             let field = if kind.key == "policies" { "definition" } else { "arguments" };
-            for (n, entry) in self.imported(kind.key) {
+            for (index, entry) in self.imported(kind.key) {
                 let values = entry.as_object().map(walk).unwrap_or_default();
-                if let Some((path, _)) = values.iter().find(|(path, value)| path[0] == field && value.is_null()) {
-                    let text =
-                        format!("{}: RabbitMQ refuses `null`; write a value, or delete the key", kind.describe(&entry));
-                    self.error(format!("{}/{n}/{}", kind.key, path.join("/")), text);
+                if let Some((path, _)) =
+                    values.iter().find(|(path, value)| path[0] == field && value.is_null())
+                {
+                    let text = format!(
+                        "{}: RabbitMQ refuses `null`; write a value, or delete the key",
+                        kind.describe(&entry)
+                    );
+                    self.error(format!("{}/{index}/{}", kind.key, path.join("/")), text);
                 }
             }
         }
     }
 
-    /// Adds one warning for all of these entries, because an export of a busy broker has hundreds of them.
-    fn warn_once(&mut self, kind: &str, named: &[(usize, String)], what: &str) {
-        let Some((first, name)) = named.first() else { return };
-        let more = if named.len() > 1 { format!(" (and {} more)", named.len() - 1) } else { String::new() };
-        self.warn(format!("{kind}/{first}"), format!("`{name}` is {what}{more}"));
+    /// Adds one warning for all of these entries, because an export of a busy broker has hundreds
+    /// of them.
+    fn warn_once(&mut self, kind: &str, entries: &[(usize, String)], problem: &str) {
+        let Some(((index, name), others)) = entries.split_first() else { return };
+
+        let mut text = format!("`{name}` is {problem}");
+        if !others.is_empty() {
+            text.push_str(&format!(" (and {} more)", others.len()));
+        }
+        self.warn(format!("{kind}/{index}"), text);
     }
 
-    fn require(&mut self, path: &str, subject: &str, word: &str, support: Support) {
-        let path = path.to_owned();
+    /// Reports `word`, a policy key, an exchange type or a component, unless the brokers accept it.
+    fn require(&mut self, path: String, subject: &str, word: &str, support: Support) {
         match support {
             Support::Yes => {}
-            Support::Plugin { stem, .. } if self.plugins.iter().any(|plugin| plugin.contains(stem)) => {}
-            Support::Plugin { plugin, .. } => {
+            Support::Plugin { stem, plugin } => {
+                if self.plugins.iter().any(|enabled| enabled.contains(stem)) {
+                    return;
+                }
                 self.missing_plugins.insert(plugin);
-                let text = format!("{subject} needs the plugin `{plugin}`, which the profile does not enable");
-                if self.lists_plugins { self.error(path, text) } else { self.warn(path, text) }
+                let text = format!(
+                    "{subject} needs the plugin `{plugin}`, which the profile does not enable"
+                );
+                self.faults.push(Fault { path, text, is_error: self.lists_plugins });
             }
             Support::Added(since) => {
-                self.refused(path, format!("{subject}: RabbitMQ accepts `{word}` from {since} on; delete it"));
+                let text =
+                    format!("{subject}: RabbitMQ accepts `{word}` from {since} on; delete it");
+                self.refused(path, text);
             }
             Support::Removed(since) => {
-                self.refused(path, format!("{subject}: RabbitMQ {since} removed `{word}`; delete it"));
+                let text = format!("{subject}: RabbitMQ {since} removed `{word}`; delete it");
+                self.refused(path, text);
             }
             Support::Unknown => {
-                let plain = self.lists_plugins && self.plugins.iter().all(|p| p.starts_with("rabbitmq_"));
-                let text = format!("{subject}: RabbitMQ {} does not support `{word}`", self.series());
-                if plain { self.refused(path, text) } else { self.warn(path, text) }
+                let text =
+                    format!("{subject}: RabbitMQ {} does not support `{word}`", self.series());
+
+                // A plugin that mqctl does not know may add it.
+                let knows_all_plugins = self.lists_plugins
+                    && self.plugins.iter().all(|plugin| plugin.starts_with("rabbitmq_"));
+                if knows_all_plugins {
+                    self.refused(path, text);
+                } else {
+                    self.warn(path, text);
+                }
             }
         }
     }
-}
-
-fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
-    entry[field].as_str().unwrap_or_default()
 }

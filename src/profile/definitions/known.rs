@@ -1,15 +1,16 @@
 //! The definitions that each RabbitMQ series accepts, and the plugins that some of them need.
 //!
-//! Source: the registries of RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`, `capabilities/0` of the
-//! queue types).
+//! Source: the registries of RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`,
+//! `capabilities/0` of the queue types).
 
-use crate::tools::rabbitmq::versions::Series;
+use crate::rabbitmq::versions::Series;
 
 /// Whether RabbitMQ accepts a policy key, an exchange type or the component of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Support {
     Yes,
-    /// RabbitMQ accepts it if a plugin is enabled whose name contains `stem`. `plugin` is the one that mqctl suggests.
+    /// RabbitMQ accepts it if a plugin is enabled whose name contains `stem`. `plugin` is the one
+    /// that mqctl suggests.
     Plugin {
         stem: &'static str,
         plugin: &'static str,
@@ -25,8 +26,9 @@ const FIRST: Series = Series(0, 0);
 const V4_0: Series = Series(4, 0);
 const V4_3: Series = Series(4, 3);
 
-/// The policy keys, each with the first series that accepts it. Only 3.10, 4.0 and 4.3 were examined. For a key that
-/// appeared between two of them, the table has the series after the older one.
+/// The policy keys, each with the first series that accepts it. Only 3.10, 4.0 and 4.3 were
+/// examined. For a key that appeared between two of them, the table has the series after the older
+/// one.
 const POLICY_KEYS: [(&str, Series); 26] = [
     ("alternate-exchange", FIRST),
     ("consumer-disconnected-timeout", Series(4, 1)),
@@ -57,8 +59,14 @@ const POLICY_KEYS: [(&str, Series); 26] = [
 ];
 
 /// The policy keys of mirrored queues, which RabbitMQ 4.0 removed.
-const MIRRORING: [&str; 6] =
-    ["ha-mode", "ha-params", "ha-sync-mode", "ha-sync-batch-size", "ha-promote-on-shutdown", "ha-promote-on-failure"];
+const MIRRORING: [&str; 6] = [
+    "ha-mode",
+    "ha-params",
+    "ha-sync-mode",
+    "ha-sync-batch-size",
+    "ha-promote-on-shutdown",
+    "ha-promote-on-failure",
+];
 
 const FEDERATION: Support = Support::Plugin { stem: "federation", plugin: "rabbitmq_federation" };
 const SHOVEL: Support = Support::Plugin { stem: "shovel", plugin: "rabbitmq_shovel" };
@@ -66,7 +74,9 @@ const SHARDING: Support = Support::Plugin { stem: "sharding", plugin: "rabbitmq_
 
 pub(super) fn policy_key(key: &str, series: Series) -> Support {
     match key {
-        "federation-upstream" | "federation-upstream-set" | "federation-upstream-pattern" => FEDERATION,
+        "federation-upstream" | "federation-upstream-set" | "federation-upstream-pattern" => {
+            FEDERATION
+        }
         "shards-per-node" | "routing-key" => SHARDING,
         _ if MIRRORING.contains(&key) && series >= V4_0 => Support::Removed(V4_0),
         _ if MIRRORING.contains(&key) => Support::Yes,

@@ -1,14 +1,21 @@
-//! Finds the entries of a definitions file that mqctl does not import into another cluster: temporary queues,
-//! parameters that identify one cluster, and the user `guest` if everyone knows its password. An export of a running
-//! broker contains all of them.
+//! Finds the entries of a definitions file that mqctl does not import into another cluster:
+//! temporary queues, parameters that identify one cluster, and the user `guest` if everyone knows
+//! its password. An export of a running broker contains all of them.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::Value;
 
 use super::diff::pairs;
-use super::{Document, KINDS, counted_words};
-use crate::tools::rabbitmq::{shovels, well_known_passwords};
+use super::document::text_field;
+use super::{Document, KINDS};
+use crate::rabbitmq::{shovels, well_known_passwords};
+
+const GUEST: &str = "guest";
+
+/// Components of runtime parameters in which a broker stores its own state.
+/// Source: `rabbit_definitions:is_internal_runtime_parameter`.
+const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition_hash_value"];
 
 /// Why an entry is not imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,13 +28,16 @@ pub(super) enum Reason {
     Configuration,
     /// The user `guest` with a password that everyone knows, and the permissions of this user.
     Guest,
-    /// A permission that takes away the full access of the profile's user to the default virtual host.
+    /// A permission that takes away the full access of the profile's user to the default virtual
+    /// host.
     Restriction,
-    /// The profile's own user, or the user of a migration's shovels. Their passwords do not come from the file.
+    /// The profile's own user, or the user of a migration's shovels. Their passwords do not come
+    /// from the file.
     Own,
 }
 
-/// The number of entries that are not imported, by reason and by the index of their kind in `KINDS`.
+/// The number of entries that are not imported, by reason and by the index of their kind in
+/// `KINDS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeftOut(BTreeMap<(Reason, usize), usize>);
 
@@ -44,12 +54,22 @@ impl LeftOut {
         for (reason, why) in [
             (Reason::Client, "clients create them when they connect"),
             (Reason::Identity, "it identifies the cluster that was exported"),
-            (Reason::Configuration, "brokers take `cluster_tags` from `rabbitmq.conf` at each start"),
+            (
+                Reason::Configuration,
+                "brokers take `cluster_tags` from `rabbitmq.conf` at each start",
+            ),
             (Reason::Guest, "the password of `guest` is well known"),
-            (Reason::Restriction, "the user of the profile keeps its full access to the virtual host `/`"),
+            (
+                Reason::Restriction,
+                "the user of the profile keeps its full access to the virtual host `/`",
+            ),
         ] {
-            let counted = self.0.iter().filter(|((counted, _), _)| *counted == reason);
-            let counted: Vec<String> = counted.map(|((_, kind), n)| counted_words(*n, KINDS[*kind].word)).collect();
+            let counted: Vec<String> = self
+                .0
+                .iter()
+                .filter(|((other, _), _)| *other == reason)
+                .map(|((_, kind), number)| KINDS[*kind].count(*number))
+                .collect();
             if !counted.is_empty() {
                 lines.push(format!("left out: {}: {why}", counted.join(", ")));
             }
@@ -62,74 +82,89 @@ impl LeftOut {
 pub(super) struct ImportFilter<'a> {
     own_user: &'a str,
     keeps_auto_delete: bool,
-    guest: bool,
-    /// The queues and exchanges that bindings can refer to. Both are empty if the file has no bindings.
+    /// Whether the file has the user `guest` with a well-known password.
+    has_open_guest: bool,
+    /// The queues and exchanges that bindings can refer to. Both are empty if the file has no
+    /// bindings.
     queues: HashSet<String>,
     exchanges: HashSet<String>,
 }
 
 impl<'a> ImportFilter<'a> {
-    /// `keeps_auto_delete` must be set if mqctl moves the messages of durable queues after the import.
+    /// `keeps_auto_delete` must be set if mqctl moves the messages of durable queues after the
+    /// import.
     pub(super) fn new(content: &Document, own_user: &'a str, keeps_auto_delete: bool) -> Self {
-        let open =
-            |user: Value| user["name"] == GUEST && well_known_passwords::known(&user, content.version()).is_some();
-        let (mut queues, mut exchanges) = (HashSet::new(), HashSet::new());
+        let has_open_guest = content.entries("users").any(|user| {
+            user["name"] == GUEST && well_known_passwords::known(&user, content.version()).is_some()
+        });
+
+        let mut queues = HashSet::new();
+        let mut exchanges = HashSet::new();
         if content.count("bindings") > 0 {
-            let durable = content.entries("queues").filter(|queue| !is_temporary(queue, keeps_auto_delete));
-            queues.extend(durable.map(|queue| named(&queue, "name")));
-            exchanges.extend(content.entries("exchanges").map(|exchange| named(&exchange, "name")));
+            let durable =
+                content.entries("queues").filter(|queue| !is_temporary(queue, keeps_auto_delete));
+            queues.extend(durable.map(|queue| qualified_name(&queue, "name")));
+            exchanges.extend(
+                content.entries("exchanges").map(|exchange| qualified_name(&exchange, "name")),
+            );
         }
-        Self { own_user, keeps_auto_delete, guest: content.entries("users").any(open), queues, exchanges }
+
+        Self { own_user, keeps_auto_delete, has_open_guest, queues, exchanges }
     }
 
+    /// `None` if the entry is imported.
     pub(super) fn reason(&self, kind: &str, entry: &Value) -> Option<Reason> {
-        let text = |field: &str| entry[field].as_str().unwrap_or_default();
-        let user = |name: &str| match name {
-            shovels::USER => Some(Reason::Own),
-            GUEST if self.guest => Some(Reason::Guest),
-            _ => None,
-        };
+        let name = text_field(entry, "name");
         match kind {
-            "users" if text("name") == self.own_user => Some(Reason::Own),
-            "users" => user(text("name")),
-            "permissions" | "topic_permissions"
-                if text("user") == self.own_user && text("vhost") == "/" && restricts(entry) =>
-            {
-                Some(Reason::Restriction)
+            "users" if name == self.own_user => Some(Reason::Own),
+            "users" => self.reason_for_user(name),
+            "permissions" | "topic_permissions" => {
+                let user = text_field(entry, "user");
+                if user == self.own_user && entry["vhost"] == "/" && restricts(entry) {
+                    return Some(Reason::Restriction);
+                }
+                self.reason_for_user(user)
             }
-            "permissions" | "topic_permissions" => user(text("user")),
-            "global_parameters" if text("name") == "cluster_tags" => Some(Reason::Configuration),
-            "global_parameters" => identifies_a_cluster(text("name")).then_some(Reason::Identity),
-            "parameters" => INTERNAL.contains(&text("component")).then_some(Reason::Identity),
-            "queues" => is_temporary(entry, self.keeps_auto_delete).then_some(Reason::Client),
-            "bindings" => self.dangles(entry).then_some(Reason::Client),
+            "global_parameters" if name == "cluster_tags" => Some(Reason::Configuration),
+            "global_parameters" if identifies_a_cluster(name) => Some(Reason::Identity),
+            "parameters" if INTERNAL.contains(&text_field(entry, "component")) => {
+                Some(Reason::Identity)
+            }
+            "queues" if is_temporary(entry, self.keeps_auto_delete) => Some(Reason::Client),
+            "bindings" if self.dangles(entry) => Some(Reason::Client),
             _ => None,
         }
     }
 
-    /// Returns whether the queue or the exchange at one end of the binding is not imported. RabbitMQ 4 refuses the
-    /// whole file for such a binding.
+    /// Why both this user and its permissions are left out.
+    fn reason_for_user(&self, name: &str) -> Option<Reason> {
+        match name {
+            shovels::USER => Some(Reason::Own),
+            GUEST if self.has_open_guest => Some(Reason::Guest),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the queue or the exchange at one end of the binding is not imported.
+    /// RabbitMQ 4 refuses the whole file for such a binding.
     fn dangles(&self, binding: &Value) -> bool {
-        let exchange = |field: &str| {
-            binding[field].as_str().is_none_or(is_built_in) || self.exchanges.contains(&named(binding, field))
+        let has_destination = if binding["destination_type"] == "exchange" {
+            self.has_exchange(binding, "destination")
+        } else {
+            self.queues.contains(&qualified_name(binding, "destination"))
         };
-        let reaches = match binding["destination_type"].as_str() {
-            Some("exchange") => exchange("destination"),
-            _ => self.queues.contains(&named(binding, "destination")),
-        };
-        !reaches || !exchange("source")
+        !has_destination || !self.has_exchange(binding, "source")
+    }
+
+    fn has_exchange(&self, binding: &Value, end: &str) -> bool {
+        is_built_in(text_field(binding, end))
+            || self.exchanges.contains(&qualified_name(binding, end))
     }
 }
 
-const GUEST: &str = "guest";
-
-/// Components of runtime parameters in which a broker stores its own state.
-/// Source: `rabbit_definitions:is_internal_runtime_parameter`.
-const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition_hash_value"];
-
-/// Returns whether a global parameter identifies one cluster. `rabbitmqctl export_definitions` omits parameters that
-/// begin with `internal`, but the management UI exports them. Federation uses the name of the cluster to recognize
-/// messages that it has already seen.
+/// Returns whether a global parameter identifies one cluster. `rabbitmqctl export_definitions`
+/// omits parameters that begin with `internal`, but the management UI exports them. Federation uses
+/// the name of the cluster to recognize messages that it has already seen.
 fn identifies_a_cluster(parameter: &str) -> bool {
     parameter.starts_with("internal") || parameter == "cluster_name"
 }
@@ -140,8 +175,8 @@ pub(super) fn is_built_in(exchange: &str) -> bool {
 }
 
 /// Returns the virtual host and the name in this field, which identify a queue or an exchange.
-pub(super) fn named(entry: &Value, field: &str) -> String {
-    ["vhost", field].map(|field| entry[field].as_str().unwrap_or_default()).join("\0")
+pub(super) fn qualified_name(entry: &Value, field: &str) -> String {
+    format!("{}\0{}", text_field(entry, "vhost"), text_field(entry, field))
 }
 
 /// Returns whether a permission or a topic permission allows less than everything.
@@ -150,11 +185,14 @@ pub(super) fn restricts(permission: &Value) -> bool {
     patterns.into_iter().flatten().any(|pattern| !matches!(pattern, ".*" | "^.*" | "^.*$"))
 }
 
-/// Returns whether a queue is temporary. RabbitMQ 4.3 refuses queues that are neither durable nor exclusive.
+/// Returns whether a queue is temporary. RabbitMQ 4.3 refuses queues that are neither durable nor
+/// exclusive.
 fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
-    let is = |field: &str| queue[field] == true;
-    let server_named = queue["name"].as_str().is_some_and(|name| name.starts_with("amq."));
-    server_named || is("exclusive") || queue["durable"] == false || (is("auto_delete") && !keeps_auto_delete)
+    let is_server_named = text_field(queue, "name").starts_with("amq.");
+    is_server_named
+        || queue["exclusive"] == true
+        || queue["durable"] == false
+        || (queue["auto_delete"] == true && !keeps_auto_delete)
 }
 
 /// Removes the entries that are not imported. Returns their numbers and their names.
@@ -163,16 +201,19 @@ pub(super) fn leave_out(
     own_user: &str,
     keeps_auto_delete: bool,
 ) -> (LeftOut, BTreeSet<String>) {
-    let (mut left_out, mut names) = (LeftOut::default(), BTreeSet::new());
     let filter = ImportFilter::new(content, own_user, keeps_auto_delete);
-    for (n, kind) in KINDS.iter().enumerate() {
+
+    let mut left_out = LeftOut::default();
+    let mut names = BTreeSet::new();
+    for (index, kind) in KINDS.iter().enumerate() {
         content.retain(kind.key, &mut |entry| {
             let Some(reason) = filter.reason(kind.key, entry) else { return true };
+
             // RabbitMQ 4 always exports `cluster_tags`, also if the list is empty.
-            let has_no_tags =
-                reason == Reason::Configuration && pairs(&entry["value"]).is_some_and(|tags| tags.is_empty());
+            let has_no_tags = reason == Reason::Configuration
+                && pairs(&entry["value"]).is_some_and(|tags| tags.is_empty());
             if reason != Reason::Own && !has_no_tags {
-                *left_out.0.entry((reason, n)).or_default() += 1;
+                *left_out.0.entry((reason, index)).or_default() += 1;
             }
             names.insert(kind.describe(entry));
             false

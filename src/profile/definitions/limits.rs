@@ -1,5 +1,5 @@
-//! Finds the existing queues that can lose messages if policies change. RabbitMQ applies a limit at once, also to the
-//! messages that a queue already has. Pure.
+//! Finds the existing queues that can lose messages if policies change. RabbitMQ applies a limit at
+//! once, also to the messages that a queue already has.
 //!
 //! Source: RabbitMQ documentation, Policies.
 
@@ -8,21 +8,24 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::diff::{is_same, pairs};
+use super::document::text_field;
 use super::{Definitions, Document, KINDS, Kind};
-use crate::tools::pattern::may_match;
-use crate::tools::rabbitmq::definitions::Identity;
-use crate::tools::units::named;
+use crate::rabbitmq::definitions::Identity;
+use crate::system::pattern::may_match;
+use crate::system::units::named;
 
 pub(super) const HARM: &str = "a policy may delete messages";
 
 /// Keys of a policy that delete old or often redelivered messages, or an unused queue.
 const AGE_LIMITS: [&str; 4] = ["delivery-limit", "expires", "max-age", "message-ttl"];
 
-/// Keys of a policy that delete the oldest messages of a long queue, unless `overflow` rejects new messages instead.
+/// Keys of a policy that delete the oldest messages of a long queue, unless `overflow` rejects new
+/// messages instead.
 const LENGTH_LIMITS: [&str; 2] = ["max-length", "max-length-bytes"];
 
 /// Keys of a policy that keep messages which RabbitMQ would otherwise drop.
-const SAFEGUARDS: [&str; 5] = ["alternate-exchange", "dead-letter-exchange", "delivery-limit", "ha-mode", "overflow"];
+const SAFEGUARDS: [&str; 5] =
+    ["alternate-exchange", "dead-letter-exchange", "delivery-limit", "ha-mode", "overflow"];
 
 /// The fields that decide to which queues and exchanges a policy applies.
 const SCOPE: [&str; 3] = ["pattern", "apply-to", "priority"];
@@ -44,8 +47,10 @@ impl Policy {
             "parameters" if entry["component"] == "operator_policy" => &entry["value"],
             _ => return None,
         };
+
         // Some versions export the value of a parameter as a list of pairs.
-        let fields: Value = pairs(fields)?.into_iter().map(|(key, value)| (key, value.clone())).collect();
+        let fields: Value =
+            pairs(fields)?.into_iter().map(|(key, value)| (key, value.clone())).collect();
         Some(Self {
             description: kind.describe(entry),
             is_from_operator: kind.key == "parameters",
@@ -56,13 +61,18 @@ impl Policy {
     }
 
     fn all_in(document: &Document) -> Vec<Self> {
-        let kinds = KINDS.iter().filter(|kind| matches!(kind.key, "policies" | "parameters"));
-        kinds.flat_map(|kind| document.entries(kind.key).filter_map(|entry| Self::parse(kind, &entry))).collect()
+        let mut policies = Vec::new();
+        for kind in KINDS.iter().filter(|kind| matches!(kind.key, "policies" | "parameters")) {
+            let entries = document.entries(kind.key);
+            policies.extend(entries.filter_map(|entry| Self::parse(kind, &entry)));
+        }
+        policies
     }
 
     /// Returns the policies that the brokers have after an import of the file.
     fn after_import(file: &Document, exported: &Document) -> Vec<Self> {
-        let (imported, mut policies) = (Self::all_in(file), Self::all_in(exported));
+        let imported = Self::all_in(file);
+        let mut policies = Self::all_in(exported);
         policies.retain(|old| imported.iter().all(|new| new.description != old.description));
         policies.extend(imported);
         policies
@@ -77,7 +87,9 @@ impl Policy {
             // `classic_queues`, `quorum_queues` or `streams`
             target => kind == "queues" && queue_type.is_none_or(|name| target.starts_with(name)),
         };
-        fits_kind && self.vhost == entry["vhost"] && entry["name"].as_str().is_some_and(&self.matches)
+        fits_kind
+            && self.vhost == entry["vhost"]
+            && entry["name"].as_str().is_some_and(&self.matches)
     }
 
     /// A negative `delivery-limit` turns the limit off.
@@ -91,35 +103,59 @@ impl Policy {
         keys
     }
 
-    /// Returns the limits that are stricter than those of the policy that applied before, such as `max-length 1000`.
+    /// Returns the limits that are stricter than those of the policy that applied before, such as
+    /// `max-length 1000`.
     fn stricter_limits(&self, before: Option<&Self>) -> Vec<String> {
         let old_limits = before.map(Self::limits).unwrap_or_default();
-        let is_stricter = |key: &str, new: &Value| match old_limits.get(key) {
-            Some(old) => old.as_i64().zip(new.as_i64()).map_or(*old != new, |(old, new)| new < old),
-            None => true,
-        };
-        let stricter = self.limits().into_iter().filter(|(key, value)| is_stricter(key, value));
-        stricter.map(|(key, value)| format!("{key} {value}")).collect()
+
+        let mut stricter = Vec::new();
+        for (key, new) in self.limits() {
+            // A limit that is no number, such as `7D`, counts as stricter if it changes.
+            let is_stricter =
+                old_limits.get(key).is_none_or(|&old| match (old.as_i64(), new.as_i64()) {
+                    (Some(old), Some(new)) => new < old,
+                    _ => old != new,
+                });
+            if is_stricter {
+                stricter.push(format!("{key} {new}"));
+            }
+        }
+        stricter
     }
 
     fn safeguards(&self) -> Vec<&'static str> {
         let keys = pairs(&self.fields["definition"]).unwrap_or_default();
-        SAFEGUARDS.into_iter().filter(|key| keys.get(key).is_some_and(|value| **value != "drop-head")).collect()
+        SAFEGUARDS
+            .into_iter()
+            .filter(|key| keys.get(key).is_some_and(|value| **value != "drop-head"))
+            .collect()
     }
 
     /// Compares these fields, unless this policy leaves them out.
     fn has_same(&self, other: &Self, fields: &[&str]) -> bool {
-        let is_equal =
-            |field: &&str| self.fields[field].is_null() || is_same(&self.fields[field], &other.fields[field]);
-        self.description == other.description && fields.iter().all(is_equal)
+        self.description == other.description
+            && fields.iter().all(|field| {
+                self.fields[field].is_null() || is_same(&self.fields[field], &other.fields[field])
+            })
+    }
+
+    fn is_unchanged_since(&self, before: &[Self]) -> bool {
+        before.iter().any(|old| self.has_same(old, &SCOPE) && self.has_same(old, &["definition"]))
     }
 }
 
-/// Returns a warning if the entry is a policy or an operator policy with stricter limits than the `existing` one, and
-/// matches queues of `exported`.
-pub(super) fn warning(kind: &Kind, entry: &Value, existing: Option<&Value>, exported: &Document) -> Option<String> {
+/// Returns a warning if the entry is a policy or an operator policy with stricter limits than the
+/// `existing` one, and matches queues of `exported`.
+pub(super) fn warning(
+    kind: &Kind,
+    entry: &Value,
+    existing: Option<&Value>,
+    exported: &Document,
+) -> Option<String> {
     let policy = Policy::parse(kind, entry)?;
-    let before = existing.and_then(|old| Policy::parse(kind, old)).filter(|old| policy.has_same(old, &SCOPE));
+    let before = existing
+        .and_then(|old| Policy::parse(kind, old))
+        .filter(|old| policy.has_same(old, &SCOPE));
     let limits = policy.stricter_limits(before.as_ref());
     if limits.is_empty() {
         return None;
@@ -127,22 +163,35 @@ pub(super) fn warning(kind: &Kind, entry: &Value, existing: Option<&Value>, expo
 
     let queues = exported.entries("queues").filter(|queue| policy.applies_to("queues", queue));
     let names: Vec<String> = queues.map(|queue| quoted_name(&queue)).collect();
-    (!names.is_empty()).then(|| {
-        let (policy, limits) = (policy.description, limits.join(", "));
-        format!("{policy} sets {limits}, so RabbitMQ may delete messages that are in {} now", named(&names))
-    })
+    if names.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "{} sets {}, so RabbitMQ may delete messages that are in {} now",
+        policy.description,
+        limits.join(", "),
+        named(&names)
+    ))
 }
 
-/// Returns a warning for each policy that the import changes or outranks, so that messages are less safe.
+/// Returns a warning for each policy that the import changes or outranks, so that messages are less
+/// safe.
 pub(super) fn displaced_by_import(file: &Document, exported: &Document) -> Vec<String> {
-    let (before, after) = (Policy::all_in(exported), Policy::after_import(file, exported));
+    let before = Policy::all_in(exported);
+    let after = Policy::after_import(file, exported);
     let losses = displaced(&before, &after, exported, &[]);
     losses.into_iter().map(|(policy, loss)| format!("{policy} is replaced: {loss}")).collect()
 }
 
 impl Definitions {
-    /// Returns the policies among `surplus` without which messages are less safe, each with the reason.
-    pub(crate) fn needed_policies(&self, exported: &Document, surplus: &[Identity]) -> Vec<(String, String)> {
+    /// Returns the policies among `surplus` without which messages are less safe, each with the
+    /// reason.
+    pub(crate) fn needed_policies(
+        &self,
+        exported: &Document,
+        surplus: &[Identity],
+    ) -> Vec<(String, String)> {
         let before = Policy::after_import(&self.document, exported);
         let mut after = Policy::after_import(&self.document, exported);
         after.retain(|policy| surplus.iter().all(|entry| entry.description != policy.description));
@@ -151,22 +200,31 @@ impl Definitions {
 
     /// Returns a warning for each policy with limits, for brokers whose queues are unknown.
     pub(crate) fn limit_warnings(&self) -> Vec<String> {
-        let limited = Policy::all_in(&self.document).into_iter().filter(|policy| !policy.limits().is_empty());
-        let warning = |policy: Policy| {
-            let limits = policy.stricter_limits(None).join(", ");
-            format!("{} sets {limits}, so RabbitMQ may delete messages on the existing volumes", policy.description)
-        };
-        limited.map(warning).collect()
+        let mut warnings = Vec::new();
+        for policy in Policy::all_in(&self.document) {
+            let limits = policy.stricter_limits(None);
+            if !limits.is_empty() {
+                warnings.push(format!(
+                    "{} sets {}, so RabbitMQ may delete messages on the existing volumes",
+                    policy.description,
+                    limits.join(", ")
+                ));
+            }
+        }
+        warnings
     }
 }
 
-/// Only the matching policy with the highest priority applies. So a queue or an exchange can lose a safeguard, or get
-/// the limits of a policy that has not changed. Returns the old policy and the loss. `deleted` entries lose nothing.
-fn displaced(before: &[Policy], after: &[Policy], exported: &Document, deleted: &[Identity]) -> Vec<(String, String)> {
-    let is_unchanged = |policy: &Policy| {
-        before.iter().any(|old| policy.has_same(old, &SCOPE) && policy.has_same(old, &["definition"]))
-    };
-    if before.len() == after.len() && after.iter().all(is_unchanged) {
+/// Only the matching policy with the highest priority applies. So a queue or an exchange can lose a
+/// safeguard, or get the limits of a policy that has not changed. Returns the old policy and the
+/// loss. `deleted` entries lose nothing.
+fn displaced(
+    before: &[Policy],
+    after: &[Policy],
+    exported: &Document,
+    deleted: &[Identity],
+) -> Vec<(String, String)> {
+    if before.len() == after.len() && after.iter().all(|new| new.is_unchanged_since(before)) {
         return Vec::new();
     }
 
@@ -181,29 +239,42 @@ fn displaced(before: &[Policy], after: &[Policy], exported: &Document, deleted: 
                 let lost = old.safeguards().into_iter().filter(|key| !kept.contains(key));
                 let mut changes: Vec<String> = lost.map(|key| format!("no {key}")).collect();
                 // `warning` reports the limits of new and changed policies.
-                if let Some(uncovered) = new.filter(|new| is_unchanged(new)) {
+                if let Some(uncovered) = new.filter(|new| new.is_unchanged_since(before)) {
                     changes.extend(uncovered.stricter_limits(Some(old)));
                 }
 
                 if !changes.is_empty() && !deleted.contains(&kind.identify(&entry)) {
-                    affected.entry((&old.description, changes.join(", "))).or_default().push(quoted_name(&entry));
+                    affected
+                        .entry((&old.description, changes.join(", ")))
+                        .or_default()
+                        .push(quoted_name(&entry));
                 }
             }
         }
     }
 
-    let describe = |((policy, changes), names): ((&str, String), Vec<String>)| {
-        (policy.to_owned(), format!("with {changes}, RabbitMQ may drop messages of {}", named(&names)))
-    };
-    affected.into_iter().map(describe).collect()
+    let mut losses = Vec::new();
+    for ((policy, changes), names) in affected {
+        let loss = format!("with {changes}, RabbitMQ may drop messages of {}", named(&names));
+        losses.push((policy.to_owned(), loss));
+    }
+    losses
 }
 
-fn effective<'a>(policies: &'a [Policy], is_from_operator: bool, kind: &Kind, entry: &Value) -> Option<&'a Policy> {
-    let candidates = policies.iter().filter(|policy| policy.is_from_operator == is_from_operator);
-    let matching = candidates.filter(|policy| policy.applies_to(kind.key, entry));
-    matching.max_by_key(|policy| (policy.fields["priority"].as_i64().unwrap_or(0), &policy.description))
+/// The policy, or the operator policy, that RabbitMQ applies to a queue or an exchange.
+fn effective<'a>(
+    policies: &'a [Policy],
+    is_from_operator: bool,
+    kind: &Kind,
+    entry: &Value,
+) -> Option<&'a Policy> {
+    policies
+        .iter()
+        .filter(|policy| policy.is_from_operator == is_from_operator)
+        .filter(|policy| policy.applies_to(kind.key, entry))
+        .max_by_key(|policy| (policy.fields["priority"].as_i64().unwrap_or(0), &policy.description))
 }
 
 fn quoted_name(entry: &Value) -> String {
-    format!("`{}`", entry["name"].as_str().unwrap_or_default())
+    format!("`{}`", text_field(entry, "name"))
 }

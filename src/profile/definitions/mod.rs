@@ -1,10 +1,10 @@
-//! Definitions that mqctl imports: virtual hosts, users, queues and policies, in RabbitMQ's JSON format. They contain
-//! password hashes, so mqctl never prints them.
+//! Definitions that mqctl imports: virtual hosts, users, queues and policies, in RabbitMQ's JSON
+//! format. They contain password hashes, so mqctl never prints them.
 
-use crate::profile::definitions::content::{KINDS, Kind, counted_words};
+use content::{KINDS, Kind};
 
-pub use crate::profile::definitions::content::{Definitions, DefinitionsFile, Import};
 pub use check::CheckedDefinitions;
+pub use content::{Definitions, DefinitionsFile, Import};
 pub use diff::DefinitionsDiff;
 pub use document::Document;
 pub use left_out::LeftOut;
@@ -27,15 +27,18 @@ mod users;
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
+    use super::content::parse;
     use super::*;
-    use crate::profile::definitions::content::parse;
-    use serde_json::Value;
-    use serde_json::json;
 
     #[test]
     fn rejects_files_that_are_no_export() {
         let why = |value: Value| parse(value.to_string().into()).err().unwrap();
-        assert_eq!(parse("{\n  nonsense".to_owned().into()).err().unwrap(), "invalid JSON at line 2, column 3");
+        assert_eq!(
+            parse("{\n  nonsense".to_owned().into()).err().unwrap(),
+            "invalid JSON at line 2, column 3"
+        );
         assert_eq!(why(json!([])), "expected a JSON object");
         assert!(
             why(json!({"rabbit_version": "4.0.5"}))
@@ -54,7 +57,15 @@ mod tests {
         });
         let desired = Definitions::select(&desired, "user", false);
         assert_eq!(desired.summary(), "1 user, 2 policies, 1 exchange, 1 queue");
-        let existing = json!({"users": [{"name": "shop"}], "policies": [{"name": "all", "vhost": "/"}], "queues": []});
-        assert_eq!(desired.missing(&Document::from(&existing)), ["policy `/ some`", "queue `/ orders`"]);
+
+        let existing = json!({
+            "users": [{"name": "shop"}],
+            "policies": [{"name": "all", "vhost": "/"}],
+            "queues": [],
+        });
+        assert_eq!(
+            desired.missing(&Document::from(&existing)),
+            ["policy `/ some`", "queue `/ orders`"]
+        );
     }
 }

@@ -4,17 +4,19 @@ use std::collections::HashMap;
 
 use serde_json::value::RawValue;
 
-use crate::tools::yaml::{Position, position_after};
+use crate::system::yaml::{Position, position_after};
 
-/// Returns line and column of the value at a path such as `queues/3/arguments`. If the value is missing, returns the
-/// position of the nearest value that should contain it.
+/// Returns line and column of the value at a path such as `queues/3/arguments`. If the value is
+/// missing, returns the position of the nearest value that should contain it.
 pub(super) fn find(text: &str, path: &str) -> Option<Position> {
     let mut value: &RawValue = serde_json::from_str(text).ok()?;
     for step in path.split('/') {
         let Some(next) = child(value, step) else { break };
         value = next;
     }
-    // A `RawValue` borrows from the text, so the distance between the two pointers is its offset in the text.
+
+    // A `RawValue` borrows from the text, so the distance between the two pointers is its offset in
+    // the text.
     let before = text.get(..value.get().as_ptr().addr() - text.as_ptr().addr())?;
     Some(position_after(before))
 }

@@ -1,31 +1,39 @@
-//! Sets the types of the queues in definitions that a migration imports. Pure.
+//! Sets the types of the queues in definitions that a migration imports.
 //!
-//! Source: `rabbit_quorum_queue:capabilities`, and `augment_declare_args` and `assert_equivalence` in `rabbit_amqqueue`.
+//! Source: `rabbit_quorum_queue:capabilities`, and `augment_declare_args` and `assert_equivalence`
+//! in `rabbit_amqqueue`.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use super::document::text_field;
 use crate::chart::set;
 
 /// Lets a client declare an existing quorum queue with `x-queue-type: classic`.
-pub const RELAXED_CHECKS: &str = "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true";
+pub const RELAXED_CHECKS: &str =
+    "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration = true";
 
 /// Keys that only classic queues take: in policies, and with `x-` as arguments.
-const CLASSIC_KEYS: [&str; 4] = ["max-priority", "queue-master-locator", "queue-mode", "queue-version"];
+const CLASSIC_KEYS: [&str; 4] =
+    ["max-priority", "queue-master-locator", "queue-mode", "queue-version"];
+
+const NO_DLX: &str = "quorum queues do not take `reject-publish-dlx`";
 
 /// The types that imported queues get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueTypes {
     /// The default queue type of the new brokers applies wherever the definitions name no type.
     AsExported,
-    /// Classic queues stay classic, and clients can declare them, even if the new brokers have another default.
+    /// Classic queues stay classic, and clients can declare them, even if the new brokers have
+    /// another default.
     KeepClassic,
     /// Durable classic queues become quorum queues.
     Quorum,
 }
 
-/// The queues and policies that behave differently afterwards, by the description of the difference.
+/// The queues and policies that behave differently afterwards, by the description of the
+/// difference.
 type Differences = BTreeMap<String, Vec<String>>;
 
 impl QueueTypes {
@@ -37,13 +45,20 @@ impl QueueTypes {
             Self::KeepClassic => keep_classic(definitions),
             Self::Quorum => convert(definitions, &mut differences),
         }
-        differences.into_iter().map(|(what, names)| format!("{what}: {}", names.join(", "))).collect()
+        differences
+            .into_iter()
+            .map(|(difference, names)| format!("{difference}: {}", names.join(", ")))
+            .collect()
     }
 }
 
 /// Returns virtual host and name of the queues that `QueueTypes::Quorum` converts.
 pub(crate) fn convertible_queues(definitions: &Map<String, Value>) -> Vec<String> {
-    entries(definitions, "queues").iter().filter(|queue| is_convertible(queue)).map(shown).collect()
+    entries(definitions, "queues")
+        .iter()
+        .filter(|queue| is_convertible(queue))
+        .map(vhost_and_name)
+        .collect()
 }
 
 /// Returns virtual host and name of the policies that mirror classic queues.
@@ -51,7 +66,7 @@ pub(crate) fn mirroring_policies(definitions: &Map<String, Value>) -> Vec<String
     entries(definitions, "policies")
         .iter()
         .filter(|policy| !policy["definition"]["ha-mode"].is_null())
-        .map(shown)
+        .map(vhost_and_name)
         .collect()
 }
 
@@ -67,28 +82,33 @@ fn keep_classic(definitions: &mut Map<String, Value>) {
 }
 
 fn convert(definitions: &mut Map<String, Value>, differences: &mut Differences) {
-    // A client that names no type declares the default type of its virtual host, which must be the type of the queue.
+    // A client that names no type declares the default type of its virtual host, which must be the
+    // type of the queue.
     for vhost in entries_mut(definitions, "vhosts") {
         if vhost["metadata"]["default_queue_type"] != "stream" {
             set(vhost, &["metadata", "default_queue_type"], "quorum".into());
         }
     }
+
     for queue in entries_mut(definitions, "queues") {
-        let name = shown(queue);
-        for what in convert_queue(queue) {
-            differences.entry(what).or_default().push(name.clone());
+        let name = vhost_and_name(queue);
+        for difference in convert_queue(queue) {
+            differences.entry(difference).or_default().push(name.clone());
         }
     }
     for kind in ["policies", "parameters"] {
         for entry in entries_mut(definitions, kind) {
-            let name = shown(entry);
-            for what in convert_policy(entry) {
-                differences.entry(what).or_default().push(name.clone());
+            let name = vhost_and_name(entry);
+            for difference in convert_policy(entry) {
+                differences.entry(difference).or_default().push(name.clone());
             }
         }
     }
+
+    // These operator policies had only keys for classic queues.
     if let Some(Value::Array(parameters)) = definitions.get_mut("parameters") {
-        parameters.retain(|entry| !entry["value"]["definition"].as_object().is_some_and(Map::is_empty));
+        parameters
+            .retain(|entry| !entry["value"]["definition"].as_object().is_some_and(Map::is_empty));
     }
 }
 
@@ -100,40 +120,54 @@ fn convert_queue(queue: &mut Value) -> Vec<String> {
         }
         return differences;
     }
+
     set(queue, &["type"], "quorum".into());
     set(queue, &["arguments", "x-queue-type"], "quorum".into());
+
     let Value::Object(arguments) = &mut queue["arguments"] else { return differences };
     for key in CLASSIC_KEYS {
         if arguments.remove(&format!("x-{key}")).is_some() {
-            differences.push(format!("quorum queues do not take `x-{key}`, so these queues lose it"));
+            differences
+                .push(format!("quorum queues do not take `x-{key}`, so these queues lose it"));
         }
     }
     if replace_overflow(arguments.get_mut("x-overflow")) {
-        differences.push(format!("{NO_DLX}, so clients must declare these queues with `reject-publish`"));
+        differences
+            .push(format!("{NO_DLX}, so clients must declare these queues with `reject-publish`"));
     }
     differences
 }
 
-/// Makes a policy or an operator policy apply to quorum queues. They ignore a whole policy for one unsupported key.
+/// Makes a policy or an operator policy apply to quorum queues. They ignore a whole policy for one
+/// unsupported key.
 fn convert_policy(entry: &mut Value) -> Vec<String> {
     let mut differences = Vec::new();
     let is_operator_policy = entry["component"] == "operator_policy";
     let policy = if is_operator_policy { &mut entry["value"] } else { entry };
+
     if policy["apply-to"] == "classic_queues" {
         policy["apply-to"] = "queues".into();
-        differences.push("these policies for classic queues apply to all queues that match".to_owned());
+        differences
+            .push("these policies for classic queues apply to all queues that match".to_owned());
     } else if policy["apply-to"] == "quorum_queues" {
-        differences.push("these policies for quorum queues also apply to converted queues that match".to_owned());
+        differences.push(
+            "these policies for quorum queues also apply to converted queues that match".to_owned(),
+        );
     }
+
     let Some(Value::Object(definition)) = policy.get_mut("definition") else { return differences };
-    let is_classic_key = |key: &String| key.starts_with("ha-") || CLASSIC_KEYS.contains(&key.as_str());
-    let removed: Vec<String> = definition.keys().filter(|key| is_classic_key(key)).cloned().collect();
+    let removed: Vec<String> =
+        definition.keys().filter(|key| is_classic_key(key)).cloned().collect();
     if !removed.is_empty() {
         definition.retain(|key, _| !is_classic_key(key));
         let keys = removed.join("`, `");
-        differences.push(format!("these policies lose `{keys}`, and then apply to all quorum queues that match"));
+        differences.push(format!(
+            "these policies lose `{keys}`, and then apply to all quorum queues that match"
+        ));
     }
-    // A policy needs a key. Without the policy, one of lower priority would apply, and it might drop messages.
+
+    // A policy needs a key. Without the policy, one of lower priority would apply, and it might
+    // drop messages.
     if definition.is_empty() && !is_operator_policy {
         definition.insert("queue-leader-locator".to_owned(), "balanced".into());
     }
@@ -143,13 +177,18 @@ fn convert_policy(entry: &mut Value) -> Vec<String> {
     differences
 }
 
-const NO_DLX: &str = "quorum queues do not take `reject-publish-dlx`";
-
-/// Replaces the strategy with which a full quorum queue would drop confirmed messages. Returns whether it was set.
+/// Replaces the strategy with which a full quorum queue would drop confirmed messages. Returns
+/// whether it was set.
 fn replace_overflow(strategy: Option<&mut Value>) -> bool {
-    let Some(strategy) = strategy.filter(|strategy| **strategy == "reject-publish-dlx") else { return false };
+    let Some(strategy) = strategy.filter(|strategy| **strategy == "reject-publish-dlx") else {
+        return false;
+    };
     *strategy = "reject-publish".into();
     true
+}
+
+fn is_classic_key(key: &str) -> bool {
+    key.starts_with("ha-") || CLASSIC_KEYS.contains(&key)
 }
 
 fn is_classic(queue: &Value) -> bool {
@@ -161,8 +200,8 @@ fn is_convertible(queue: &Value) -> bool {
     is_classic(queue) && queue["durable"] != false && queue["auto_delete"] != true
 }
 
-fn shown(entry: &Value) -> String {
-    format!("{} {}", entry["vhost"].as_str().unwrap_or_default(), entry["name"].as_str().unwrap_or_default())
+fn vhost_and_name(entry: &Value) -> String {
+    format!("{} {}", text_field(entry, "vhost"), text_field(entry, "name"))
 }
 
 fn entries<'a>(definitions: &'a Map<String, Value>, kind: &str) -> &'a [Value] {

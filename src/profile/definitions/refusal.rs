@@ -1,30 +1,33 @@
-//! Explains in a sentence why RabbitMQ refuses an import. Its reason is a text, or a term in which some texts are lists
-//! of numbers.
+//! Explains in a sentence why RabbitMQ refuses an import. Its reason is a text, or a term in which
+//! some texts are lists of numbers.
 
 use std::sync::LazyLock;
 
-use regex_lite::{Captures, Regex};
+use regex::{Captures, Regex};
 
 use super::DefinitionsFile;
-use crate::error::Failure;
-use crate::error::exit_code::ExitCode;
-use crate::terminal::printable::one_line;
-use crate::tools::pattern::pattern;
-use crate::tools::process::CommandOutput;
-use crate::tools::rabbitmq::definitions::RefusedEntry;
-use crate::tools::rabbitmq::{broker, character_codes};
-use crate::tools::secret::detector::contains_secret;
+use crate::error::{ErrorKind, Failure};
+use crate::rabbitmq::broker;
+use crate::rabbitmq::definitions::RefusedEntry;
+use crate::system::character_codes;
+use crate::system::pattern::pattern;
+use crate::system::process::CommandOutput;
+use crate::system::secret::detector::contains_secret;
+use crate::text::printable::one_line;
 
 /// Matches the texts and the words of a term.
-static PARTS: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#""(?<text>(?:[^"\\]|\\.)*)"|'(?<atom>(?:[^'\\]|\\.)*)'|(?<word>\w+)"#));
+static PARTS: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#""(?<text>(?:[^"\\]|\\.)*)"|'(?<atom>(?:[^'\\]|\\.)*)'|(?<word>\w+)"#)
+});
 
 /// Matches `{resource,<<"/">>,queue,<<"orders">>}`, as Erlang or Elixir prints it.
-static RESOURCE: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r#"\{:?resource,\s*(?:<<)?"([^"]*)"(?:>>)?,\s*:?(\w+),\s*(?:<<)?"([^"]*)"(?:>>)?\}"#));
+static RESOURCE: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r#"\{:?resource,\s*(?:<<)?"([^"]*)"(?:>>)?,\s*:?(\w+),\s*(?:<<)?"([^"]*)"(?:>>)?\}"#)
+});
 
 /// Words of a term that say nothing about the refusal.
-const NEEDLESS: [&str; 7] = ["error", "reason", "bad_request", "amqp_error", "none", "undefined", "internal_error"];
+const NEEDLESS: [&str; 7] =
+    ["error", "reason", "bad_request", "amqp_error", "none", "undefined", "internal_error"];
 
 /// Explanations for reasons that do not name the object that they are about.
 const MEANINGS: [(&str, &str); 5] = [
@@ -63,32 +66,44 @@ impl DefinitionsFile {
     }
 
     pub(crate) fn refusal_of_entry(&self, entry: &RefusedEntry) -> Failure {
-        let description = self.read().ok().and_then(|file| file.describe(&entry.kind, entry.position));
+        let description =
+            self.read().ok().and_then(|file| file.describe(&entry.kind, entry.position));
         self.explain_refusal(&entry.reason, description)
     }
 
     fn explain_refusal(&self, reason: &str, entry: Option<String>) -> Failure {
-        let (why, file) = (readable(reason), self.file.display());
-        let is_temporary = why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words));
-        if is_temporary {
-            return Failure::new(ExitCode::TimedOut, format!("RabbitMQ did not import `{file}`: {why}"))
+        let file = self.file.display();
+        let why = readable(reason);
+
+        if why == "timeout" || TEMPORARY.iter().any(|words| why.contains(words)) {
+            let message = format!("RabbitMQ did not import `{file}`: {why}");
+            return Failure::new(ErrorKind::TimedOut, message)
                 .hint("run the same command again when all brokers are running");
         }
-        let why = match &why {
-            // In a malformed URI, mqctl cannot find the password.
-            why if why.contains("not a valid URI") => "a URI is not valid; encode special characters, such as # as %23",
-            why if contains_secret(why) => "the reason contains a secret; see the broker's log",
-            why => why,
+
+        // In a malformed URI, mqctl cannot find the password.
+        let why = if why.contains("not a valid URI") {
+            "a URI is not valid; encode special characters, such as # as %23"
+        } else if contains_secret(&why) {
+            "the reason contains a secret; see the broker's log"
+        } else {
+            &why
         };
+
         let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
         let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
-        Failure::new(ExitCode::Failed, one_line(&format!("RabbitMQ refuses to import {entry}`{file}`: {why}")))
+        let message = format!("RabbitMQ refuses to import {entry}`{file}`: {why}");
+        Failure::new(ErrorKind::Failed, one_line(&message))
             .hint(format!("correct this {place}, then run the same command again"))
     }
 }
 
 fn readable(reason: &str) -> String {
-    let reason = reason.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&");
+    let reason = reason
+        .replace("&lt;", "<")
+        .replace("&gt;", ">")
+        .replace("&quot;", "\"")
+        .replace("&amp;", "&");
     let text = sentence(reason.trim());
     match text.char_indices().nth(LONGEST) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -101,15 +116,22 @@ fn sentence(text: &str) -> String {
     let text = character_codes::as_text(text);
     let is_term = text.starts_with(['{', '[', '"', ':']) || text.starts_with("<<");
     if !is_term && text.contains(char::is_whitespace) {
-        return text.replace("<<\"", "\"").replace("\">>", "\"").split_whitespace().collect::<Vec<_>>().join(" ");
+        return text
+            .replace("<<\"", "\"")
+            .replace("\">>", "\"")
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
     }
+
     let named = RESOURCE.replace_all(&text, r#""$2 `$3` in virtual host `$1`""#);
     let parts = PARTS.captures_iter(&named).map(|part| describe_part(&part));
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ")
 }
 
 fn describe_part(part: &Captures<'_>) -> String {
-    let quoted = part.name("text").or_else(|| part.name("atom")).map(|text| unescaped(text.as_str()));
+    let quoted =
+        part.name("text").or_else(|| part.name("atom")).map(|text| unescaped(text.as_str()));
     let text = quoted.as_deref().unwrap_or(&part[0]);
     match MEANINGS.iter().find(|(word, _)| *word == text) {
         Some((_, meaning)) => (*meaning).to_owned(),
@@ -121,17 +143,22 @@ fn describe_part(part: &Captures<'_>) -> String {
     }
 }
 
+/// An escaped line break or tab becomes a space.
 fn unescaped(text: &str) -> String {
-    let mut is_escaped = false;
-    let unescape = |c: char| match (std::mem::take(&mut is_escaped), c) {
-        (false, '\\') => {
-            is_escaped = true;
-            None
+    let mut plain = String::new();
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        if character != '\\' {
+            plain.push(character);
+            continue;
         }
-        (true, 'n' | 'r' | 't') => Some(' '),
-        (_, c) => Some(c),
-    };
-    text.chars().filter_map(unescape).collect()
+        match characters.next() {
+            Some('n' | 'r' | 't') => plain.push(' '),
+            Some(escaped) => plain.push(escaped),
+            None => {}
+        }
+    }
+    plain
 }
 
 #[cfg(test)]
@@ -139,7 +166,8 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::tools::kubectl::tests::reply;
+    use crate::kube::kubectl::tests::reply;
+    use crate::profile::definitions::queue_types::QueueTypes;
 
     fn refused(reason: &str) -> Failure {
         let file = PathBuf::from("shop.json");
@@ -149,9 +177,13 @@ mod tests {
             managed_users: Vec::new(),
             with_auto_delete: false,
             only: None,
-            queue_types: super::super::queue_types::QueueTypes::AsExported,
+            queue_types: QueueTypes::AsExported,
         };
-        definitions.refusal(&reply(70, "", &format!("Error: {reason}\ncommand terminated with exit code 70\n")))
+        definitions.refusal(&reply(
+            70,
+            "",
+            &format!("Error: {reason}\ncommand terminated with exit code 70\n"),
+        ))
     }
 
     /// The reasons are those that RabbitMQ 3.8 to 4.3 printed.
@@ -197,8 +229,13 @@ mod tests {
         ];
         for (reason, sentence) in cases {
             let failure = refused(reason);
-            assert_eq!(failure.message, format!("RabbitMQ refuses to import `shop.json`: {sentence}"), "{reason}");
-            assert!(failure.hints[0].starts_with("correct this in the file"), "{failure:?}");
+            assert_eq!(
+                failure.message,
+                format!("RabbitMQ refuses to import `shop.json`: {sentence}"),
+                "{reason}"
+            );
+            let hint = failure.hints[0].to_string();
+            assert!(hint.starts_with("correct this in the file"), "{failure:?}");
         }
     }
 
@@ -207,14 +244,21 @@ mod tests {
         let formed = r"{:amqp_error, :internal_error, 'Cannot declare a queue \'queue \'e0\' in vhost \'/\'\' on node \'rabbit@rmq-0\': cluster_not_formed', :none}";
         for reason in ["timeout", formed] {
             let failure = refused(reason);
-            assert_eq!(failure.exit_code, ExitCode::TimedOut, "{failure:?}");
-            assert!(failure.message.starts_with("RabbitMQ did not import `shop.json`: "), "{failure:?}");
+            assert_eq!(failure.kind, ErrorKind::TimedOut, "{failure:?}");
+            assert!(
+                failure.message.starts_with("RabbitMQ did not import `shop.json`: "),
+                "{failure:?}"
+            );
         }
     }
 
     #[test]
     fn hides_secrets_in_the_reason() {
-        for secret in ["amqp://shop:canary@far", "#{password_hash=><<\"canary\">>}", "{\"password\": \"canary\"}"] {
+        for secret in [
+            "amqp://shop:canary@far",
+            "#{password_hash=><<\"canary\">>}",
+            "{\"password\": \"canary\"}",
+        ] {
             let failure = refused(&format!("Validation failed: {secret} is not valid"));
             assert!(!failure.message.contains("canary"), "{failure:?}");
         }

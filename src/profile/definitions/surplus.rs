@@ -1,62 +1,85 @@
-//! Finds the definitions that the brokers have and a file lacks. Entries that belong to the profile, to mqctl, to
-//! RabbitMQ or to connected clients never count. Pure.
+//! Finds the definitions that the brokers have and a file lacks. Entries that belong to the
+//! profile, to mqctl, to RabbitMQ or to connected clients never count.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::Value;
 
-use super::diff::has_same_properties;
-use super::left_out::{ImportFilter, Reason, is_built_in, named};
-use super::{Definitions, Document, KINDS, Kind, diff};
+use super::diff::{self, has_same_properties};
+use super::document::text_field;
+use super::left_out::{ImportFilter, Reason, is_built_in, qualified_name};
+use super::{Definitions, Document, KINDS, Kind};
 use crate::profile::Profile;
-use crate::tools::rabbitmq::definitions::Identity;
-use crate::tools::rabbitmq::shovels;
+use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::shovels;
 
 /// The beginnings of the names that plugins give to the queues and exchanges of their connections.
-const PLUGIN_PREFIXES: [&str; 4] = ["mqtt-subscription-", "mqtt-will-", "stomp-subscription-", "federation: "];
+const PLUGIN_PREFIXES: [&str; 4] =
+    ["mqtt-subscription-", "mqtt-will-", "stomp-subscription-", "federation: "];
 
 impl Definitions {
-    /// Returns the entries of the export that these definitions lack, in the order of `KINDS` and of their names.
+    /// Returns the entries of the export that these definitions lack, in the order of `KINDS` and
+    /// of their names.
     pub(crate) fn surplus(&self, exported: &Document, profile: &Profile) -> Vec<Identity> {
         let protected = Protected::new(exported, profile);
-        let mut found = Vec::new();
+
+        let mut surplus = Vec::new();
         for kind in &KINDS {
-            let (desired, first) = (self.document.index(kind), found.len());
+            let desired = self.document.index(kind);
+            let mut of_kind = Vec::new();
             for entry in exported.entries(kind.key) {
                 let name = kind.describe(&entry);
-                let is_same = |other: &Value| kind.key != "bindings" || has_same_properties(other, &entry);
-                let is_listed = self.left_out_names.contains(&name) || desired.find(&name).iter().any(is_same);
+                let is_listed = self.left_out_names.contains(&name)
+                    || desired
+                        .find(&name)
+                        .iter()
+                        .any(|other| kind.key != "bindings" || has_same_properties(other, &entry));
                 if !is_listed && !protected.contains(kind.key, &entry) {
-                    found.push(kind.identify(&entry));
+                    of_kind.push(kind.identify(&entry));
                 }
             }
-            found[first..].sort_by(|one: &Identity, other| one.description.cmp(&other.description));
+
+            of_kind.sort_by(|left, right| left.description.cmp(&right.description));
+            surplus.extend(of_kind);
         }
-        found
+        surplus
     }
 }
 
 impl Kind {
+    /// Only the arguments of a binding are part of its identity.
     pub(super) fn identify(&self, entry: &Value) -> Identity {
-        let names = self.identity.iter().map(|field| entry[*field].as_str().unwrap_or_default().to_owned()).collect();
-        let arguments = diff::pairs(&entry["arguments"]).filter(|_| self.key == "bindings").unwrap_or_default();
-        let arguments = arguments.into_iter().map(|(key, value)| (key.to_owned(), value.clone())).collect();
-        Identity { kind: self.key, names, arguments, description: self.describe(entry) }
+        let arguments = match self.key {
+            "bindings" => diff::pairs(&entry["arguments"]).unwrap_or_default(),
+            _ => BTreeMap::new(),
+        };
+        Identity {
+            kind: self.key,
+            names: self.identity.iter().map(|field| text_field(entry, field).to_owned()).collect(),
+            arguments: arguments
+                .into_iter()
+                .map(|(key, value)| (key.to_owned(), value.clone()))
+                .collect(),
+            description: self.describe(entry),
+        }
     }
 }
 
 impl Identity {
     pub(crate) fn is_in_vhost(&self, vhost: &str) -> bool {
-        KINDS.iter().any(|kind| kind.key == self.kind && kind.identity[0] == "vhost") && self.names[0] == vhost
+        KINDS.iter().any(|kind| kind.key == self.kind && kind.identity[0] == "vhost")
+            && self.names[0] == vhost
     }
 }
 
 impl Document {
-    /// Returns the virtual hosts that RabbitMQ refuses to delete. Source: RabbitMQ documentation, Virtual Hosts,
-    /// "Deletion Protection".
+    /// Returns the virtual hosts that RabbitMQ refuses to delete. Source: RabbitMQ documentation,
+    /// Virtual Hosts, "Deletion Protection".
     pub(crate) fn protected_vhosts(&self) -> Vec<String> {
-        let protected = self.entries("vhosts").filter(|vhost| vhost["metadata"]["protected_from_deletion"] == true);
-        protected.filter_map(|vhost| Some(vhost["name"].as_str()?.to_owned())).collect()
+        self.entries("vhosts")
+            .filter(|vhost| vhost["metadata"]["protected_from_deletion"] == true)
+            .filter_map(|vhost| Some(vhost["name"].as_str()?.to_owned()))
+            .collect()
     }
 
     /// Returns the descriptions of those entries that still exist.
@@ -64,9 +87,12 @@ impl Document {
         let mut remaining = Vec::new();
         for kind in &KINDS {
             let index = self.index(kind);
-            let exists =
-                |entry: &&Identity| index.find(&entry.description).iter().any(|other| kind.identify(other) == **entry);
-            remaining.extend(entries.iter().filter(exists).map(|entry| entry.description.clone()));
+            for entry in entries {
+                let namesakes = index.find(&entry.description);
+                if namesakes.iter().any(|other| kind.identify(other) == *entry) {
+                    remaining.push(entry.description.clone());
+                }
+            }
         }
         remaining
     }
@@ -85,45 +111,64 @@ struct Protected<'a> {
 impl<'a> Protected<'a> {
     fn new(exported: &Document, profile: &'a Profile) -> Self {
         let own_user = &profile.credentials.username;
+
         // `upgrade` deletes the users that were once in `users`.
-        let is_managed = |user: &Value| diff::tags(user).iter().any(|tag| tag.starts_with("mqctl:"));
-        let managed = exported.entries("users").filter(is_managed);
-        let mut users: HashSet<String> = managed.filter_map(|user| Some(user["name"].as_str()?.to_owned())).collect();
-        users.extend(profile.users.iter().map(|user| user.name.clone()).chain([own_user.clone()]));
-        let permissions = profile.users.iter().flat_map(|user| &user.permissions);
-        let vhosts = permissions.map(|permission| permission.vhost.as_str()).chain(["/"]).collect();
+        let mut users: HashSet<String> = exported
+            .entries("users")
+            .filter(|user| diff::tags(user).iter().any(|tag| tag.starts_with("mqctl:")))
+            .filter_map(|user| Some(user["name"].as_str()?.to_owned()))
+            .collect();
+        users.insert(own_user.clone());
+
+        let mut vhosts = HashSet::from(["/"]);
+        for user in &profile.users {
+            users.insert(user.name.clone());
+            vhosts.extend(user.permissions.iter().map(|permission| permission.vhost.as_str()));
+        }
+
         let [queues, exchanges] = ["queues", "exchanges"].map(|kind| {
-            exported.entries(kind).filter(belongs_to_connection).map(|entry| named(&entry, "name")).collect()
+            exported
+                .entries(kind)
+                .filter(belongs_to_connection)
+                .map(|entry| qualified_name(&entry, "name"))
+                .collect()
         });
-        Self { filter: ImportFilter::new(exported, own_user, false), users, vhosts, queues, exchanges }
+        let filter = ImportFilter::new(exported, own_user, false);
+        Self { filter, users, vhosts, queues, exchanges }
     }
 
     fn contains(&self, kind: &str, entry: &Value) -> bool {
-        let text = |field: &str| entry[field].as_str().unwrap_or_default();
+        let name = text_field(entry, "name");
         let is_protected = match kind {
-            "vhosts" => self.vhosts.contains(text("name")),
-            "users" => self.users.contains(text("name")),
-            "permissions" | "topic_permissions" => self.users.contains(text("user")),
-            "global_parameters" => text("name") == "imported_definition_hash_value",
-            "parameters" => text("name").starts_with(shovels::PREFIX),
-            "exchanges" | "queues" => is_built_in(text("name")) || belongs_to_connection(entry),
-            "bindings" => {
-                let destinations = if text("destination_type") == "queue" { &self.queues } else { &self.exchanges };
-                text("source").is_empty()
-                    || self.exchanges.contains(&named(entry, "source"))
-                    || destinations.contains(&named(entry, "destination"))
-            }
+            "vhosts" => self.vhosts.contains(name),
+            "users" => self.users.contains(name),
+            "permissions" | "topic_permissions" => self.users.contains(text_field(entry, "user")),
+            "global_parameters" => name == "imported_definition_hash_value",
+            "parameters" => name.starts_with(shovels::PREFIX),
+            "exchanges" | "queues" => is_built_in(name) || belongs_to_connection(entry),
+            "bindings" => self.contains_binding(entry),
             _ => false,
         };
-        is_protected || self.filter.reason(kind, entry).is_some_and(|reason| reason != Reason::Guest)
+        is_protected
+            || self.filter.reason(kind, entry).is_some_and(|reason| reason != Reason::Guest)
+    }
+
+    fn contains_binding(&self, binding: &Value) -> bool {
+        let destinations =
+            if binding["destination_type"] == "queue" { &self.queues } else { &self.exchanges };
+        text_field(binding, "source").is_empty()
+            || self.exchanges.contains(&qualified_name(binding, "source"))
+            || destinations.contains(&qualified_name(binding, "destination"))
     }
 }
 
-/// Returns whether a queue or an exchange exists only for a client, or only as long as a client uses it.
+/// Returns whether a queue or an exchange exists only for a client, or only as long as a client
+/// uses it.
 fn belongs_to_connection(entry: &Value) -> bool {
-    let name = entry["name"].as_str().unwrap_or_default();
+    let name = text_field(entry, "name");
     entry["auto_delete"] == true
         || entry["durable"] == false
-        || diff::pairs(&entry["arguments"]).is_some_and(|arguments| arguments.contains_key("x-expires"))
+        || diff::pairs(&entry["arguments"])
+            .is_some_and(|arguments| arguments.contains_key("x-expires"))
         || PLUGIN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }

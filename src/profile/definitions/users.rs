@@ -1,17 +1,21 @@
-//! Finds faults of users in a definitions file: passwords that everyone knows, placeholders, and password hashes that
-//! prevent the login.
+//! Finds faults of users in a definitions file: passwords that everyone knows, placeholders, and
+//! password hashes that prevent the login.
 
 use serde_json::Value;
 
+use super::document::text_field;
 use super::faults::Fault;
-use crate::terminal::shell;
-use crate::tools::rabbitmq::well_known_passwords::{self, HashFault};
+use crate::rabbitmq::well_known_passwords::{self, HashFault};
+use crate::text::Command;
 
 /// Returns all faults of one user. No message contains a password or a hash.
 pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
-    let name = user["name"].as_str().unwrap_or_default();
-    let is_administrator = user["tags"].to_string().contains("administrator") || user["administrator"] == true;
-    let who = if is_administrator { format!("administrator `{name}`") } else { format!("user `{name}`") };
+    let name = text_field(user, "name");
+    let is_administrator =
+        user["tags"].to_string().contains("administrator") || user["administrator"] == true;
+    let who =
+        if is_administrator { format!("administrator `{name}`") } else { format!("user `{name}`") };
+
     let mut faults = Vec::new();
     if !user["password"].is_null() && !user["password_hash"].is_null() {
         let text = format!("{who} has `password` and `password_hash`: delete one of them");
@@ -23,11 +27,12 @@ pub(super) fn faults(user: &Value, version: Option<&str>) -> Vec<Fault> {
         let text = format!("the tags of {who} must be a list of texts, such as `[\"monitoring\"]`");
         faults.push(Fault::error("tags", text));
     }
+
     if is_placeholder(name) {
         let text = format!("`{name}` is a placeholder: mqctl does not replace it; write the name");
         faults.push(Fault::warning("name", text));
     }
-    faults.extend(login(user, version, &who, name));
+    faults.extend(password_fault(user, version, &who, name));
     faults
 }
 
@@ -36,44 +41,63 @@ fn are_tags(value: &Value) -> bool {
     value.is_string() || value.as_array().is_some_and(|tags| tags.iter().all(Value::is_string))
 }
 
-/// Returns the fault of the user's password or password hash, such as a well-known password.
-fn login(user: &Value, version: Option<&str>, who: &str, name: &str) -> Option<Fault> {
+/// `who` names the user in a message.
+fn password_fault(user: &Value, version: Option<&str>, who: &str, name: &str) -> Option<Fault> {
     const FIX: &str = "write the output of `rabbitmqctl hash_password` as `password_hash`";
+
     if let Some(known) = well_known_passwords::known(user, version) {
-        return Some(Fault::error("name", format!("everyone can log in as {who}: {known}; {FIX} instead")));
+        let text = format!("everyone can log in as {who}: {known}; {FIX} instead");
+        return Some(Fault::error("name", text));
     }
     if user["password"].as_str().is_some_and(is_placeholder) {
-        let text = format!("the password of {who} is a placeholder: mqctl does not replace it; {FIX}");
+        let text =
+            format!("the password of {who} is a placeholder: mqctl does not replace it; {FIX}");
         return Some(Fault::error("password", text));
     }
-    let later = format!("after the import: rabbitmqctl change_password {}", shell::quote(name));
-    let fault = well_known_passwords::fault(user, version)?;
-    let cannot = |why: String| Fault::warning("password_hash", format!("{who} cannot log in: {why}; {later}"));
-    Some(match fault {
-        HashFault::Missing => cannot("no password hash".to_owned()),
+
+    let change_password = Command::new(["rabbitmqctl", "change_password", name]);
+    let later = format!("after the import: {change_password}");
+    let fault = match well_known_passwords::fault(user, version)? {
+        HashFault::Missing => {
+            let text = format!("{who} cannot log in: no password hash; {later}");
+            Fault::warning("password_hash", text)
+        }
         HashFault::Length { expected, found } => {
-            cannot(format!("the password hash has {found} bytes instead of {expected}"))
+            let text = format!(
+                "{who} cannot log in: the password hash has {found} bytes instead of {expected}; \
+                 {later}"
+            );
+            Fault::warning("password_hash", text)
         }
         HashFault::NotBase64 => {
-            Fault::error("password_hash", format!("RabbitMQ refuses {who}: the password hash is not base64; {FIX}"))
+            let text = format!("RabbitMQ refuses {who}: the password hash is not base64; {FIX}");
+            Fault::error("password_hash", text)
         }
         HashFault::Algorithm => {
             let text = format!("{who} cannot log in: RabbitMQ does not have this algorithm; {FIX}");
             Fault::error("hashing_algorithm", text)
         }
         HashFault::Md5 => {
-            let text = format!("{who} has an MD5 hash, which mqctl cannot compare with well-known passwords; {later}");
+            let text = format!(
+                "{who} has an MD5 hash, which mqctl cannot compare with well-known passwords; \
+                 {later}"
+            );
             Fault::warning("password_hash", text)
         }
-    })
+    };
+    Some(fault)
 }
 
 /// Returns whether a script or another program was meant to replace this text.
 fn is_placeholder(text: &str) -> bool {
-    let inside = [("${", "}"), ("$(", ")"), ("{{", "}}")];
-    let around = [("<", ">"), ("%", "%"), ("@", "@"), ("__", "__")];
-    let is_name = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
-    inside.iter().any(|(open, close)| text.split_once(open).is_some_and(|(_, rest)| rest.contains(close)))
-        || around.iter().any(|(open, close)| text.len() > 2 && text.starts_with(open) && text.ends_with(close))
-        || (text.contains('_') && text.chars().all(is_name))
+    let has_reference = [("${", "}"), ("$(", ")"), ("{{", "}}")]
+        .iter()
+        .any(|(open, close)| text.split_once(open).is_some_and(|(_, rest)| rest.contains(close)));
+    let is_enclosed = [("<", ">"), ("%", "%"), ("@", "@"), ("__", "__")]
+        .iter()
+        .any(|(open, close)| text.len() > 2 && text.starts_with(open) && text.ends_with(close));
+    let is_variable = text.contains('_')
+        && text.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
+
+    has_reference || is_enclosed || is_variable
 }

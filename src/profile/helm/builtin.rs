@@ -2,12 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::chart::{BUILTIN_VERSION, CONTAINER, ChartRef, RenderedNames, VALUES_DIGEST, builtin_contents, set};
+use crate::chart::{
+    BUILTIN_VERSION, CONTAINER, ChartRef, RenderedNames, VALUES_DIGEST, builtin_contents, set,
+};
+use crate::kube::target::INSTANCE;
 use crate::profile::Profile;
-use crate::tools::digest;
-use crate::tools::target::INSTANCE;
+use crate::system::digest;
 
-/// Returns the same names and labels as `src/chart/builtin/templates/_workload.tpl`.
+/// The same names and labels as `src/chart/builtin/templates/_workload.tpl`.
 pub(super) fn names(release: &str) -> RenderedNames {
     RenderedNames {
         stateful_set: release.to_owned(),
@@ -23,7 +25,7 @@ pub(super) fn names(release: &str) -> RenderedNames {
     }
 }
 
-/// Returns the same names and labels as `src/chart/operator/templates/_workload.tpl`.
+/// The same names and labels as `src/chart/operator/templates/_workload.tpl`.
 pub(super) fn operator_names(release: &str) -> RenderedNames {
     const NAME: &str = "app.kubernetes.io/name";
     RenderedNames {
@@ -37,12 +39,16 @@ pub(super) fn operator_names(release: &str) -> RenderedNames {
     }
 }
 
-/// Returns kind and name of each object, in the order in which Helm prints them.
+/// Kind and name of each object, in the order in which Helm prints them.
 pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
-    let (streams, has_operator) = (profile.stream_services(), profile.uses_operator());
+    let streams = profile.stream_services();
+    let has_operator = profile.uses_operator();
+
     let mut objects = Vec::new();
     let mut add = |exists: bool, kind: &str, suffix: &str| {
-        objects.extend(exists.then(|| (kind.to_owned(), format!("{}{suffix}", profile.release.as_str()))));
+        if exists {
+            objects.push((kind.to_owned(), format!("{}{suffix}", profile.release.as_str())));
+        }
     };
     add(profile.enables("networkPolicy"), "NetworkPolicy", "");
     add(profile.enables("podDisruptionBudget"), "PodDisruptionBudget", "");
@@ -66,7 +72,8 @@ pub(super) fn objects(profile: &Profile) -> Vec<(String, String)> {
 }
 
 impl Profile {
-    /// Returns a default value of the built-in chart, or of the profile's copy of it. An older copy may lack the key.
+    /// A default value of the built-in chart, or of the profile's copy of it. An older copy may
+    /// lack the key.
     pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
         match (&self.chart, &self.exported) {
             (ChartRef::External(_), _) => None,
@@ -75,55 +82,69 @@ impl Profile {
         }
     }
 
-    /// Returns whether `KEY.enabled` is true for the built-in chart.
+    /// Whether `KEY.enabled` is true for the built-in chart.
     pub(crate) fn enables(&self, key: &str) -> bool {
         let Some(default) = self.builtin_default(key) else { return false };
-        self.values.get(key).and_then(|section| section.get("enabled")).unwrap_or(&default["enabled"]) == true
+        let switch = self.values.get(key).and_then(|section| section.get("enabled"));
+        switch.unwrap_or(&default["enabled"]) == true
     }
 
-    /// Returns the number of brokers with a Service of their own for stream clients.
+    /// The number of brokers with a Service of their own for stream clients.
     pub(crate) fn stream_services(&self) -> usize {
-        self.values.get("stream").and_then(|stream| stream["brokers"].as_array()).map_or(0, Vec::len)
+        self.values
+            .get("stream")
+            .and_then(|stream| stream["brokers"].as_array())
+            .map_or(0, Vec::len)
     }
 
-    /// Returns whether the NetworkPolicy of the built-in chart admits only some clients.
+    /// Whether the NetworkPolicy of the built-in chart admits only some clients.
     pub(crate) fn restricts_clients(&self) -> bool {
-        let clients = self.values.get("networkPolicy").and_then(|policy| policy["clients"].as_array());
+        let clients =
+            self.values.get("networkPolicy").and_then(|policy| policy["clients"].as_array());
         clients.is_some_and(|clients| !clients.is_empty()) && self.enables("networkPolicy")
     }
 }
 
 pub(super) fn values(profile: &Profile) -> Value {
+    let class = profile.storage.class.as_deref().unwrap_or_default();
+
     let mut values = Value::Object(profile.values.clone());
     set(&mut values, &["image", "repository"], json!(profile.image.repository));
     set(&mut values, &["image", "tag"], json!(profile.image.tag));
     set(&mut values, &["replicas"], json!(profile.replicas));
     set(&mut values, &["credentials", "existingSecret"], json!(profile.names().secret));
-    set(&mut values, &["storage", "class"], json!(profile.storage.class.as_deref().unwrap_or_default()));
+    set(&mut values, &["storage", "class"], json!(class));
     set(&mut values, &["storage", "size"], json!(profile.storage.size));
-    // A load balancer hides the addresses of its clients, so no entry of `networkPolicy.clients` can name them.
+
+    // A load balancer hides the addresses of its clients, so no entry of `networkPolicy.clients`
+    // can name them.
     if let Some(exposure) = &profile.expose
         && profile.restricts_clients()
         && values["networkPolicy"].get("publicPorts").is_none()
     {
-        set(&mut values, &["networkPolicy", "publicPorts"], exposure.ports.iter().map(|port| port.number()).collect());
+        let ports = exposure.ports.iter().map(|port| port.number()).collect();
+        set(&mut values, &["networkPolicy", "publicPorts"], ports);
     }
-    // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values without running Helm.
+
+    // With this annotation on the StatefulSet, mqctl detects changes of the chart or its values
+    // without running Helm.
     let text = format!("{BUILTIN_VERSION} {} {values}", profile.chart_digest());
-    set(&mut values, &["annotations", VALUES_DIGEST], json!(digest::sha256_prefix([text.as_bytes()], 16)));
+    let digest = digest::sha256_prefix([text.as_bytes()], 16);
+    set(&mut values, &["annotations", VALUES_DIGEST], digest.into());
     values
 }
 
-/// Returns the digest that the StatefulSet has if it was installed with these values.
+/// The digest that the StatefulSet has if it was installed with these values.
 pub(crate) fn expected_digest(values: &Value) -> Option<&str> {
     values["annotations"][VALUES_DIGEST].as_str()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
     use crate::profile;
-    use std::path::Path;
 
     fn profile(text: &str) -> Profile {
         profile::read(text, Path::new("prodmq.yaml")).unwrap()
@@ -132,7 +153,8 @@ mod tests {
     #[test]
     fn renders_the_profile_without_secrets() {
         let values = values(&profile(
-            "format: 1\nnamespace: mq\nstorage: {class: fast, size: 1Gi}\nvalues: {erlangArguments: \"+S 1:1\", image: {pullSecrets: [hub]}}\n",
+            "format: 1\nnamespace: mq\nstorage: {class: fast, size: 1Gi}\n\
+             values: {erlangArguments: \"+S 1:1\", image: {pullSecrets: [hub]}}\n",
         ));
         assert_eq!(values["credentials"], json!({"existingSecret": "prodmq-mqctl-credentials"}));
         assert_eq!(values["storage"], json!({"class": "fast", "size": "1Gi"}));
@@ -146,8 +168,10 @@ mod tests {
     #[test]
     fn restricted_network_policy_admits_exposed_ports() {
         let public = |policy: &str| {
-            let text =
-                format!("format: 1\nnamespace: mq\nexpose: {{ports: [amqp]}}\nvalues: {{networkPolicy: {policy}}}\n");
+            let text = format!(
+                "format: 1\nnamespace: mq\nexpose: {{ports: [amqp]}}\n\
+                 values: {{networkPolicy: {policy}}}\n"
+            );
             values(&profile(&text))["networkPolicy"]["publicPorts"].clone()
         };
         assert_eq!(public("{clients: [{podSelector: {}}]}"), json!([5672]));

@@ -1,74 +1,16 @@
-//! Checks whether a release can change its chart and keep its volumes, and sets the plugins of a chart. Pure.
+//! Checks whether a release can change its chart and keep its volumes, and sets the plugins of a
+//! chart.
 
 use serde_json::{Map, Value, json};
 
+use crate::chart::ResourceNames;
 use crate::profile::Profile;
-
-/// A property that a broker needs to find its data, in the old chart and in the new one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LayoutComparison {
-    pub what: &'static str,
-    pub old: String,
-    pub new: String,
-}
-
-impl LayoutComparison {
-    pub fn fits(&self) -> bool {
-        self.old == self.new
-    }
-}
-
-/// Compares what must be the same in both charts, so that the brokers find their data: the name of the broker, the
-/// volume claim, the folder on the volume, and the user id that owns the files.
-pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
-    let layout = |profile: &Profile| {
-        let names = profile.names();
-        let first = |list: &[String]| list.first().cloned().unwrap_or_default();
-        let below =
-            names.data_dir.strip_prefix(&names.volume).unwrap_or(&names.data_dir).trim_start_matches('/').to_owned();
-        let folder = if below.is_empty() { "(the volume itself)".to_owned() } else { below };
-        let node = format!("rabbit@{}.{}", first(&names.pods), names.headless_service());
-        [node, first(&names.claims), folder, names.user.to_string()]
-    };
-    let pairs = layout(old).into_iter().zip(layout(&with_chart(old, new)));
-    let labels = ["node", "volume claim", "data on the volume", "user id"];
-    pairs.zip(labels).map(|((old, new), what)| LayoutComparison { what, old, new }).collect()
-}
-
-/// Returns the profile of the same release with the chart of `new`.
-pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
-    Profile {
-        chart: new.chart.clone(),
-        embedded: new.embedded,
-        exported: None,
-        values: Map::new(),
-        shortcuts: Vec::new(),
-        ..old.clone()
-    }
-}
 
 /// The plugins that the built-in chart enables by default.
 pub(crate) const BUILTIN_PLUGINS: [&str; 2] = ["rabbitmq_management", "rabbitmq_prometheus"];
 
-/// The values that enable these plugins in addition to the default ones.
-pub fn with_plugins(wanted: &[&str]) -> Map<String, Value> {
-    let more = wanted.iter().filter(|plugin| !BUILTIN_PLUGINS.contains(plugin));
-    let all: Vec<&&str> = BUILTIN_PLUGINS.iter().chain(more).collect();
-    Map::from_iter([("plugins".to_owned(), json!(all))])
-}
-
-/// Returns repository and tag of the image for the new chart. Images of Bitnami have another layout, so the official
-/// image of the same version replaces them.
-pub fn image(old: &Profile, version: &str) -> (String, String) {
-    let (repository, tag) = (&old.image.repository, &old.image.tag);
-    if repository.contains("bitnami") || version.is_empty() {
-        return ("rabbitmq".to_owned(), format!("{version}-management"));
-    }
-    (repository.clone(), tag.clone())
-}
-
-/// Plugins of the RabbitMQ distribution that clients may need. Some queues and exchanges of an old cluster do not work
-/// without them.
+/// Plugins of the RabbitMQ distribution that clients may need. Some queues and exchanges of an old
+/// cluster do not work without them.
 /// Source: RabbitMQ documentation, Plugins, "Plugins in this distribution".
 const NEEDED: [&str; 15] = [
     "rabbitmq_amqp1_0",
@@ -102,10 +44,94 @@ const OPTIONAL: [&str; 9] = [
 ];
 
 /// Parts of the names of plugins that a chart or another plugin enables.
-const IMPLIED: &str =
-    "_amqp_client _aws _common _federation _management _peer_discovery _prelaunch _prometheus _shovel _web_";
+const IMPLIED: &[&str] = &[
+    "_amqp_client",
+    "_aws",
+    "_common",
+    "_federation",
+    "_management",
+    "_peer_discovery",
+    "_prelaunch",
+    "_prometheus",
+    "_shovel",
+    "_web_",
+];
 
-/// Returns which of the old cluster's official plugins the new cluster needs, too.
+/// A property that a broker needs to find its data, in the old chart and in the new one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LayoutComparison {
+    pub what: &'static str,
+    pub old: String,
+    pub new: String,
+}
+
+impl LayoutComparison {
+    pub fn fits(&self) -> bool {
+        self.old == self.new
+    }
+}
+
+/// Compares what must be the same in both charts, so that the brokers find their data: the name of
+/// the broker, the volume claim, the folder on the volume, and the user id that owns the files.
+pub fn compare_layouts(old: &Profile, new: &Profile) -> Vec<LayoutComparison> {
+    let before = old.names();
+    let after = with_chart(old, new).names();
+
+    let compare = |what, property: fn(&ResourceNames) -> String| LayoutComparison {
+        what,
+        old: property(&before),
+        new: property(&after),
+    };
+    vec![
+        compare("node", first_broker),
+        compare("volume claim", |names| names.claims.first().cloned().unwrap_or_default()),
+        compare("data on the volume", folder_on_volume),
+        compare("user id", |names| names.user.to_string()),
+    ]
+}
+
+fn first_broker(names: &ResourceNames) -> String {
+    let pod = names.pods.first().map_or("", String::as_str);
+    format!("rabbit@{pod}.{}", names.headless_service())
+}
+
+fn folder_on_volume(names: &ResourceNames) -> String {
+    let below = names.data_dir.strip_prefix(&names.volume).unwrap_or(&names.data_dir);
+    match below.trim_start_matches('/') {
+        "" => "(the volume itself)".to_owned(),
+        folder => folder.to_owned(),
+    }
+}
+
+/// The profile of the same release with the chart of `new`.
+pub fn with_chart(old: &Profile, new: &Profile) -> Profile {
+    Profile {
+        chart: new.chart.clone(),
+        embedded: new.embedded,
+        exported: None,
+        values: Map::new(),
+        shortcuts: Vec::new(),
+        ..old.clone()
+    }
+}
+
+/// The values that enable these plugins in addition to the default ones.
+pub fn with_plugins(wanted: &[&str]) -> Map<String, Value> {
+    let more = wanted.iter().filter(|plugin| !BUILTIN_PLUGINS.contains(plugin));
+    let all: Vec<&&str> = BUILTIN_PLUGINS.iter().chain(more).collect();
+    Map::from_iter([("plugins".to_owned(), json!(all))])
+}
+
+/// Repository and tag of the image for the new chart. Images of Bitnami have another layout, so the
+/// official image of the same version replaces them.
+pub fn image(old: &Profile, version: &str) -> (String, String) {
+    if old.image.repository.contains("bitnami") || version.is_empty() {
+        return ("rabbitmq".to_owned(), format!("{version}-management"));
+    }
+    (old.image.repository.clone(), old.image.tag.clone())
+}
+
+/// Which of the old cluster's official plugins the new cluster needs, too.
 pub fn needed(active: &[String]) -> Vec<&str> {
     active.iter().map(String::as_str).filter(|plugin| is_needed(plugin)).collect()
 }
@@ -114,13 +140,18 @@ fn is_needed(plugin: &str) -> bool {
     NEEDED.contains(&plugin) || OPTIONAL.iter().any(|start| plugin.starts_with(start))
 }
 
-/// Returns the old cluster's plugins that the official image lacks.
+/// The old cluster's plugins that the official image lacks.
 pub fn community_plugins(active: &[String]) -> Vec<&str> {
-    let is_official = |plugin: &str| is_needed(plugin) || IMPLIED.split(' ').any(|part| plugin.contains(part));
-    active.iter().map(String::as_str).filter(|plugin| plugin.starts_with("rabbitmq_") && !is_official(plugin)).collect()
+    let is_official =
+        |plugin: &str| is_needed(plugin) || IMPLIED.iter().any(|part| plugin.contains(part));
+    active
+        .iter()
+        .map(String::as_str)
+        .filter(|plugin| plugin.starts_with("rabbitmq_") && !is_official(plugin))
+        .collect()
 }
 
-/// Returns whether both profiles run the same image, and no value downloads or mounts plugins.
+/// Whether both profiles run the same image, and no value downloads or mounts plugins.
 pub fn keeps_community_plugins(old: &Profile, new: &Profile) -> bool {
     let values = Value::Object(old.values.clone()).to_string();
     old.image == new.image && !values.contains(".ez") && !values.contains("/plugins")
@@ -128,19 +159,20 @@ pub fn keeps_community_plugins(old: &Profile, new: &Profile) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::chart::{ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart, ValuesLayout};
-    use crate::profile;
     use std::path::Path;
 
-    fn local(dialect: ChartFamily, version: &str) -> ChartRef {
-        let home = ChartLocation::Local("charts/mq".into());
-        let dialect = ValuesLayout::Family(dialect);
+    use super::*;
+    use crate::chart::{
+        ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart, ValuesLayout,
+    };
+    use crate::profile;
+
+    fn local(family: ChartFamily, version: &str) -> ChartRef {
         ChartRef::External(ExternalChart {
-            location: home,
+            location: ChartLocation::Local("charts/mq".into()),
             name: "rabbitmq".into(),
             version: version.into(),
-            dialect,
+            dialect: ValuesLayout::Family(family),
             metadata_error: None,
             contents: Contents::default(),
         })
@@ -152,7 +184,7 @@ mod tests {
         Profile { chart, values, ..profile::read(&text, Path::new("prodmq.yaml")).unwrap() }
     }
 
-    /// Returns the names of the properties that differ.
+    /// The names of the properties that differ.
     fn misfits(old: &Profile, chart: &ChartRef) -> Vec<&'static str> {
         compare_layouts(old, &Profile { chart: chart.clone(), ..old.clone() })
             .iter()
@@ -186,10 +218,14 @@ mod tests {
     fn selects_the_official_image_of_the_same_version() {
         let image_for = |repository: &str| {
             let mut old = profile("prodmq", local(ChartFamily::Bitnami, "16.0.16"), &Value::Null);
-            (old.image.repository, old.image.tag) = (repository.to_owned(), "4.0.5-debian-12-r3".to_owned());
+            old.image.repository = repository.into();
+            old.image.tag = "4.0.5-debian-12-r3".into();
             image(&old, "4.0.5")
         };
-        assert_eq!(image_for("bitnamilegacy/rabbitmq"), ("rabbitmq".to_owned(), "4.0.5-management".to_owned()));
+        assert_eq!(
+            image_for("bitnamilegacy/rabbitmq"),
+            ("rabbitmq".to_owned(), "4.0.5-management".to_owned())
+        );
         assert_eq!(
             image_for("registry.example/rabbitmq"),
             ("registry.example/rabbitmq".into(), "4.0.5-debian-12-r3".into())

@@ -1,4 +1,23 @@
-//! Turns a profile into what Helm needs: the chart, its values, and the names of its objects. Pure.
+//! Turns a profile into what Helm needs: the chart, its values, and the names of its objects.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::LazyLock;
+
+use serde_json::Value;
+
+use super::Profile;
+use crate::chart::families::BUILTIN;
+use crate::chart::{
+    BUILTIN_VERSION, ChartRef, EmbeddedChart, ExternalChart, PARALLEL, ProfileField, SecretField,
+    set,
+};
+use crate::helm::ChartSource;
+use crate::system::process::StdinPart;
+use crate::system::secret::{self, Secret, SecretKind, references};
+use overrides::IN_ORDER;
+
+pub(crate) use builtin::expected_digest;
 
 mod builtin;
 pub mod chart_change;
@@ -6,64 +25,24 @@ mod names;
 pub(crate) mod overrides;
 mod values;
 
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::sync::LazyLock;
-
-use serde_json::{Value, json};
-
-use super::Profile;
-use crate::chart::{
-    BUILTIN_VERSION, ChartRef, EmbeddedChart, ExternalChart, PARALLEL, ProfileField, RenderedNames, SecretField,
-    ValuesLayout, set,
-};
-use crate::error::Failure;
-use crate::tools::helm::ChartSource;
-use crate::tools::process::StdinPart;
-use crate::tools::secret::{self, Secret, SecretKind, references};
-use overrides::IN_ORDER;
-
-pub(crate) use builtin::expected_digest;
-
-/// The names and labels of the release's objects.
-impl Profile {
-    /// Returns the label selector for the broker pods.
-    pub(crate) fn pod_selector(&self) -> String {
-        let labels = self.pod_labels();
-        let pair = |(key, value): (&String, &Value)| format!("{key}={}", value.as_str().unwrap_or_default());
-        labels.as_object().into_iter().flatten().map(pair).collect::<Vec<_>>().join(",")
-    }
-
-    /// Takes the names of a custom chart from the objects that it renders. Returns whether one of them runs the
-    /// profile's image. Other charts have their names in mqctl's tables.
-    pub(crate) fn read_names(&mut self, objects: &[Value]) -> Result<bool, Failure> {
-        let secret = self.names().secret;
-        let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) = &mut self.chart else {
-            return Ok(true);
-        };
-        let names = RenderedNames::read(objects, self.release.as_str(), &self.image.repository, &secret)?;
-        let is_found = names.is_some();
-        custom.names = names.unwrap_or_default();
-        Ok(is_found)
-    }
-}
-
 /// The chart and its capabilities.
 impl Profile {
-    /// Returns chart and version for messages.
+    /// Chart and version for messages.
     pub fn chart_title(&self) -> String {
         if let Some(copy) = &self.exported {
             return format!("{} {}", copy.reference, copy.version);
         }
         match &self.chart {
             // The number is not the version of the operator.
-            ChartRef::Builtin if self.uses_operator() => format!("operator chart {BUILTIN_VERSION}"),
+            ChartRef::Builtin if self.uses_operator() => {
+                format!("operator chart {BUILTIN_VERSION}")
+            }
             ChartRef::Builtin => format!("{} {BUILTIN_VERSION}", self.embedded.reference()),
             ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
         }
     }
 
-    /// Returns the name and the version in the chart's Chart.yaml.
+    /// The name and the version in the chart's Chart.yaml.
     pub(crate) fn chart_name_and_version(&self) -> (&str, &str) {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => (&chart.name, &chart.version),
@@ -72,35 +51,38 @@ impl Profile {
         }
     }
 
-    /// Returns the name of the chart's family, which determines the keys of its values.
+    /// The name of the chart's family, which determines the keys of its values.
     pub fn chart_family(&self) -> &'static str {
-        self.chart.external().map_or("builtin", |chart| chart.dialect.as_str())
+        self.chart.external().map_or(BUILTIN, |chart| chart.dialect.as_str())
     }
 
-    /// Returns whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
+    /// Whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
         let name = self.chart.external().map_or(self.embedded.name(), |chart| &chart.name);
         let version = title.strip_prefix(name).and_then(|rest| rest.strip_prefix('-'));
-        version.is_some_and(|text| text.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit()))
+        version.is_some_and(|text| {
+            text.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit())
+        })
     }
 
-    /// Returns whether Helm gets the files that are embedded in mqctl. Only then may mqctl write to the chart's folder.
+    /// Whether Helm gets the files that are embedded in mqctl. Only then may mqctl write to the
+    /// chart's folder.
     pub(crate) fn uses_embedded_chart(&self) -> bool {
         self.chart == ChartRef::Builtin && self.exported.is_none()
     }
 
-    /// Returns whether the RabbitMQ Cluster Operator creates the StatefulSet.
+    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet.
     pub(crate) fn uses_operator(&self) -> bool {
         self.embedded == EmbeddedChart::Operator
     }
 
-    /// Returns the digest of the built-in chart, or of the profile's copy of it.
+    /// The digest of the built-in chart, or of the profile's copy of it.
     pub(crate) fn chart_digest(&self) -> String {
         self.exported.as_ref().map_or_else(|| self.embedded.digest(), |copy| copy.digest.clone())
     }
 
-    /// Returns `chart.ref`. A relative path starts at the working folder of mqctl.
+    /// `chart.ref`. A relative path starts at the working folder of mqctl.
     pub(crate) fn chart_reference(&self) -> String {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => chart.location.name(),
@@ -109,30 +91,31 @@ impl Profile {
         }
     }
 
-    /// Returns the chart as an argument for Helm. The built-in chart is extracted into the cache folder.
+    /// The chart as an argument for Helm. The built-in chart is extracted into the cache folder.
     pub fn chart_source(&self, cache: &Path) -> ChartSource {
         if let Some(copy) = &self.exported {
             return ChartSource { reference: copy.reference.clone(), version: None };
         }
         match &self.chart {
-            ChartRef::Builtin => {
-                ChartSource { reference: self.embedded.cache_dir(cache).display().to_string(), version: None }
-            }
+            ChartRef::Builtin => ChartSource {
+                reference: self.embedded.cache_dir(cache).display().to_string(),
+                version: None,
+            },
             ChartRef::External(chart) => chart.source(),
         }
     }
 
-    /// Returns whether the chart has a value for the pod management policy.
+    /// Whether the chart has a value for the pod management policy.
     pub(crate) fn has_pod_management_policy(&self) -> bool {
         self.chart.custom().is_none_or(|custom| custom.policy.is_some())
     }
 
-    /// Returns the line for the profile that makes the chart create all pods at once.
+    /// The line for the profile that makes the chart create all pods at once.
     pub fn parallel_setting(&self) -> String {
         self.policy_setting(PARALLEL)
     }
 
-    /// Returns the line for the profile that makes the chart create the pods in order.
+    /// The line for the profile that makes the chart create the pods in order.
     pub fn in_order_setting(&self) -> String {
         self.policy_setting(IN_ORDER)
     }
@@ -144,71 +127,89 @@ impl Profile {
         }
     }
 
-    /// Returns whether a broker delays its stop until no quorum queue would lose its majority.
+    /// Whether a broker delays its stop until no quorum queue would lose its majority.
     pub(crate) fn waits_for_quorum_on_stop(&self) -> bool {
         let ChartRef::External(chart) = &self.chart else { return true };
-        chart.family().is_some_and(|family| family.table().waits_for_quorum.contains(chart.parsed_version()))
+        let Some(family) = chart.family() else { return false };
+        family.table().waits_for_quorum.contains(chart.parsed_version())
     }
 
-    /// Returns the key of the chart's value that forces a boot.
+    /// The key of the chart's value that forces a boot.
     ///
     /// # Errors
-    /// The chart has no such value, or the value does not help. The error is a part of a sentence that says why.
+    /// The chart has no such value, or the value does not help. The error is a part of a sentence
+    /// that says why.
     pub(crate) fn force_boot_key(&self) -> Result<Vec<&str>, String> {
-        self.chart.external().ok_or("the built-in chart has no value for a force boot")?.force_boot()
+        self.chart
+            .external()
+            .ok_or("the built-in chart has no value for a force boot")?
+            .force_boot()
     }
 }
 
 /// The ways in which the chart receives the secrets.
 impl Profile {
-    /// Returns the family if its charts write the Erlang cookie to the volume only once. A new cookie in the Secret
-    /// does not reach the brokers then.
+    /// The family if its charts write the Erlang cookie to the volume only once. A new cookie in
+    /// the Secret does not reach the brokers then.
     pub(crate) fn family_that_keeps_first_cookie(&self) -> Option<&'static str> {
         let family = self.chart.family()?;
         family.table().writes_cookie_once.then_some(family.as_str())
     }
 
-    /// Returns why the chart would change this password on its way to the broker. The text is a part of a sentence.
+    /// Why the chart would change this password on its way to the broker. The text is a part of a
+    /// sentence.
     pub(crate) fn password_problem(&self, password: &Secret) -> Option<&'static str> {
         let chart = self.chart.external()?;
-        let mut limits =
-            chart.family()?.table().passwords.iter().filter(|limit| limit.versions.contains(chart.parsed_version()));
-        limits.find(|limit| !password.all_chars(limit.fits)).map(|limit| limit.why)
+        let rules = chart.family()?.table().passwords;
+
+        let broken = rules.iter().find(|rule| {
+            rule.versions.contains(chart.parsed_version()) && !password.all_chars(rule.fits)
+        })?;
+        Some(broken.why)
     }
 
-    /// Returns whether the broker keeps this secret itself, because the chart has no value for it. The secret in
-    /// mqctl's Secret does not reach the broker then.
-    pub(crate) fn is_kept_by_broker(&self, name: SecretKind) -> bool {
-        self.chart.custom().is_some_and(|custom| custom.kept_by_broker.contains(&name))
+    /// Whether the broker keeps this secret itself, because the chart has no value for it. The
+    /// secret in mqctl's Secret does not reach the broker then.
+    pub(crate) fn is_kept_by_broker(&self, kind: SecretKind) -> bool {
+        self.chart.custom().is_some_and(|custom| custom.kept_by_broker.contains(&kind))
     }
 
-    /// Returns the keys that a custom chart or the operator reads in mqctl's Secret, in addition to those of the known families.
+    /// The keys that a custom chart or the operator reads in mqctl's Secret, in addition to those
+    /// of the known families.
     pub fn secret_keys(&self) -> &[(String, SecretField)] {
-        // The operator mounts this key into conf.d. It has no password, because that format cannot hold every one.
+        // The operator mounts this key into conf.d. It has no password, because that format cannot
+        // hold every one.
         static FOR_OPERATOR: LazyLock<[(String, SecretField); 1]> = LazyLock::new(|| {
-            [("default_user.conf".to_owned(), SecretField::Text("# start-gate sets the default user.\n"))]
+            let content = SecretField::Text("# start-gate sets the default user.\n");
+            [("default_user.conf".to_owned(), content)]
         });
+
         if self.uses_operator() {
             return &*FOR_OPERATOR;
         }
         self.chart.custom().map_or(&[], |custom| &custom.names.secret_keys)
     }
 
-    /// Returns the keys under which a Secret may contain the password.
+    /// The keys under which a Secret may contain the password.
     pub(crate) fn password_keys(&self) -> Vec<&str> {
-        let own = self.secret_keys().iter().filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
-        own.chain(secret::KEYS).filter(|(_, name)| *name == SecretKind::Password).map(|(key, _)| key).collect()
+        self.secret_keys()
+            .iter()
+            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)))
+            .chain(secret::KEYS)
+            .filter(|(_, kind)| *kind == SecretKind::Password)
+            .map(|(key, _)| key)
+            .collect()
     }
 }
 
 /// The values that Helm passes to the chart.
 impl Profile {
-    /// Returns the values of a first installation. They contain no secret.
+    /// The values of a first installation. They contain no secret.
     pub fn chart_values(&self) -> Value {
         self.chart_values_for(None)
     }
 
-    /// Returns the values for an existing StatefulSet; `parallel` says whether it creates its pods at once.
+    /// The values for an existing StatefulSet; `parallel` says whether it creates its pods at once.
     pub(crate) fn chart_values_for(&self, parallel: Option<bool>) -> Value {
         match &self.chart {
             ChartRef::Builtin => builtin::values(self),
@@ -216,43 +217,50 @@ impl Profile {
         }
     }
 
-    /// Returns the values for Helm's standard input, with placeholders where secrets are filled in.
+    /// The values for Helm's standard input, with placeholders where secrets are filled in.
     pub fn values_for_stdin(&self, values: &Value) -> Vec<StdinPart> {
         let secrets = self.chart.external().map(ExternalChart::secret_values).unwrap_or_default();
-        let mark_references = |part| match part {
-            StdinPart::Text(json) if !references::names_in(&json).is_empty() => StdinPart::JsonWithReferences(json),
-            other => other,
-        };
-        values::with_placeholders(values, &secrets).into_iter().map(mark_references).collect()
+        values::with_placeholders(values, &secrets)
+            .into_iter()
+            .map(|part| match part {
+                StdinPart::Text(json) if !references::names_in(&json).is_empty() => {
+                    StdinPart::JsonWithReferences(json)
+                }
+                other => other,
+            })
+            .collect()
     }
 
-    /// Returns the names of all secrets that `values:` refers to, including the password and the cookie.
+    /// The names of all secrets that `values:` refers to, including the password and the cookie.
     pub(crate) fn referred_secrets(&self) -> BTreeSet<String> {
         references::names_in(&Value::Object(self.values.clone()).to_string())
     }
 
-    /// Returns the names of the secret values that the secrets file or the cluster must have.
+    /// The names of the secret values that the secrets file or the cluster must have.
     pub(crate) fn secret_value_names(&self) -> BTreeSet<String> {
         let mut names = self.referred_secrets();
         names.retain(|name| references::credential_named(name).is_none());
         names
     }
 
-    /// Returns the values for a Helm revision during a recovery, or `None` if the chart cannot force a boot. The
-    /// revision creates `replicas` pods at once. If `forced` is set, the chart forces each broker to boot from its own
-    /// copy of the data.
+    /// The values for a Helm revision during a recovery, or `None` if the chart cannot force a
+    /// boot. The revision creates `replicas` pods at once. If `forced` is set, the chart forces
+    /// each broker to boot from its own copy of the data.
     pub fn force_boot_values(&self, replicas: usize, forced: bool) -> Option<Value> {
         let key = self.force_boot_key().ok()?;
-        let ChartRef::External(chart) = &self.chart else { return None };
+        let chart = self.chart.external()?;
+
         let mut values = self.chart_values_for(Some(true));
         if let Some(policy) = chart.policy() {
             set(&mut values, &policy, PARALLEL.into());
         }
-        for (path, _) in chart.profile_values().into_iter().filter(|(_, field)| *field == ProfileField::Replicas) {
-            set(&mut values, &path, replicas.into());
+        for (path, field) in chart.profile_values() {
+            if field == ProfileField::Replicas {
+                set(&mut values, &path, replicas.into());
+            }
         }
         if forced {
-            set(&mut values, &key, json!(true));
+            set(&mut values, &key, true.into());
         }
         Some(values)
     }

@@ -1,5 +1,7 @@
-//! The values with which mqctl replaces harmful defaults of a chart, each with its reason. A value in the profile
-//! always wins. Pure.
+//! The values with which mqctl replaces harmful defaults of a chart, each with its reason. A value
+//! in the profile always wins.
+
+use std::mem;
 
 use serde_json::Value;
 
@@ -7,15 +9,16 @@ use crate::chart::families::table::Path;
 use crate::chart::version::{Version, VersionRange, from};
 use crate::chart::{self, ChartRef, ExternalChart, PARALLEL, POLICY, ValuesLayout};
 use crate::profile::Profile;
-use crate::terminal::output;
-use crate::tools::yaml;
+use crate::system::yaml;
+use crate::ui::page::{Page, Table};
 
 pub(super) const IN_ORDER: &str = "OrderedReady";
 const IMMUTABLE: &str = "as in the existing StatefulSet, because this field is immutable";
-const DEADLOCK: &str = "pods that start in order wait for each other for ever after a full shutdown";
+const DEADLOCK: &str =
+    "pods that start in order wait for each other for ever after a full shutdown";
 
-/// The versions in which brokers that start together for the first time form one cluster: they acquire a lock, or join
-/// the first broker.
+/// The versions in which brokers that start together for the first time form one cluster: they
+/// acquire a lock, or join the first broker.
 /// Source: release notes of RabbitMQ 3.8.18 and 4.1.0.
 const FORM_ONE_CLUSTER: VersionRange = from(3, 8, 18);
 
@@ -28,54 +31,57 @@ pub(crate) struct Override {
 }
 
 impl Override {
-    /// Returns each single value with its path, such as `resources.limits.memory`.
+    /// Each single value with its path, such as `resources.limits.memory`.
     pub(crate) fn settings(&self) -> Vec<(String, Value)> {
         let key = self.path.join(".");
         match &self.value {
-            Value::Object(map) => {
-                yaml::leaves(&key, map).into_iter().map(|(path, value)| (path.join("."), value)).collect()
-            }
+            Value::Object(map) => yaml::leaves(&key, map)
+                .into_iter()
+                .map(|(path, value)| (path.join("."), value))
+                .collect(),
             value => vec![(key, value.clone())],
         }
     }
 }
 
-/// Returns one line for each value, such as `podManagementPolicy: Parallel   pods in order wait for …`.
-pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
+/// One row for each value, such as `podManagementPolicy: Parallel`. The first row of an override
+/// has its reason.
+pub(crate) fn table(overrides: &[Override]) -> Table {
     let mut rows = Vec::new();
     for entry in overrides {
         let mut why = entry.why.to_owned();
         for (path, value) in entry.settings() {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            rows.push(vec![format!("{path}: {value}"), std::mem::take(&mut why)]);
+            rows.push([format!("{path}: {value}"), mem::take(&mut why)]);
         }
     }
-    output::table(&rows)
+    Table::new(rows)
 }
 
-/// Returns whether the profile sets this key, or a key above it, to another value than the chart's default.
-fn is_set_by_profile(profile: &Profile, chart: &ExternalChart, path: Path) -> bool {
-    let sets = |end: usize| {
-        let value = chart::find_in(&profile.values, &path[..end]);
-        value.is_some_and(|value| (end == path.len() || !value.is_object()) && !chart.contents.has(&path[..end], value))
-    };
-    (1..=path.len()).any(sets)
+/// The rows of [`table`], for the notes of a step.
+pub(crate) fn in_lines(overrides: &[Override]) -> Vec<String> {
+    Page::from(table(overrides)).to_string().lines().map(str::to_owned).collect()
 }
 
 impl Profile {
-    /// Returns the values with which mqctl replaces defaults of the chart. `parallel` says whether the existing
-    /// StatefulSet creates its pods at once. It is `None` for a first installation.
+    /// The values with which mqctl replaces defaults of the chart. `parallel` says whether the
+    /// existing StatefulSet creates its pods at once. It is `None` for a first installation.
     pub(crate) fn overrides(&self, parallel: Option<bool>) -> Vec<Override> {
-        let (Some(chart), Some(family)) = (self.chart.external(), self.chart.family()) else { return Vec::new() };
+        let Some(chart) = self.chart.external() else { return Vec::new() };
+        let Some(family) = chart.family() else { return Vec::new() };
+        let version = chart.parsed_version();
         let mut overrides = Vec::new();
+
         let parallel = parallel.unwrap_or(true);
-        if self.parallel_reason().is_some() && parallel != family.table().parallel.contains(chart.parsed_version()) {
+        let is_chart_default = parallel == family.table().parallel.contains(version);
+        if self.parallel_reason().is_some() && !is_chart_default {
             let (policy, why) = if parallel { (PARALLEL, DEADLOCK) } else { (IN_ORDER, IMMUTABLE) };
             overrides.push(Override { path: &[POLICY], value: policy.into(), why });
         }
+
         let broker = Version::parse(&self.image.tag);
         for row in family.table().overrides {
-            if row.versions.contains(chart.parsed_version())
+            if row.versions.contains(version)
                 && broker.is_none_or(|broker| row.brokers.contains(broker))
                 && !is_set_by_profile(self, chart, row.path)
                 && !row.unless.is_some_and(|path| is_set_by_profile(self, chart, path))
@@ -86,14 +92,17 @@ impl Profile {
         overrides
     }
 
-    /// Returns why all pods should be created at once, unless the profile itself sets the policy.
+    /// Why all pods should be created at once, unless the profile itself sets the policy.
     pub(crate) fn parallel_reason(&self) -> Option<&'static str> {
-        let sets_policy =
-            self.chart.external().is_some_and(|chart| chart.family().is_none() || self.values.contains_key(POLICY));
+        let sets_policy = self
+            .chart
+            .external()
+            .is_some_and(|chart| chart.family().is_none() || self.values.contains_key(POLICY));
         (!sets_policy && self.is_parallel()).then_some(DEADLOCK)
     }
 
-    /// Returns whether the chart creates all pods at once in a first installation. An existing StatefulSet may differ.
+    /// Whether the chart creates all pods at once in a first installation. An existing StatefulSet
+    /// may differ.
     pub fn is_parallel(&self) -> bool {
         let ChartRef::External(chart) = &self.chart else { return true };
         let table = match &chart.dialect {
@@ -103,8 +112,20 @@ impl Profile {
         if let Some(policy) = self.values.get(POLICY) {
             return policy == PARALLEL;
         }
-        let forms_one = Version::parse(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
+
+        let forms_one_cluster =
+            Version::parse(&self.image.tag).is_some_and(|broker| FORM_ONE_CLUSTER.contains(broker));
         table.parallel.contains(chart.parsed_version())
-            || (table.publishes_unready.contains(chart.parsed_version()) && forms_one)
+            || (table.publishes_unready.contains(chart.parsed_version()) && forms_one_cluster)
     }
+}
+
+/// Whether the profile sets this key, or a key above it, to another value than the chart's default.
+fn is_set_by_profile(profile: &Profile, chart: &ExternalChart, path: Path) -> bool {
+    (1..=path.len()).any(|depth| {
+        let Some(value) = chart::find_in(&profile.values, &path[..depth]) else { return false };
+        // Helm merges a mapping above the key with the defaults, but any other value replaces them.
+        let covers_key = depth == path.len() || !value.is_object();
+        covers_key && !chart.contents.has(&path[..depth], value)
+    })
 }

@@ -1,7 +1,8 @@
 //! No text makes the parser panic.
 
-use proptest::prelude::*;
 use std::path::Path;
+
+use proptest::prelude::*;
 
 use super::*;
 
@@ -49,12 +50,18 @@ fn piece() -> impl Strategy<Value = String> {
         "@",
         "`",
     ];
-    prop_oneof![4 => prop::sample::select(words.to_vec()).prop_map(str::to_owned), 1 => any::<char>().prop_map(String::from)]
+    prop_oneof![
+        4 => prop::sample::select(words.to_vec()).prop_map(str::to_owned),
+        1 => any::<char>().prop_map(String::from),
+    ]
 }
 
 proptest! {
     #[test]
-    fn any_text_is_accepted_or_rejected_without_a_panic(pieces in prop::collection::vec(piece(), 0..130), valid in any::<bool>()) {
+    fn any_text_is_accepted_or_rejected_without_a_panic(
+        pieces in prop::collection::vec(piece(), 0..130),
+        valid in any::<bool>(),
+    ) {
         let text: String = pieces.concat().chars().take(400).collect();
         let text = if valid { format!("{GOOD}{text}") } else { text };
         match read(&text, Path::new(PATH)) {

@@ -1,30 +1,38 @@
 //! Profiles with a chart on this computer, and a function that returns its metadata.
 
+use std::path::Path;
+
 use super::*;
 use crate::chart::families::recorded_keys::newest;
 use crate::chart::{ChartFamily, ChartLocation, ChartMetadata, ChartRequest, LookupError};
 use crate::profile::helm::overrides;
-use serde_json::Value;
-use std::path::Path;
 
-const CHART: &str = "chart: {ref: ./charts/rabbitmq}\nimage: {repository: hub.example/mq, tag: 4.0.5}\n";
+const CHART: &str =
+    "chart: {ref: ./charts/rabbitmq}\nimage: {repository: hub.example/mq, tag: 4.0.5}\n";
 const OWN: &str = "prodmq-mqctl-credentials";
 
-fn told(dialect: Option<ChartFamily>, version: &str) -> impl Fn(&ChartRequest) -> Result<ChartMetadata, LookupError> {
-    move |wanted| {
-        assert_eq!(wanted.location, ChartLocation::Local("profiles/charts/rabbitmq".into()));
-        let doubt = dialect.is_none() && wanted.declared.is_none();
+fn lookup_of(
+    dialect: Option<ChartFamily>,
+    version: &str,
+) -> impl Fn(&ChartRequest) -> Result<ChartMetadata, LookupError> {
+    move |request| {
+        assert_eq!(request.location, ChartLocation::Local("profiles/charts/rabbitmq".into()));
+        let is_unknown = dialect.is_none() && request.declared.is_none();
         let described = || ChartMetadata {
             name: "rabbitmq".into(),
             version: version.to_owned(),
             dialect,
             ..ChartMetadata::default()
         };
-        if doubt { Err(LookupError::UnknownFamily("nobody knows".into())) } else { Ok(described()) }
+        if is_unknown {
+            Err(LookupError::UnknownFamily("nobody knows".into()))
+        } else {
+            Ok(described())
+        }
     }
 }
 
-fn of(dialect: ChartFamily, more: &str) -> Profile {
+fn profile_of(dialect: ChartFamily, more: &str) -> Profile {
     of_version(dialect, newest(dialect), more)
 }
 
@@ -35,11 +43,11 @@ fn of_version(dialect: ChartFamily, version: &str, more: &str) -> Profile {
 fn with_image(dialect: ChartFamily, version: &str, more: &str) -> Profile {
     let text = format!("{GOOD}{more}");
     assert_eq!(described::refusal(&text), None, "{text}");
-    read_with(&text, Path::new(PATH), &told(Some(dialect), version)).unwrap()
+    read_with(&text, Path::new(PATH), &lookup_of(Some(dialect), version)).unwrap()
 }
 
 fn mistakes_with(more: &str, dialect: Option<ChartFamily>, version: &str) -> Vec<String> {
-    match read_with(&format!("{GOOD}{more}"), Path::new(PATH), &told(dialect, version)) {
+    match read_with(&format!("{GOOD}{more}"), Path::new(PATH), &lookup_of(dialect, version)) {
         Ok(_) => Vec::new(),
         Err(LoadError::Invalid(error)) => error.mistakes.iter().map(line).collect(),
         Err(other) => vec![other.to_string()],
@@ -53,18 +61,24 @@ fn value(profile: &Profile, path: &str) -> Value {
 
 #[test]
 fn uses_the_object_names_of_each_chart() {
-    let names = |more: &str| of(ChartFamily::Stable, more).names().stateful_set;
+    let names = |more: &str| profile_of(ChartFamily::Stable, more).names().stateful_set;
     assert_eq!(names(""), "prodmq-rabbitmq");
     assert_eq!(names("release: my-rabbitmq-prod\n"), "my-rabbitmq-prod");
     assert_eq!(names("values: {nameOverride: mq}\n"), "prodmq");
     assert_eq!(names("values: {nameOverride: broker}\n"), "prodmq-broker");
     assert_eq!(names("values: {fullnameOverride: shop}\n"), "shop");
     for dialect in [ChartFamily::Stable, ChartFamily::Bitnami, ChartFamily::CloudPirates] {
-        let names = of(dialect, "").names();
-        assert_eq!((names.pods[2].as_str(), names.claims[0].as_str()), ("prodmq-rabbitmq-2", "data-prodmq-rabbitmq-0"));
-        assert_eq!((names.headless_service(), names.secret.as_str()), ("prodmq-rabbitmq-headless", OWN));
+        let names = profile_of(dialect, "").names();
+        assert_eq!(
+            (names.pods[2].as_str(), names.claims[0].as_str()),
+            ("prodmq-rabbitmq-2", "data-prodmq-rabbitmq-0")
+        );
+        assert_eq!(
+            (names.headless_service(), names.secret.as_str()),
+            ("prodmq-rabbitmq-headless", OWN)
+        );
     }
-    let names = of(ChartFamily::Groundhog2k, "").names();
+    let names = profile_of(ChartFamily::Groundhog2k, "").names();
     assert_eq!(
         (names.headless_service(), names.claims[0].as_str()),
         ("prodmq-rabbitmq-internal", "rabbitmq-volume-prodmq-rabbitmq-0")
@@ -74,9 +88,9 @@ fn uses_the_object_names_of_each_chart() {
 /// The release label alone would also select the pods of Jobs.
 #[test]
 fn selects_brokers_by_all_their_labels() {
-    assert_eq!(of(ChartFamily::Stable, "").pod_selector(), "app=rabbitmq,release=prodmq");
+    assert_eq!(profile_of(ChartFamily::Stable, "").pod_selector(), "app=rabbitmq,release=prodmq");
     for dialect in [ChartFamily::Bitnami, ChartFamily::CloudPirates, ChartFamily::Groundhog2k] {
-        let renamed = of(dialect, "values: {nameOverride: mq}\n");
+        let renamed = profile_of(dialect, "values: {nameOverride: mq}\n");
         let recommended = "app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=mq";
         assert_eq!(renamed.pod_selector(), recommended, "{dialect:?}");
     }
@@ -90,59 +104,97 @@ fn uses_data_folder_and_user_of_the_chart_version() {
     };
     let at = |volume: &str, base: &str, user: u32| format!("{volume} {base} {user}");
     let stable = "/opt/bitnami/rabbitmq/var/lib/rabbitmq";
-    assert_eq!(place(ChartFamily::Stable, "6.28.1"), at(stable, "/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia", 1001));
+    assert_eq!(
+        place(ChartFamily::Stable, "6.28.1"),
+        at(stable, "/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia", 1001)
+    );
     let (old, new) = ("/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia");
-    for (version, place_then) in [("7.0.0", old), ("12.13.1", old), ("12.14.0", new), ("16.0.16", new)] {
-        assert_eq!(place(ChartFamily::Bitnami, version), at(place_then, place_then, 1001), "{version}");
+    for (version, place_then) in
+        [("7.0.0", old), ("12.13.1", old), ("12.14.0", new), ("16.0.16", new)]
+    {
+        assert_eq!(
+            place(ChartFamily::Bitnami, version),
+            at(place_then, place_then, 1001),
+            "{version}"
+        );
     }
     let official = at("/var/lib/rabbitmq", "/var/lib/rabbitmq/mnesia", 999);
     assert_eq!(place(ChartFamily::CloudPirates, "0.3.0"), official);
     assert_eq!(place(ChartFamily::Groundhog2k, "1.0.0"), official);
 }
 
-const ALL_FIELDS: &str =
-    "replicas: 5\nstorage: {class: fast, size: 1Gi}\ncredentials: {username: shop}\nvalues: {resources: {}}\n";
+const ALL_FIELDS: &str = "replicas: 5\nstorage: {class: fast, size: 1Gi}\n\
+                          credentials: {username: shop}\nvalues: {resources: {}}\n";
 
 #[test]
 fn passes_values_under_the_keys_of_each_family_without_secrets() {
     let image = json!({"registry": "hub.example", "repository": "mq", "tag": "4.0.5"});
     let volume = json!({"storageClass": "fast", "size": "1Gi"});
     let class = json!("fast");
-    let patient = json!({"initialDelaySeconds": 600});
+    let late_probe = json!({"initialDelaySeconds": 600});
     assert_eq!(
-        of(ChartFamily::Stable, ALL_FIELDS).chart_values(),
+        profile_of(ChartFamily::Stable, ALL_FIELDS).chart_values(),
         json!({
-            "image": image, "replicas": 5, "resources": {}, "persistence": volume, "livenessProbe": patient,
-            "rabbitmq": {"username": "shop", "existingPasswordSecret": OWN, "existingErlangSecret": OWN},
+            "image": image,
+            "replicas": 5,
+            "resources": {},
+            "persistence": volume,
+            "livenessProbe": late_probe,
+            "rabbitmq": {
+                "username": "shop",
+                "existingPasswordSecret": OWN,
+                "existingErlangSecret": OWN,
+            },
             "global": {"storageClass": class},
         })
     );
     assert_eq!(
-        of(ChartFamily::Bitnami, ALL_FIELDS).chart_values(),
+        profile_of(ChartFamily::Bitnami, ALL_FIELDS).chart_values(),
         json!({
-            "image": image, "replicaCount": 5, "resources": {}, "persistence": volume, "livenessProbe": patient,
-            "auth": {"username": "shop", "existingPasswordSecret": OWN, "existingErlangSecret": OWN},
-            "global": {"storageClass": class, "security": {"allowInsecureImages": true}}, "podManagementPolicy": "Parallel",
+            "image": image,
+            "replicaCount": 5,
+            "resources": {},
+            "persistence": volume,
+            "livenessProbe": late_probe,
+            "auth": {
+                "username": "shop",
+                "existingPasswordSecret": OWN,
+                "existingErlangSecret": OWN,
+            },
+            "global": {"storageClass": class, "security": {"allowInsecureImages": true}},
+            "podManagementPolicy": "Parallel",
         })
     );
     assert_eq!(
-        of(ChartFamily::CloudPirates, ALL_FIELDS).chart_values(),
+        profile_of(ChartFamily::CloudPirates, ALL_FIELDS).chart_values(),
         json!({
-            "image": image, "replicaCount": 5, "resources": {}, "persistence": volume, "livenessProbe": patient,
-            "auth": {"username": "shop", "existingSecret": OWN}, "peerDiscoveryK8sPlugin": {"enabled": true},
+            "image": image,
+            "replicaCount": 5,
+            "resources": {},
+            "persistence": volume,
+            "livenessProbe": late_probe,
+            "auth": {"username": "shop", "existingSecret": OWN},
+            "peerDiscoveryK8sPlugin": {"enabled": true},
             "serviceAccount": {"automountServiceAccountToken": true},
         })
     );
     assert_eq!(
-        of(ChartFamily::Groundhog2k, ALL_FIELDS).chart_values(),
+        profile_of(ChartFamily::Groundhog2k, ALL_FIELDS).chart_values(),
         json!({
-            "image": image, "replicaCount": 5, "resources": {}, "startupProbe": {"failureThreshold": 75},
-            "storage": {"className": "fast", "requestedSize": "1Gi"}, "k8sPeerDiscoveryPlugin": {"enabled": true},
+            "image": image,
+            "replicaCount": 5,
+            "resources": {},
+            "startupProbe": {"failureThreshold": 75},
+            "storage": {"className": "fast", "requestedSize": "1Gi"},
+            "k8sPeerDiscoveryPlugin": {"enabled": true},
             "authentication": {
-                "existingSecret": OWN, "user": {"secretKey": "username"}, "password": {"secretKey": "password"},
+                "existingSecret": OWN,
+                "user": {"secretKey": "username"},
+                "password": {"secretKey": "password"},
                 "erlangCookie": {"secretKey": "erlang-cookie"},
             },
-            "podManagementPolicy": "Parallel", "terminationGracePeriodSeconds": 120,
+            "podManagementPolicy": "Parallel",
+            "terminationGracePeriodSeconds": 120,
         })
     );
 }
@@ -151,7 +203,10 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
 fn allows_custom_images_only_if_needed() {
     let flag = |version, repository: &str| {
         let chart = CHART.replace("hub.example/mq", repository);
-        value(&with_image(ChartFamily::Bitnami, version, &chart), "global.security.allowInsecureImages")
+        value(
+            &with_image(ChartFamily::Bitnami, version, &chart),
+            "global.security.allowInsecureImages",
+        )
     };
     assert_eq!(flag("15.2.0", "bitnamilegacy/rabbitmq"), true);
     assert_eq!(flag("15.1.2", "bitnamilegacy/rabbitmq"), Value::Null, "it is not known there");
@@ -161,7 +216,9 @@ fn allows_custom_images_only_if_needed() {
 
 #[test]
 fn extends_probes_that_would_kill_a_waiting_broker() {
-    let delay = |version| value(&of_version(ChartFamily::Bitnami, version, ""), "livenessProbe.initialDelaySeconds");
+    let delay = |version| {
+        value(&of_version(ChartFamily::Bitnami, version, ""), "livenessProbe.initialDelaySeconds")
+    };
     for version in ["7.0.0", "8.5.3", "10.1.14", "10.2.0", "11.14.4", "16.0.16"] {
         assert_eq!(delay(version), 600, "{version}");
     }
@@ -172,7 +229,8 @@ fn extends_probes_that_would_kill_a_waiting_broker() {
 
 #[test]
 fn replaces_the_small_preset_unless_the_profile_sets_resources() {
-    let resources = |version, more: &str| value(&of_version(ChartFamily::Bitnami, version, more), "resources");
+    let resources =
+        |version, more: &str| value(&of_version(ChartFamily::Bitnami, version, more), "resources");
     assert_eq!(resources("13.0.0", "")["limits"]["memory"], "1Gi");
     assert_eq!(resources("12.15.0", ""), Value::Null);
     assert_eq!(
@@ -186,7 +244,10 @@ fn replaces_the_small_preset_unless_the_profile_sets_resources() {
 fn mounts_a_token_only_for_brokers_that_need_it() {
     let token = |version, tag: &str| {
         let chart = CHART.replace("4.0.5", tag);
-        value(&with_image(ChartFamily::CloudPirates, version, &chart), "serviceAccount.automountServiceAccountToken")
+        value(
+            &with_image(ChartFamily::CloudPirates, version, &chart),
+            "serviceAccount.automountServiceAccountToken",
+        )
     };
     assert_eq!(token("0.9.0", "4.0.5-management"), true);
     assert_eq!(token("0.9.0", "3.13.7"), true);
@@ -205,57 +266,91 @@ fn creates_pods_in_parallel_if_safe() {
     let parallel = ("Parallel".to_owned(), true);
     let left = |desired| ("-".to_owned(), desired);
     assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.18", None), parallel);
-    assert_eq!(policy(ChartFamily::Bitnami, "8.24.3", "3.8.18", None), left(false), "pods that wait have no names");
-    assert_eq!(policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None), left(false), "they may form two clusters");
+    assert_eq!(
+        policy(ChartFamily::Bitnami, "8.24.3", "3.8.18", None),
+        left(false),
+        "pods that wait have no names"
+    );
+    assert_eq!(
+        policy(ChartFamily::Bitnami, "8.24.4", "3.8.17", None),
+        left(false),
+        "they may form two clusters"
+    );
     assert_eq!(policy(ChartFamily::Bitnami, "16.0.16", "latest", None), left(false));
     assert_eq!(policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(true)), parallel);
-    assert_eq!(policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(false)), left(true), "it has what is there");
+    assert_eq!(
+        policy(ChartFamily::Bitnami, "16.0.16", "4.1.3", Some(false)),
+        left(true),
+        "it has what is there"
+    );
     assert_eq!(policy(ChartFamily::Groundhog2k, "2.3.6", "4.3.3", None), parallel);
     assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", None), left(false));
     assert_eq!(policy(ChartFamily::Stable, "6.18.2", "3.10.8", Some(true)), left(false));
-    assert_eq!(policy(ChartFamily::CloudPirates, "0.15.11", "latest", None), left(true), "its default");
+    assert_eq!(
+        policy(ChartFamily::CloudPirates, "0.15.11", "latest", None),
+        left(true),
+        "its default"
+    );
     assert_eq!(policy(ChartFamily::CloudPirates, "0.15.10", "4.2.3", None), parallel);
     let in_order = ("OrderedReady".to_owned(), true);
-    assert_eq!(policy(ChartFamily::CloudPirates, "0.21.18", "4.3.5", Some(false)), in_order, "of before 0.15.11");
+    assert_eq!(
+        policy(ChartFamily::CloudPirates, "0.21.18", "4.3.5", Some(false)),
+        in_order,
+        "of before 0.15.11"
+    );
 }
 
 #[test]
 fn profile_values_override_corrections() {
-    let more = "values: {podManagementPolicy: OrderedReady, livenessProbe: {enabled: false}, startupProbe: null, \
+    let more = "values: {podManagementPolicy: OrderedReady, livenessProbe: {enabled: false}, \
+                startupProbe: null, \
         k8sPeerDiscoveryPlugin: {enabled: false}}\n";
-    let profile = of(ChartFamily::Groundhog2k, more);
+    let profile = profile_of(ChartFamily::Groundhog2k, more);
     assert_eq!(value(&profile, "podManagementPolicy"), "OrderedReady");
     assert_eq!(value(&profile, "startupProbe"), Value::Null);
     assert_eq!(value(&profile, "k8sPeerDiscoveryPlugin.enabled"), false);
-    let said = overrides::in_lines(&profile.overrides(None));
+    let texts = overrides::in_lines(&profile.overrides(None));
     assert_eq!(
-        said,
-        [
-            "terminationGracePeriodSeconds: 120   a stopping broker waits until other brokers have copies of its queues; the default is 50 s"
-        ]
+        texts,
+        ["terminationGracePeriodSeconds: 120   a stopping broker waits until other brokers \
+             have copies of its queues; the default is 50 s"]
     );
-    let beside = of(ChartFamily::Bitnami, "values: {livenessProbe: {failureThreshold: 9}}\n");
-    assert_eq!(value(&beside, "livenessProbe"), json!({"failureThreshold": 9, "initialDelaySeconds": 600}));
+    let beside = profile_of(
+        ChartFamily::Bitnami,
+        "values: {livenessProbe: {failureThreshold: \
+                                                   9}}\n",
+    );
+    assert_eq!(
+        value(&beside, "livenessProbe"),
+        json!({"failureThreshold": 9, "initialDelaySeconds": 600})
+    );
 }
 
 #[test]
 fn uses_the_pod_management_policy_of_the_profile() {
-    let parallel = |more: &str| of(ChartFamily::Stable, more).is_parallel();
+    let parallel = |more: &str| profile_of(ChartFamily::Stable, more).is_parallel();
     assert!(!parallel("") && !parallel("values: {podManagementPolicy: OrderedReady}\n"));
     assert!(parallel(&format!("{}\n", good("").parallel_setting())) && good("").is_parallel());
-    assert!(!of(ChartFamily::Bitnami, "values: {podManagementPolicy: OrderedReady}\n").is_parallel());
+    assert!(
+        !profile_of(
+            ChartFamily::Bitnami,
+            "values: {podManagementPolicy: \
+                                           OrderedReady}\n"
+        )
+        .is_parallel()
+    );
 }
 
 #[test]
 fn recovery_revision_forces_only_some_pods() {
-    let values = of(ChartFamily::Stable, "").force_boot_values(1, true).unwrap();
+    let values = profile_of(ChartFamily::Stable, "").force_boot_values(1, true).unwrap();
     assert_eq!((&values["replicas"], &values["forceBoot"]["enabled"]), (&json!(1), &json!(true)));
     assert_eq!(values["podManagementPolicy"], "Parallel");
-    let values = of(ChartFamily::Bitnami, "").force_boot_values(3, false).unwrap();
+    let values = profile_of(ChartFamily::Bitnami, "").force_boot_values(3, false).unwrap();
     assert_eq!((&values["replicaCount"], &values["clustering"]), (&json!(3), &Value::Null));
     assert_eq!(good("").force_boot_values(3, true), None);
-    assert_eq!(of(ChartFamily::CloudPirates, "").force_boot_values(3, true), None);
-    assert_eq!(of(ChartFamily::Groundhog2k, "").force_boot_values(3, true), None);
+    assert_eq!(profile_of(ChartFamily::CloudPirates, "").force_boot_values(3, true), None);
+    assert_eq!(profile_of(ChartFamily::Groundhog2k, "").force_boot_values(3, true), None);
 }
 
 #[test]
@@ -263,9 +358,9 @@ fn requires_the_family_if_it_is_unclear() {
     let unknown = mistakes_with(CHART, None, "16.0.16");
     let words = "stable, bitnami, cloudpirates, groundhog2k or custom";
     assert_eq!(unknown, [format!("3:8 chart.dialect: missing, and nobody knows: {words}")]);
-    let said = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami, version: 16.0.16}");
-    assert_eq!(mistakes_with(&said, None, "16.0.16"), [""; 0]);
-    let wrong = said.replace("dialect: bitnami", "dialect: rabbitmq-ha");
+    let declared = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami, version: 16.0.16}");
+    assert_eq!(mistakes_with(&declared, None, "16.0.16"), [""; 0]);
+    let wrong = declared.replace("dialect: bitnami", "dialect: rabbitmq-ha");
     let expected = format!("3:42 chart.dialect: expected {words}, found `rabbitmq-ha`");
     assert_eq!(mistakes_with(&wrong, None, "16.0.16"), [expected]);
 }
@@ -275,17 +370,15 @@ fn rejects_unknown_chart_versions() {
     let bitnami = Some(ChartFamily::Bitnami);
     assert_eq!(
         mistakes_with(CHART, bitnami, "17.0.0"),
-        [
-            "3:14 chart.ref: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 17.0.0: if its keys are the same, add `dialect: bitnami`"
-        ]
+        ["3:14 chart.ref: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 17.0.0: if \
+             its keys are the same, add `dialect: bitnami`"]
     );
-    let said = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami}");
-    assert_eq!(mistakes_with(&said, None, "17.0.0"), [""; 0]);
+    let declared = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami}");
+    assert_eq!(mistakes_with(&declared, None, "17.0.0"), [""; 0]);
     assert_eq!(
-        mistakes_with(&said, None, "6.28.1"),
-        [
-            "3:42 chart.dialect: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: older versions have the keys of `stable`"
-        ]
+        mistakes_with(&declared, None, "6.28.1"),
+        ["3:42 chart.dialect: mqctl knows 7.0.0 to 16 of `bitnami`, and this chart is 6.28.1: \
+             older versions have the keys of `stable`"]
     );
 }
 
@@ -301,36 +394,53 @@ fn rejects_settings_that_the_chart_does_not_support() {
         ["1:1 image: missing `repository` or `tag`: name an image that fits this chart"]
     );
     assert_eq!(
-        stable(&format!("{CHART}values: {{replicas: 3, rabbitmq: {{username: a}}, persistence: {{size: 1Gi}}}}\n")),
+        stable(&format!(
+            "{CHART}values: {{replicas: 3, rabbitmq: {{username: a}}, persistence: {{size: \
+             1Gi}}}}\n"
+        )),
         [
             "5:10 values.replicas: mqctl sets this key itself; use `replicas`",
             "5:34 values.rabbitmq.username: mqctl sets this key itself; use `credentials.username`",
             "5:62 values.persistence.size: mqctl sets this key itself; use `storage.size`",
         ]
     );
-    let nobody_looks = mistakes(&format!("{GOOD}{CHART}"));
-    assert_eq!(nobody_looks, ["3:14 chart.ref: `profiles/charts/rabbitmq`: not looked at"]);
+    let without_lookup = mistakes(&format!("{GOOD}{CHART}"));
+    assert_eq!(without_lookup, ["3:14 chart.ref: `profiles/charts/rabbitmq`: not looked at"]);
 }
 
 #[test]
 fn rejects_values_that_the_chart_ignores() {
     let refused = |dialect, version, key: &str| {
         let text = format!("{CHART}values: {{{key}: 1}}\n");
-        let text = key.split_once('.').map_or(text, |(a, b)| format!("{CHART}values: {{{a}: {{{b}: 1}}}}\n"));
+        let text = key
+            .split_once('.')
+            .map_or(text, |(a, b)| format!("{CHART}values: {{{a}: {{{b}: 1}}}}\n"));
         mistakes_with(&text, Some(dialect), version)
             .first()
-            .and_then(|said| said.split_once(": ").map(|(_, why)| why.to_owned()))
+            .and_then(|mistake| mistake.split_once(": ").map(|(_, why)| why.to_owned()))
     };
     let use_ = |key: &str| Some(format!("this chart ignores this key; use `{key}`"));
     let none = || Some("this chart ignores this key and has no other one for it".to_owned());
-    assert_eq!(refused(ChartFamily::Bitnami, "9.0.0", "updateStrategyType"), use_("updateStrategy.type"));
+    assert_eq!(
+        refused(ChartFamily::Bitnami, "9.0.0", "updateStrategyType"),
+        use_("updateStrategy.type")
+    );
     assert_eq!(refused(ChartFamily::Bitnami, "8.32.2", "updateStrategyType"), None);
-    assert_eq!(refused(ChartFamily::Bitnami, "8.32.2", "persistence.accessModes"), use_("persistence.accessMode"));
+    assert_eq!(
+        refused(ChartFamily::Bitnami, "8.32.2", "persistence.accessModes"),
+        use_("persistence.accessMode")
+    );
     assert_eq!(refused(ChartFamily::Bitnami, "8.1.1", "terminationGracePeriodSeconds"), none());
     assert_eq!(refused(ChartFamily::Bitnami, "8.2.0", "terminationGracePeriodSeconds"), None);
-    assert_eq!(refused(ChartFamily::Bitnami, "16.0.16", "forceBoot.enabled"), use_("clustering.forceBoot"));
+    assert_eq!(
+        refused(ChartFamily::Bitnami, "16.0.16", "forceBoot.enabled"),
+        use_("clustering.forceBoot")
+    );
     assert_eq!(refused(ChartFamily::Stable, "6.18.2", "replicaCount"), use_("replicas"));
-    assert_eq!(refused(ChartFamily::CloudPirates, "0.21.18", "terminationGracePeriodSeconds"), none());
+    assert_eq!(
+        refused(ChartFamily::CloudPirates, "0.21.18", "terminationGracePeriodSeconds"),
+        none()
+    );
     assert_eq!(refused(ChartFamily::CloudPirates, "0.6.1", "extraEnvVars"), use_("extraEnv"));
     assert_eq!(refused(ChartFamily::Groundhog2k, "2.3.6", "persistence.size"), use_("storage"));
 }
@@ -338,12 +448,19 @@ fn rejects_values_that_the_chart_ignores() {
 #[test]
 fn rejects_values_that_rename_required_objects() {
     let refused = |dialect, values: &str| {
-        let said = mistakes_with(&format!("{CHART}values: {values}\n"), Some(dialect), newest(dialect));
-        said.first().and_then(|said| said.split_once(": ").map(|(_, why)| why.to_owned())).unwrap_or_default()
+        let texts =
+            mistakes_with(&format!("{CHART}values: {values}\n"), Some(dialect), newest(dialect));
+        texts
+            .first()
+            .and_then(|mistake| mistake.split_once(": ").map(|(_, why)| why.to_owned()))
+            .unwrap_or_default()
     };
     let no_secret = "a profile must not contain secrets; use `credentials`";
     assert_eq!(refused(ChartFamily::Bitnami, "{auth: {password: a}}"), no_secret);
-    assert_eq!(refused(ChartFamily::Groundhog2k, "{authentication: {erlangCookie: {value: a}}}"), no_secret);
+    assert_eq!(
+        refused(ChartFamily::Groundhog2k, "{authentication: {erlangCookie: {value: a}}}"),
+        no_secret
+    );
     let looked_for = "mqctl relies on the chart's default; delete this key";
     assert_eq!(refused(ChartFamily::Groundhog2k, "{storage: {volumeName: data}}"), looked_for);
     assert_eq!(refused(ChartFamily::CloudPirates, "{persistence: {mountPath: /data}}"), looked_for);
@@ -351,5 +468,8 @@ fn rejects_values_that_rename_required_objects() {
         refused(ChartFamily::Bitnami, "{auth: {existingSecretPasswordKey: a}}"),
         "mqctl's Secret has the chart's default keys; delete this key"
     );
-    assert!(refused(ChartFamily::Stable, "{persistence: {existingClaim: a}}").contains("its own volume"));
+    assert!(
+        refused(ChartFamily::Stable, "{persistence: {existingClaim: a}}")
+            .contains("its own volume")
+    );
 }

@@ -1,13 +1,14 @@
 //! A profile that mqctl writes from answers can be loaded, and contains the answers.
 
-use proptest::prelude::*;
 use std::path::Path;
+
+use proptest::prelude::*;
 
 use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
 
 /// Returns the value of a field in the profile, in the form of an answer.
-fn said(profile: &Profile, field: InitField) -> Option<String> {
+fn answer_in(profile: &Profile, field: InitField) -> Option<String> {
     match field {
         InitField::Namespace => Some(profile.namespace.to_string()),
         InitField::Context => profile.context.clone(),
@@ -21,25 +22,34 @@ fn said(profile: &Profile, field: InitField) -> Option<String> {
     }
 }
 
-/// Generates valid answers. Some are words that YAML readers interpret differently, such as `no`, `012` and `1e3`.
+/// Generates valid answers. Some are words that YAML readers interpret differently, such as `no`,
+/// `012` and `1e3`.
 fn valid(field: InitField) -> BoxedStrategy<String> {
     match field {
-        InitField::Namespace => "no|on|y|012|0x1f|1e3|null|[a-z0-9]([-a-z0-9]{0,20}[a-z0-9])?".boxed(),
+        InitField::Namespace => {
+            "no|on|y|012|0x1f|1e3|null|[a-z0-9]([-a-z0-9]{0,20}[a-z0-9])?".boxed()
+        }
         InitField::Context => "no|~|[!-~]([ -~]{0,20}[!-~])?|\u{e9}[a-z]{1,9}".boxed(),
         InitField::Chart => "builtin|operator".boxed(),
-        InitField::Repository => "([a-z0-9]{1,9}(:[0-9]{4})?/)?[a-z0-9]{1,9}([._-][a-z0-9]{1,9})?".boxed(),
+        InitField::Repository => {
+            "([a-z0-9]{1,9}(:[0-9]{4})?/)?[a-z0-9]{1,9}([._-][a-z0-9]{1,9})?".boxed()
+        }
         InitField::Tag => "4\\.0|012|1e3|[A-Za-z0-9_][A-Za-z0-9_.-]{0,30}".boxed(),
         InitField::Replicas => (1_u32..=9).prop_map(|count| count.to_string()).boxed(),
         InitField::Class => "no|012|[a-z0-9]{1,9}(\\.[a-z0-9]{1,9})?".boxed(),
         InitField::Size => "[1-9][0-9]{0,3}(Gi|Ti|G|T)".boxed(),
-        InitField::Username => {
-            "no|0x1f|[a-zA-Z0-9][a-zA-Z0-9._-]{0,20}".prop_filter("refused", |name| name != "guest").boxed()
-        }
+        InitField::Username => "no|0x1f|[a-zA-Z0-9][a-zA-Z0-9._-]{0,20}"
+            .prop_filter("refused", |name| name != "guest")
+            .boxed(),
     }
 }
 
-fn answers(of: fn(InitField) -> BoxedStrategy<String>) -> impl Strategy<Value = Vec<(InitField, String)>> {
-    let one = move |field: InitField| prop::option::of(of(field)).prop_map(move |text| Some((field, text?)));
+fn answers(
+    of: fn(InitField) -> BoxedStrategy<String>,
+) -> impl Strategy<Value = Vec<(InitField, String)>> {
+    let one = move |field: InitField| {
+        prop::option::of(of(field)).prop_map(move |text| Some((field, text?)))
+    };
     InitField::ALL.map(one).to_vec().prop_map(|answers| answers.into_iter().flatten().collect())
 }
 
@@ -59,11 +69,12 @@ proptest! {
     #[test]
     fn valid_answers_produce_an_equivalent_profile(given in answers(valid)) {
         let draft = drafted(&given);
-        let ProfileDraft { profile, text } =
-            draft.draft(Path::new(PATH), &nobody).map_err(|error| TestCaseError::fail(error.to_string()))?;
+        let ProfileDraft { profile, text } = draft
+            .draft(Path::new(PATH), &no_lookup)
+            .map_err(|error| TestCaseError::fail(error.to_string()))?;
         for field in InitField::ALL {
             let desired = draft.get(field).or(field.default()).map(str::to_owned);
-            prop_assert_eq!(said(&profile, field), desired, "{}\n{}", field.path(), text);
+            prop_assert_eq!(answer_in(&profile, field), desired, "{}\n{}", field.path(), text);
         }
         let all = switched_on(&text);
         prop_assert!(read(&all, Path::new(PATH)).is_ok(), "{}", all);
@@ -71,13 +82,17 @@ proptest! {
 
     /// No answer can add another field, a comment or a line to the file.
     #[test]
-    fn all_answers_are_rejected_or_kept_exactly(given in answers(|_| "\\PC{0,12}|[a-z0-9:#{},'\"\n &*!-]{0,12}".boxed())) {
+    fn all_answers_are_rejected_or_kept_exactly(
+        given in answers(|_| "\\PC{0,12}|[a-z0-9:#{},'\"\n &*!-]{0,12}".boxed()),
+    ) {
         let draft = drafted(&given);
-        if let Ok(ProfileDraft { profile, .. }) = draft.draft(Path::new(PATH), &nobody) {
+        if let Ok(ProfileDraft { profile, .. }) = draft.draft(Path::new(PATH), &no_lookup) {
             for (field, text) in &given {
-                let meant = said(&profile, *field);
-                let same_number = *field == InitField::Replicas && text.parse().ok() == Some(profile.replicas);
-                prop_assert!(meant.as_ref() == Some(text) || same_number, "{}: {:?}\n{}", field.path(), meant, text);
+                let meant = answer_in(&profile, *field);
+                let is_same_number =
+                    *field == InitField::Replicas && text.parse().ok() == Some(profile.replicas);
+                let is_kept = meant.as_ref() == Some(text) || is_same_number;
+                prop_assert!(is_kept, "{}: {:?}\n{}", field.path(), meant, text);
             }
         }
     }
@@ -93,8 +108,13 @@ fn invalid_answers_get_the_error_of_the_parser() {
 
 #[test]
 fn difference_ignores_formatting() {
-    let there = "# mine\nreplicas: 5   # many\nnamespace: rabbitmq\nformat: 1\n";
-    let desired = InitAnswers::default().with(InitField::Class, "fast").draft(Path::new(PATH), &nobody).unwrap().text;
-    let expected = "--- prodmq.yaml\n+++ these answers\n@@ -2,2 +2,3 @@\n namespace: rabbitmq\n-replicas: 5\n+storage:\n+  class: fast";
-    assert_eq!(difference(Path::new("prodmq.yaml"), there, &desired), expected);
+    let existing = "# mine\nreplicas: 5   # many\nnamespace: rabbitmq\nformat: 1\n";
+    let desired = InitAnswers::default()
+        .with(InitField::Class, "fast")
+        .draft(Path::new(PATH), &no_lookup)
+        .unwrap()
+        .text;
+    let expected = "--- prodmq.yaml\n+++ these answers\n@@ -2,2 +2,3 @@\n namespace: rabbitmq\n\
+                    -replicas: 5\n+storage:\n+  class: fast";
+    assert_eq!(difference(Path::new("prodmq.yaml"), existing, &desired), expected);
 }

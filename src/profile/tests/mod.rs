@@ -1,3 +1,12 @@
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+use super::exposure::Exposure;
+use super::*;
+use crate::chart::{ChartMetadata, ChartRef, ChartRequest, EmbeddedChart, LookupError};
+
 mod any_text;
 mod charts;
 mod custom;
@@ -5,16 +14,6 @@ mod described;
 mod drafts;
 mod mistaken;
 mod values;
-
-use crate::chart::{ChartRef, EmbeddedChart, LookupError};
-use crate::profile::exposure::Exposure;
-use serde_json::Map;
-use serde_json::Value;
-use serde_json::json;
-use std::path::Path;
-use std::time::Duration;
-
-use super::*;
 
 const PATH: &str = "profiles/prodmq.yaml";
 
@@ -35,25 +34,25 @@ fn mistakes(text: &str) -> Vec<String> {
 }
 
 /// Refuses every chart, because these tests do not look at charts.
-fn nobody(_: &crate::chart::ChartRequest) -> Result<crate::chart::ChartMetadata, LookupError> {
+fn no_lookup(_: &ChartRequest) -> Result<ChartMetadata, LookupError> {
     Err(LookupError::InvalidReference("not looked at".to_owned()))
 }
 
 fn line(mistake: &Diagnostic) -> String {
-    let place = mistake.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
+    let place =
+        mistake.position.map(|(line, column)| format!("{line}:{column} ")).unwrap_or_default();
     format!("{place}{}: {}", mistake.path, mistake.message)
 }
 
-/// Checks lines of the form `yaml => mistake`, in which `\n` stands for a line break. Together with the two required
-/// lines, the YAML text has exactly this mistake. The JSON Schema refuses it, too, unless a schema cannot express the
-/// mistake.
-fn check_each(cases: &str) {
-    for case in cases.trim().lines() {
-        let (more, expected) = case.trim().split_once(" => ").unwrap();
-        let more = more.replace(r"\n", "\n");
+/// Checks that each YAML text, after the two required lines, has exactly this mistake. The JSON
+/// Schema refuses it, too, unless a schema cannot express the mistake.
+fn check_each(cases: &[(&str, &str)]) {
+    for &(more, expected) in cases {
         let text = format!("{GOOD}{more}\n");
         assert_eq!(mistakes(&text), [expected], "{more:?}");
-        assert_eq!(described::refusal(&text).is_some(), !described::BEYOND.contains(&more.as_str()), "{more:?}");
+
+        let is_expressible = !described::BEYOND.contains(&more);
+        assert_eq!(described::refusal(&text).is_some(), is_expressible, "{more:?}");
     }
 }
 
@@ -75,7 +74,11 @@ fn two_lines_are_a_valid_profile() {
             image: Image { repository: "rabbitmq".to_owned(), tag: "4.3.6-management".to_owned() },
             replicas: 3,
             storage: Storage { class: None, size: "8Gi".parse().unwrap() },
-            credentials: Credentials { username: "user".to_owned(), password: None, erlang_cookie: None },
+            credentials: Credentials {
+                username: "user".to_owned(),
+                password: None,
+                erlang_cookie: None
+            },
             certificate: tls::CertificateOptions::default(),
             users: Vec::new(),
             expose: None,
@@ -83,7 +86,10 @@ fn two_lines_are_a_valid_profile() {
             values: Map::new(),
             shortcuts: Vec::new(),
             has_version: false,
-            timeouts: Timeouts { install: Duration::from_secs(600), boot: Duration::from_secs(600) },
+            timeouts: Timeouts {
+                install: Duration::from_secs(600),
+                boot: Duration::from_secs(600)
+            },
             warnings: Vec::new(),
         }
     );
@@ -95,7 +101,8 @@ fn reads_all_keys() {
         "release: mq\ncontext: prod-eu1\nprotected: true\nchart: {ref: builtin}\n\
          image: {repository: 'registry.example:5000/mq/rabbitmq', tag: 4.0.5-management}\n\
          replicas: 5\nstorage: {class: rook-ceph-block, size: 20Gi}\n\
-         credentials:\n  username: app\n  password: {env: RABBITMQ_PASSWORD}\n  erlangCookie: {command: [sops, -d, x]}\n\
+         credentials:\n  username: app\n  password: {env: RABBITMQ_PASSWORD}\n  \
+         erlangCookie: {command: [sops, -d, x]}\n\
          values: {plugins: [rabbitmq_shovel], resources: {limits: {memory: 2Gi}}, none: ~}\n\
          timeouts: {install: 90s, boot: 1h}\ndefinitions: mq.json\n",
     );
@@ -107,7 +114,11 @@ fn reads_all_keys() {
     assert_eq!(profile.storage.class.as_deref(), Some("rook-ceph-block"));
     assert_eq!(profile.storage.size.bytes(), 20 << 30);
     assert_eq!(profile.credentials.username, "app");
-    let values = json!({"plugins": ["rabbitmq_shovel"], "resources": {"limits": {"memory": "2Gi"}}, "none": null});
+    let values = json!({
+        "plugins": ["rabbitmq_shovel"],
+        "resources": {"limits": {"memory": "2Gi"}},
+        "none": null,
+    });
     assert_eq!(Value::Object(profile.values), values);
     assert_eq!((profile.timeouts.install.as_secs(), profile.timeouts.boot.as_secs()), (90, 3600));
 }
@@ -119,15 +130,24 @@ fn reads_the_four_kinds_of_sources() {
         ("{file: ../mq.pass}", SecretSource::File("profiles/../mq.pass".into())),
         ("{file: /run/mq.pass}", SecretSource::File("/run/mq.pass".into())),
         ("{command: [pass, mq]}", SecretSource::Command(vec!["pass".to_owned(), "mq".to_owned()])),
-        ("{secret: {name: mq, key: p.w}}", SecretSource::Secret { name: "mq".to_owned(), key: "p.w".to_owned() }),
+        (
+            "{secret: {name: mq, key: p.w}}",
+            SecretSource::Secret { name: "mq".to_owned(), key: "p.w".to_owned() },
+        ),
     ] {
-        assert_eq!(good(&format!("credentials: {{password: {source}}}\n")).credentials.password, Some(expected));
+        assert_eq!(
+            good(&format!("credentials: {{password: {source}}}\n")).credentials.password,
+            Some(expected)
+        );
     }
 }
 
 #[test]
 fn accepts_mappings_with_only_comments() {
-    assert_eq!(good("storage:\n#  size: 1Gi\nvalues:\ncredentials:\ntimeouts:\nimage:\nchart:\n"), good(""));
+    assert_eq!(
+        good("storage:\n#  size: 1Gi\nvalues:\ncredentials:\ntimeouts:\nimage:\nchart:\n"),
+        good("")
+    );
 }
 
 #[test]
@@ -142,16 +162,23 @@ fn expose_has_defaults_and_a_warning() {
     assert_eq!(good("expose: {}\n").expose, Some(Exposure::default()));
     assert_eq!(good("expose: {}\n").warnings[0].path, "expose.sourceRanges");
     let profile = good(
-        "expose: {type: LoadBalancer, ip: 192.168.1.39, ports: [amqp, management], sourceRanges: [10.0.0.0/8], annotations: {a/b: c}}\n",
+        "expose: {type: LoadBalancer, ip: 192.168.1.39, ports: [amqp, management], \
+         sourceRanges: [10.0.0.0/8], annotations: {a/b: c}}\n",
     );
     let expose = profile.expose.unwrap();
-    assert_eq!((expose.ip.unwrap().to_string(), expose.ports.len()), ("192.168.1.39".to_owned(), 2));
+    assert_eq!(
+        (expose.ip.unwrap().to_string(), expose.ports.len()),
+        ("192.168.1.39".to_owned(), 2)
+    );
     assert_eq!(
         (expose.source_ranges[0].to_string(), expose.annotations["a/b"].as_str()),
         ("10.0.0.0/8".to_owned(), "c")
     );
     // The only warning is about unencrypted ports. There is none about open networks.
-    assert_eq!(profile.warnings.iter().map(|warning| warning.path.as_str()).collect::<Vec<_>>(), ["expose.ports"]);
+    assert_eq!(
+        profile.warnings.iter().map(|warning| warning.path.as_str()).collect::<Vec<_>>(),
+        ["expose.ports"]
+    );
 }
 
 #[test]
@@ -166,7 +193,8 @@ fn warns_about_even_numbers_of_brokers() {
 
 #[test]
 fn reports_all_errors() {
-    let text = "format: 1\nnamespace: rabbitmq\nprotected: maybe\nreplica: 3\nstorage:\n  class: a\n  class: b\n  size: 8 GB\n\
+    let text = "format: 1\nnamespace: rabbitmq\nprotected: maybe\nreplica: 3\nstorage:\n  \
+                class: a\n  class: b\n  size: 8 GB\n\
                 credentials:\n  password: {cmd: [a]}\nvalues: {replicas: 5, podLabels: {a: no}}\n";
     let error = read(text, Path::new(PATH)).unwrap_err();
     let expected = "\

@@ -1,12 +1,14 @@
 //! Translates rabbitmq.conf, and the values from which other charts write lines of it.
 
+use std::mem;
+
 use serde_json::{Value, json};
 
 use super::{TEMPLATE, Translator, items, keys, refusal, table, text, tls};
-use crate::chart::ChartFamily;
 
 /// Folders that the new brokers have without an extra volume.
-const OWN_FOLDERS: [&str; 6] = [tls::FOLDER, "/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
+const OWN_FOLDERS: [&str; 6] =
+    [tls::FOLDER, "/etc/ssl", "/usr", "/dev", "/var/lib/rabbitmq", "/var/log/rabbitmq"];
 
 impl Translator<'_> {
     pub(super) fn set_line(&mut self, key: &str, value: &str) {
@@ -17,11 +19,13 @@ impl Translator<'_> {
         if self.old.chart.contents().has(&keys(from), value) {
             return;
         }
+
         let content = text(value);
         // A condition in a template decides which of the other lines count.
         if content.lines().any(|line| line.trim().starts_with("{{")) {
             return self.leave(from, TEMPLATE);
         }
+
         for line in content.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
             let Some((key, value)) = line.split_once('=') else { continue };
             let key = key.trim();
@@ -33,10 +37,14 @@ impl Translator<'_> {
         }
     }
 
-    /// Removes the settings that name a file which the new pods lack, because a broker does not start with them.
+    /// Removes the settings that name a file which the new pods lack, because a broker does not
+    /// start with them.
     pub(super) fn remove_missing_files(&mut self) {
         let mut folders = OWN_FOLDERS.map(str::to_owned).to_vec();
-        folders.extend(items(&self.values["extraVolumeMounts"]).iter().map(|mount| text(&mount["mountPath"])));
+        folders.extend(
+            items(&self.values["extraVolumeMounts"]).iter().map(|mount| text(&mount["mountPath"])),
+        );
+
         for (key, value) in self.settings.clone() {
             let is_path = value.starts_with('/') && (key.contains("file") || key.contains("dir"));
             if is_path && !folders.iter().any(|folder| value.starts_with(folder)) {
@@ -48,7 +56,7 @@ impl Translator<'_> {
 
     pub(super) fn write_configuration(&mut self) {
         let mut lines = String::new();
-        for (key, value) in std::mem::take(&mut self.settings) {
+        for (key, value) in mem::take(&mut self.settings) {
             let line = format!("{key} = {value}\n");
             match refusal("configuration", &json!(line)) {
                 Some(why) => self.leave(&key, why),
@@ -61,10 +69,13 @@ impl Translator<'_> {
     }
 
     pub(super) fn memory_watermark(&mut self) {
-        for section in ["memoryHighWatermark", "config.memoryHighWatermark", "options.memoryHighWatermark"] {
+        for section in
+            ["memoryHighWatermark", "config.memoryHighWatermark", "options.memoryHighWatermark"]
+        {
             if !self.take_switch(&format!("{section}.enabled")) {
                 continue;
             }
+
             let kind = text(&self.take(&format!("{section}.type")).unwrap_or(json!("relative")));
             let mut value = text(&self.take(&format!("{section}.value")).unwrap_or(json!(0.4)));
             // Kubernetes writes `Mi`, and RabbitMQ `MiB`.
@@ -79,20 +90,33 @@ impl Translator<'_> {
         if !self.take_switch("ldap.enabled") {
             return;
         }
-        let is_stable = self.old.chart.family() == Some(ChartFamily::Stable);
-        let authorizes = self.take_switch("ldap.authorisationEnabled") || is_stable;
+        let is_basic = self.family().is_some_and(|family| family.has_basic_ldap);
+
+        let authorizes = self.take_switch("ldap.authorisationEnabled") || is_basic;
         self.set_line("auth_backends.1.authn", "ldap");
         self.set_line("auth_backends.1.authz", if authorizes { "ldap" } else { "internal" });
         self.set_line("auth_backends.2", "internal");
+
         if self.take_switch("ldap.tls.enabled") {
-            let starts_tls = self.take_switch("ldap.tls.startTls");
-            self.set_line(if starts_tls { "auth_ldap.use_starttls" } else { "auth_ldap.use_ssl" }, "true");
-            if !is_stable {
+            if self.take_switch("ldap.tls.startTls") {
+                self.set_line("auth_ldap.use_starttls", "true");
+            } else {
+                self.set_line("auth_ldap.use_ssl", "true");
+            }
+            if !is_basic {
                 self.set_line("auth_ldap.port", "636");
                 self.ldap_certificates();
             }
         }
-        let mut servers: Vec<String> = items(&self.take("ldap.servers").unwrap_or_default()).iter().map(text).collect();
+
+        self.ldap_servers();
+    }
+
+    fn ldap_servers(&mut self) {
+        let mut servers: Vec<String> =
+            items(&self.take("ldap.servers").unwrap_or_default()).iter().map(text).collect();
+
+        // `ldap://HOST:PORT`
         if let Some(Value::String(uri)) = self.take("ldap.uri") {
             let mut address = uri.split('/').nth(2).unwrap_or_default().split(':');
             servers.insert(0, address.next().unwrap_or_default().to_owned());
@@ -100,8 +124,9 @@ impl Translator<'_> {
                 self.set_line("auth_ldap.port", port);
             }
         }
-        for (n, server) in servers.iter().enumerate() {
-            self.set_line(&format!("auth_ldap.servers.{}", n + 1), server);
+
+        for (number, server) in (1..).zip(&servers) {
+            self.set_line(&format!("auth_ldap.servers.{number}"), server);
         }
     }
 
@@ -109,13 +134,21 @@ impl Translator<'_> {
         let verify = text(&self.take("ldap.tls.verify").unwrap_or(json!("verify_peer")));
         let skips = self.take_switch("ldap.tls.skipVerify");
         self.set_line("auth_ldap.ssl_options.verify", if skips { "verify_none" } else { &verify });
+
         let Some(secret) = self.take("ldap.tls.certificatesSecret") else { return };
-        let folder = self.take("ldap.tls.certificatesMountPath").unwrap_or(json!("/opt/bitnami/rabbitmq/ldap/certs"));
+        let folder = self
+            .take("ldap.tls.certificatesMountPath")
+            .unwrap_or(json!("/opt/bitnami/rabbitmq/ldap/certs"));
         self.mounts("secret", &json!({"name": secret, "mountPath": folder}));
-        for (from, key) in [("CAFilename", "cacertfile"), ("certFilename", "certfile"), ("certKeyFilename", "keyfile")]
-        {
+
+        for (from, key) in [
+            ("CAFilename", "cacertfile"),
+            ("certFilename", "certfile"),
+            ("certKeyFilename", "keyfile"),
+        ] {
             if let Some(file) = self.take(&format!("ldap.tls.{from}")) {
-                self.set_line(&format!("auth_ldap.ssl_options.{key}"), &format!("{}/{}", text(&folder), text(&file)));
+                let path = format!("{}/{}", text(&folder), text(&file));
+                self.set_line(&format!("auth_ldap.ssl_options.{key}"), &path);
             }
         }
     }

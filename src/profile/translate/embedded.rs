@@ -1,28 +1,31 @@
-//! Carries values between the built-in chart and its variant for the operator, which have the same values.
+//! Carries values between the built-in chart and its variant for the operator, which have the same
+//! values.
 
 use super::network::SHARED_HOST;
 use super::{Translator, keys, table};
+use crate::chart;
 use crate::profile::remove;
-use crate::tools::yaml;
+use crate::system::yaml;
 
 impl Translator<'_> {
     /// Carries all values over, except for those that two releases cannot share.
     pub(super) fn shared_values(&mut self) {
         self.service();
         if self.take("stream.brokers").is_some() {
-            self.leave("stream.brokers", table::ADDRESS);
+            self.leave("stream.brokers", table::address_reason());
         }
         if self.take_switch("ingress.enabled") {
             self.add("ingress.enabled", false.into());
             self.leave("ingress.enabled", SHARED_HOST);
         }
         self.shared_certificate();
+
         for (path, value) in yaml::leaves("values", &self.rest) {
             let path: Vec<&str> = path[1..].iter().map(String::as_str).collect();
             // `service` has left the type behind if the new Service would be open to more clients.
             if path[0] != "rabbitmqCluster" && path != ["service", "type"] {
                 remove(&mut self.rest, &path);
-                crate::chart::set(&mut self.values, &path, value);
+                chart::set(&mut self.values, &path, value);
             }
         }
     }
@@ -30,21 +33,19 @@ impl Translator<'_> {
     fn shared_certificate(&mut self) {
         if self.old.certificate.is_generated {
             self.take("tls.existingSecret");
-            self.generates_certificate = true;
-            self.notes.push("mqctl generates a new certificate authority; clients need its ca.crt".to_owned());
+            self.generate_certificate();
             if !self.old.certificate.names.is_empty() {
                 self.leave("tls.names", "add the names by which clients reach the new release");
             }
         } else if self.old.tls_secret().is_some() {
-            let host = format!("{}.{}.svc", self.release, self.old.namespace);
-            self.notes.push(format!("both releases use one certificate; clients need the name {host} in it"));
+            self.note_shared_certificate();
         }
     }
 
     pub(super) fn remove_what_the_operator_decides(&mut self) {
         for path in ["serviceAccount.annotations", "storage.accessModes"] {
             let Some(values) = self.values.as_object_mut() else { return };
-            if crate::chart::find_in(values, &keys(path)).is_some() {
+            if chart::find_in(values, &keys(path)).is_some() {
                 remove(values, &keys(path));
                 self.leave(path, "the operator decides this");
             }

@@ -1,4 +1,18 @@
-//! Translates the values of a profile for the built-in chart or the operator, and names each setting that is left behind. Pure.
+//! Translates the values of a profile for the built-in chart or the operator, and names each
+//! setting that is left behind.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::slice;
+
+use serde_json::{Map, Value, json};
+
+use super::Profile;
+use crate::chart::families::translation::{Rule, TranslationSpec};
+use crate::chart::{self, ChartRef};
+use crate::kube::target::INSTANCE;
+use crate::system::secret::references;
+use crate::system::yaml;
 
 mod configuration;
 mod embedded;
@@ -7,25 +21,14 @@ mod pod;
 mod table;
 mod tls;
 
-use std::collections::BTreeMap;
-use std::path::Path;
-
-use serde_json::{Map, Value, json};
-
-use super::Profile;
-use crate::chart::{self, ChartFamily, ChartRef};
-use crate::tools::secret::references;
-use crate::tools::target::INSTANCE;
-use crate::tools::yaml;
-use table::Rule;
-
 const NO_VALUE: &str = "mqctl knows no value of the new chart for this";
 const REFUSED: &str = "the new chart sets this itself, or does not accept the value";
 const SECRET_VALUE: &str = "it refers to a secret value, which only the old release has";
 const TEMPLATE: &str = "only the old chart can render this template";
 
 /// What tells a template of Helm from one of Prometheus or Vault, and from Erlang terms.
-const HELM_WORDS: [&str; 8] = [".Values", ".Release", ".Chart", "include ", "template ", "{{`", "{{ `", r#"\"{{\""#];
+const HELM_WORDS: [&str; 8] =
+    [".Values", ".Release", ".Chart", "include ", "template ", "{{`", "{{ `", r#"\"{{\""#];
 
 /// The values for the new chart.
 #[derive(Debug, Default)]
@@ -39,38 +42,40 @@ pub struct Translation {
     pub loses_tls: bool,
 }
 
-/// Translates the values of `old` for the chart and the release of `new`. If that is the old release, the chart changes
-/// in place.
+/// Translates the values of `old` for the chart and the release of `new`. If that is the old
+/// release, the chart changes in place.
 pub fn translate(old: &Profile, new: &Profile) -> Translation {
     let mut translator = Translator::new(old, new);
-    let mut loses_tls = false;
-    for path in table::PORTABLE.split(' ') {
+
+    // In a custom chart, these keys may mean something else. mqctl's own charts share all of
+    // theirs.
+    if old.chart.custom().is_none() && old.chart != new.chart {
+        translator.remove_unneeded();
+    }
+    for path in table::PORTABLE {
         translator.apply(path, Rule::To(path));
     }
     translator.selectors();
     translator.admit_shovels();
+
+    let mut loses_tls = false;
     if old.chart == ChartRef::Builtin {
         translator.shared_values();
     } else {
-        if let Some(family) = old.chart.family() {
+        if let Some(family) = translator.family() {
             translator.family_values(family);
         }
         translator.memory_limit();
         loses_tls = !translator.keeps_tls();
         translator.write_configuration();
     }
+
     if new.uses_operator() {
         translator.remove_what_the_operator_decides();
     }
     translator.report_rest();
-    let mut fields = if old.protected { "protected: true\n" } else { "" }.to_owned();
-    if translator.generates_certificate {
-        fields.push_str("tls: {generate: true}\n");
-    }
-    let Translator { values, left, notes, .. } = translator;
-    let line = |(why, names): (&str, Vec<String>)| format!("not carried over: {}: {why}", names.join(", "));
-    let warnings = left.into_iter().map(line).chain(notes).collect();
-    Translation { values: values.as_object().cloned().unwrap_or_default(), fields, warnings, loses_tls }
+
+    translator.finish(loses_tls)
 }
 
 struct Translator<'a> {
@@ -85,70 +90,98 @@ struct Translator<'a> {
     /// The settings for rabbitmq.conf.
     settings: BTreeMap<String, String>,
     /// The names of what is left behind, by reason.
-    left: BTreeMap<&'static str, Vec<String>>,
+    left_behind: BTreeMap<String, Vec<String>>,
     notes: Vec<String>,
     generates_certificate: bool,
 }
 
 impl<'a> Translator<'a> {
     fn new(old: &'a Profile, new: &'a Profile) -> Self {
-        let text = Value::Object(old.values.clone()).to_string();
-        let text = text.replace("{{ .Release.Name }}", old.release.as_str());
-        let text = text.replace("{{ .Release.Namespace }}", old.namespace.as_str());
-        let rest = serde_json::from_str(&text).unwrap_or_else(|_| old.values.clone());
-        let (settings, left, notes) = Default::default();
-        let labels =
-            if new.uses_operator() { new.pod_labels() } else { json!({pod::NAME: "rabbitmq", INSTANCE: new.release}) };
-        let (release, new_pods) = (new.release.as_str(), json!({"matchLabels": labels}));
-        let mut translator = Self {
-            old,
-            release,
-            new_pods,
-            rest,
-            values: json!({}),
-            settings,
-            left,
-            notes,
-            generates_certificate: false,
+        // The new chart renders no templates in its values, so the two simplest are resolved here.
+        let resolved = Value::Object(old.values.clone())
+            .to_string()
+            .replace("{{ .Release.Name }}", old.release.as_str())
+            .replace("{{ .Release.Namespace }}", old.namespace.as_str());
+
+        let labels = if new.uses_operator() {
+            new.pod_labels()
+        } else {
+            json!({pod::NAME: "rabbitmq", INSTANCE: new.release})
         };
-        // In a custom chart, these keys may mean something else. mqctl's own charts share all of theirs.
-        if old.chart.custom().is_none() && old.chart != new.chart {
-            translator.remove_unneeded();
+
+        Self {
+            old,
+            release: new.release.as_str(),
+            new_pods: json!({"matchLabels": labels}),
+            rest: serde_json::from_str(&resolved).unwrap_or_else(|_| old.values.clone()),
+            values: json!({}),
+            settings: BTreeMap::new(),
+            left_behind: BTreeMap::new(),
+            notes: Vec::new(),
+            generates_certificate: false,
         }
-        translator
+    }
+
+    fn finish(self, loses_tls: bool) -> Translation {
+        let mut fields = String::new();
+        if self.old.protected {
+            fields.push_str("protected: true\n");
+        }
+        if self.generates_certificate {
+            fields.push_str("tls: {generate: true}\n");
+        }
+
+        let mut warnings = Vec::new();
+        for (why, names) in self.left_behind {
+            warnings.push(format!("not carried over: {}: {why}", names.join(", ")));
+        }
+        warnings.extend(self.notes);
+
+        let values = self.values.as_object().cloned().unwrap_or_default();
+        Translation { values, fields, warnings, loses_tls }
+    }
+
+    /// `None` if the old chart is a custom one or one of mqctl's own.
+    fn family(&self) -> Option<&'static TranslationSpec> {
+        Some(&self.old.chart.family()?.table().translation)
     }
 
     fn remove_unneeded(&mut self) {
-        for section in table::OPTIONAL.split(' ') {
+        for section in table::OPTIONAL {
             if self.old_value(section)["enabled"] != true {
                 self.take(section);
             }
         }
-        for path in table::REPLACED.split(' ') {
+        for path in table::REPLACED {
             self.take(path);
         }
     }
 
-    fn family_values(&mut self, family: ChartFamily) {
+    fn family_values(&mut self, family: &TranslationSpec) {
+        // These come first, so that the old rabbitmq.conf can replace their lines.
         self.tls_switches();
         self.ldap();
         self.memory_watermark();
         self.schedulers();
-        for (path, rule) in table::SHARED.iter().chain(table::rows(family)) {
+
+        for (path, rule) in table::SHARED.iter().chain(family.rows) {
             self.apply(path, *rule);
         }
-        for path in table::IMPLIED.split(' ') {
+        for path in table::IMPLIED {
             if self.old_value(path) == true {
                 self.take(path);
             }
         }
+
         self.grace_period();
         self.affinity_presets();
         self.mounted_certificate();
         self.volumes();
         self.remove_missing_files();
+
         self.listener_ports();
         self.service();
+        self.http_route();
         self.ingress();
         self.scrape_annotations();
         self.network_policy();
@@ -175,7 +208,7 @@ impl<'a> Translator<'a> {
         self.release == self.old.release.as_str()
     }
 
-    /// Returns a value of the old profile, also if it is translated already.
+    /// A value of the old profile, also if it is translated already.
     fn old_value(&self, path: &str) -> &'a Value {
         chart::find_in(&self.old.values, &keys(path)).unwrap_or(&Value::Null)
     }
@@ -201,7 +234,8 @@ impl<'a> Translator<'a> {
 
     /// Sets a value. It extends an existing list or mapping, and a switch that is on stays on.
     fn add(&mut self, path: &str, value: Value) {
-        match (self.values.pointer_mut(&format!("/{}", path.replace('.', "/"))), value) {
+        let pointer = format!("/{}", path.replace('.', "/"));
+        match (self.values.pointer_mut(&pointer), value) {
             (Some(Value::Array(list)), Value::Array(more)) => list.extend(more),
             (Some(Value::Object(map)), Value::Object(more)) => map.extend(more),
             (Some(Value::Bool(true)), _) => {}
@@ -215,14 +249,17 @@ impl<'a> Translator<'a> {
         items(&list.unwrap_or_default()).to_vec()
     }
 
-    fn leave(&mut self, name: &str, why: &'static str) {
-        let (names, name) = (self.left.entry(why).or_default(), format!("`{}`", name.escape_debug()));
+    /// Reports that the setting with this name is not carried over.
+    fn leave(&mut self, name: &str, why: impl Into<String>) {
+        let name = format!("`{}`", name.escape_debug());
+        let names = self.left_behind.entry(why.into()).or_default();
         if !names.contains(&name) {
             names.push(name);
         }
     }
 
-    /// Reports the values that nothing has translated, unless they only repeat a default of the old chart.
+    /// Reports the values that nothing has translated, unless they only repeat a default of the old
+    /// chart.
     fn report_rest(&mut self) {
         let contents = self.old.chart.contents();
         for (path, value) in yaml::leaves("values", &self.rest) {
@@ -235,23 +272,28 @@ impl<'a> Translator<'a> {
                 None => self.leave(&path.join("."), NO_VALUE),
             }
         }
+
         if !self.is_in_place() && self.old.definitions.is_some() {
             self.leave("definitions", table::DEFINITIONS);
         }
     }
 }
 
-/// Returns the section that contains this value, and why it is not translated.
-fn known_reason(path: &[&str]) -> Option<(&'static str, &'static str)> {
-    for (sections, why) in table::REASONS {
-        if let Some(section) = sections.split(' ').find(|section| path.starts_with(&keys(section))) {
-            return Some((section, why));
+/// The section that contains this value, and why it is not translated.
+fn known_reason(path: &[&str]) -> Option<(&'static str, String)> {
+    let find_section = |sections: &[&'static str]| {
+        sections.iter().copied().find(|section| path.starts_with(&keys(section)))
+    };
+
+    for &(sections, why) in table::REASONS {
+        if let Some(section) = find_section(sections) {
+            return Some((section, why.to_owned()));
         }
     }
-    None
+    Some((find_section(table::ADDRESS)?, table::address_reason()))
 }
 
-/// Returns why a profile for the built-in chart cannot have this value.
+/// Why a profile for the built-in chart cannot have this value.
 fn refusal(path: &str, value: &Value) -> Option<&'static str> {
     let text = value.to_string();
     if text.contains("{{") && HELM_WORDS.iter().any(|word| text.contains(word)) {
@@ -260,6 +302,8 @@ fn refusal(path: &str, value: &Value) -> Option<&'static str> {
     if !references::names_in(&text).is_empty() {
         return Some(SECRET_VALUE);
     }
+
+    // The validation of profiles knows what the chart accepts.
     let mut profile = json!({"format": super::FORMAT, "namespace": "draft"});
     chart::set(&mut profile["values"], &keys(path), value.clone());
     super::read(&profile.to_string(), Path::new("draft.yaml")).is_err().then_some(REFUSED)
@@ -269,16 +313,16 @@ fn keys(path: &str) -> Vec<&str> {
     path.split('.').collect()
 }
 
-/// Returns a value as a template prints it.
+/// A value as a template prints it.
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Returns the entries of a list. A single value counts as a list with one entry.
+/// The entries of a list. A single value counts as a list with one entry.
 fn items(value: &Value) -> &[Value] {
     match value {
         Value::Array(list) => list,
         Value::Null => &[],
-        single => std::slice::from_ref(single),
+        single => slice::from_ref(single),
     }
 }

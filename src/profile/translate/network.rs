@@ -1,14 +1,26 @@
-//! Translates the ways to the brokers: Service, Ingress, metrics and NetworkPolicy.
+//! Translates how clients reach the brokers: Service, Ingress, metrics and NetworkPolicy.
 
 use serde_json::{Value, json};
 
-use super::{Translator, items, table, text};
-use crate::chart::ChartFamily;
+use super::{TEMPLATE, Translator, items, table, text};
+use crate::chart;
+use crate::chart::families::translation::Rule;
 
-/// Parts of the annotations that bind a Service to one address or host name, which two Services cannot share.
-const ADDRESS_ANNOTATIONS: &str = "external-dns loadBalancerIPs eip-allocations -ipv4 /ips -name hostname -id";
+/// Parts of the annotations that bind a Service to one address or host name, which two Services
+/// cannot share.
+const ADDRESS_ANNOTATIONS: &[&str] = &[
+    "external-dns",
+    "loadBalancerIPs",
+    "eip-allocations",
+    "-ipv4",
+    "/ips",
+    "-name",
+    "hostname",
+    "-id",
+];
 
-pub(super) const SHARED_HOST: &str = "two Ingresses cannot share a host; set it to true after --retire";
+pub(super) const SHARED_HOST: &str =
+    "two Ingresses cannot share a host; set it to true after --retire";
 
 impl Translator<'_> {
     pub(super) fn ports(&mut self, from: &str, ports: &Value) {
@@ -19,8 +31,9 @@ impl Translator<'_> {
                 self.leave(&from, "the new Service uses the port on which the brokers listen");
             }
             if entry["nodePort"].is_number() {
-                self.leave(&format!("{from}.nodePort"), table::ADDRESS);
+                self.leave(&format!("{from}.nodePort"), table::address_reason());
             }
+
             let port = target.map_or_else(|| entry["port"].clone(), Value::from);
             self.carry(&from, "service.extraPorts", json!([{"name": entry["name"], "port": port}]));
         }
@@ -28,9 +41,12 @@ impl Translator<'_> {
 
     /// Adds the port for AMQP over TLS, unless the chart or an extra port opens it.
     pub(super) fn listener_ports(&mut self) {
-        let port = self.settings.get("listeners.ssl.default").and_then(|port| port.parse::<u16>().ok());
+        let port =
+            self.settings.get("listeners.ssl.default").and_then(|port| port.parse::<u16>().ok());
         let Some(port) = port else { return };
-        let is_extra = items(&self.values["service"]["extraPorts"]).iter().any(|entry| entry["port"] == port);
+
+        let is_extra =
+            items(&self.values["service"]["extraPorts"]).iter().any(|entry| entry["port"] == port);
         if port == 5671 && !self.values["tls"].is_null() {
             self.settings.remove("listeners.ssl.default");
         } else if !is_extra {
@@ -39,41 +55,59 @@ impl Translator<'_> {
     }
 
     pub(super) fn service(&mut self) {
-        let annotations = self.take("service.annotations").unwrap_or_default();
-        // An annotation may be what keeps a load balancer private.
-        let mut is_complete = !annotations.is_string();
-        if !is_complete {
-            self.leave("service.annotations", super::TEMPLATE);
+        let has_all_annotations = self.service_annotations();
+
+        // Without these restrictions, the new Service would be open to more clients than the old
+        // one. An annotation may be what keeps a load balancer private.
+        let old = self.old_value("service");
+        let is_restricted = !items(&old["loadBalancerSourceRanges"]).is_empty()
+            || !chart::is_empty(&old["loadBalancerClass"])
+            || old["managerPortEnabled"] == false
+            || old["portEnabled"] == false;
+        if has_all_annotations && !is_restricted {
+            self.apply("service.type", Rule::To("service.type"));
         }
+    }
+
+    /// Whether the new Service has all annotations, except for those of external-dns.
+    fn service_annotations(&mut self) -> bool {
+        let annotations = self.take("service.annotations").unwrap_or_default();
+        if annotations.is_string() {
+            self.leave("service.annotations", TEMPLATE);
+            return false;
+        }
+
+        let mut is_complete = true;
         for (key, value) in annotations.as_object().into_iter().flatten() {
             let from = format!("service.annotations.{key}");
-            let is_address = |part| key.starts_with(part) || key.ends_with(part);
-            if !self.is_in_place() && ADDRESS_ANNOTATIONS.split(' ').any(is_address) {
-                self.leave(&from, table::ADDRESS);
+            let is_address =
+                ADDRESS_ANNOTATIONS.iter().any(|part| key.starts_with(part) || key.ends_with(part));
+            if is_address && !self.is_in_place() {
+                self.leave(&from, table::address_reason());
             } else {
                 self.carry(&from, "service.annotations", json!({key: value}));
             }
-            is_complete &= key.starts_with("external-dns") || self.values["service"]["annotations"][key] == *value;
+
+            is_complete &= key.starts_with("external-dns")
+                || self.values["service"]["annotations"][key] == *value;
         }
-        // Without these restrictions, the new Service would be open to more clients than the old one.
-        let old = self.old_value("service");
-        let has_ranges = !items(&old["loadBalancerSourceRanges"]).is_empty();
-        let has_class = !crate::chart::is_empty(&old["loadBalancerClass"]);
-        if is_complete && !has_ranges && !has_class && old["managerPortEnabled"] != false && old["portEnabled"] != false
-        {
-            self.apply("service.type", table::Rule::To("service.type"));
+        is_complete
+    }
+
+    /// The chart of `CloudPirates` omits empty fields, which the Gateway API refuses.
+    pub(super) fn http_route(&mut self) {
+        let parents =
+            self.values.pointer_mut("/httpRoute/parentRefs").and_then(Value::as_array_mut);
+        for parent in parents.into_iter().flatten().filter_map(Value::as_object_mut) {
+            parent.retain(|_, value| *value != "");
         }
     }
 
     pub(super) fn ingress(&mut self) {
-        // The chart of CloudPirates omits empty fields, which the Gateway API refuses.
-        let parents = self.values.pointer_mut("/httpRoute/parentRefs").and_then(Value::as_array_mut);
-        for parent in parents.into_iter().flatten().filter_map(Value::as_object_mut) {
-            parent.retain(|_, value| *value != "");
-        }
         if !self.take_switch("ingress.enabled") {
             return;
         }
+
         if let Some(hosts) = self.take("ingress.hosts") {
             self.carry("ingress.hosts", "ingress.host", hosts[0]["host"].clone());
             if let Some(path) = hosts[0]["paths"][0].get("path") {
@@ -83,36 +117,51 @@ impl Translator<'_> {
                 self.leave("ingress.hosts", "the new Ingress has only the first host and path");
             }
         }
-        let named = self.take("ingress.existingSecret").or(self.take("ingress.tlsSecret"));
-        let secret = match self.take("ingress.tls") {
-            Some(Value::Bool(true)) => {
-                named.or_else(|| Some(format!("{}-tls", self.values["ingress"]["host"].as_str()?).into()))
-            }
-            list => list.and_then(|list| list[0].get("secretName").cloned()),
-        };
-        if let Some(secret) = secret {
+        if let Some(secret) = self.take_ingress_secret() {
             self.carry("ingress.tls", "ingress.tlsSecret", secret);
         }
+
         self.add("ingress.enabled", self.is_in_place().into());
         if !self.is_in_place() {
             self.leave("ingress.enabled", SHARED_HOST);
         }
     }
 
-    /// Keeps the annotations by which Prometheus finds the pods. The charts of Bitnami add them with `metrics.enabled`.
-    pub(super) fn scrape_annotations(&mut self) {
-        let is_bitnami = self.old.chart.family().is_some_and(|family| family.table().origin == "bitnami");
-        if is_bitnami && self.old_value("metrics.enabled") == true {
-            self.add("podAnnotations", json!({"prometheus.io/scrape": "true", "prometheus.io/port": "15692"}));
+    /// `ingress.tls` is a switch in some charts, and the list of an Ingress in others.
+    fn take_ingress_secret(&mut self) -> Option<Value> {
+        let named = self.take("ingress.existingSecret").or(self.take("ingress.tlsSecret"));
+        match self.take("ingress.tls")? {
+            Value::Bool(true) if named.is_some() => named,
+            Value::Bool(true) => {
+                let host = self.values["ingress"]["host"].as_str()?;
+                Some(format!("{host}-tls").into())
+            }
+            list => list[0].get("secretName").cloned(),
         }
     }
 
-    /// Returns the label that the NetworkPolicy of a chart of Bitnami demands from clients, if it restricts them.
+    /// Keeps the annotations by which Prometheus finds the pods.
+    pub(super) fn scrape_annotations(&mut self) {
+        let annotates = self.family().is_some_and(|family| family.annotates_for_prometheus);
+        if annotates && self.old_value("metrics.enabled") == true {
+            let annotations =
+                json!({"prometheus.io/scrape": "true", "prometheus.io/port": "15692"});
+            self.add("podAnnotations", annotations);
+        }
+    }
+
+    /// The label that the NetworkPolicy of a chart of Bitnami demands from clients, if it restricts
+    /// them.
     fn client_label(&self) -> Option<Value> {
         let policy = self.old_value("networkPolicy");
+        let by_default = self.family().is_none_or(|family| family.assumes_network_policy);
+        let is_enabled = policy["enabled"].as_bool().unwrap_or(by_default);
+        if !is_enabled || policy["allowExternal"] != false {
+            return None;
+        }
+
         let label = format!("{}-client", self.old.names().stateful_set);
-        let is_enabled = policy["enabled"].as_bool().unwrap_or(self.old.chart.family() != Some(ChartFamily::Stable));
-        (policy["allowExternal"] == false && is_enabled).then(|| json!({label: "true"}))
+        Some(json!({label: "true"}))
     }
 
     /// Lets the new brokers, which run the shovels, pass the NetworkPolicy of the old release.
@@ -127,9 +176,10 @@ impl Translator<'_> {
 
     /// Admits the same clients as the old release.
     pub(super) fn network_policy(&mut self) {
-        self.apply("networkPolicy.enabled", table::Rule::To("networkPolicy.enabled"));
+        self.apply("networkPolicy.enabled", Rule::To("networkPolicy.enabled"));
         self.take("networkPolicy.allowExternal");
         let Some(label) = self.client_label() else { return };
+
         let mut clients = Vec::new();
         if self.take("networkPolicy.addExternalClientAccess") != Some(json!(false)) {
             clients.push(json!({"podSelector": {"matchLabels": label}}));
@@ -139,11 +189,15 @@ impl Translator<'_> {
         }
         if let Some(labels) = self.take("networkPolicy.ingressNSMatchLabels") {
             let pods = self.take("networkPolicy.ingressNSPodMatchLabels").unwrap_or(json!({}));
-            clients.push(json!({"namespaceSelector": {"matchLabels": labels}, "podSelector": {"matchLabels": pods}}));
+            clients.push(json!({
+                "namespaceSelector": {"matchLabels": labels},
+                "podSelector": {"matchLabels": pods},
+            }));
         }
         for selector in items(&self.take("networkPolicy.additionalRules").unwrap_or_default()) {
             clients.push(json!({"podSelector": selector}));
         }
+
         // An empty list would admit all clients.
         if clients.is_empty() {
             clients.push(json!({"podSelector": self.new_pods}));

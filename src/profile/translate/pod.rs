@@ -4,41 +4,75 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{Translator, items, text};
-use crate::tools::target::INSTANCE;
-use crate::tools::units::parse_thousandths;
+use super::{TEMPLATE, Translator, items, text};
+use crate::chart::builtin_contents;
+use crate::kube::target::INSTANCE;
+use crate::system::units::parse_thousandths;
 
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 
 /// Folders that the built-in chart mounts itself, and folders that only the image of Bitnami reads.
-const RESERVED_FOLDERS: &str = "/etc/rabbitmq /mqctl /bitnami /opt/bitnami/rabbitmq/etc /opt/bitnami/rabbitmq/plugins \
-    /opt/bitnami/rabbitmq/var /docker-entrypoint-initdb.d /tmp /var/lib/rabbitmq /var/log/rabbitmq";
+const RESERVED_FOLDERS: &[&str] = &[
+    "/etc/rabbitmq",
+    "/mqctl",
+    "/bitnami",
+    "/opt/bitnami/rabbitmq/etc",
+    "/opt/bitnami/rabbitmq/plugins",
+    "/opt/bitnami/rabbitmq/var",
+    "/docker-entrypoint-initdb.d",
+    "/tmp",
+    "/var/lib/rabbitmq",
+    "/var/log/rabbitmq",
+];
 
 /// The beginnings of the variables that only the scripts in the image of Bitnami read.
-const BITNAMI_VARIABLES: &str = "BITNAMI_ RABBITMQ_COMMUNITY_PLUGINS RABBITMQ_DEFINITIONS_FILE RABBITMQ_DISK_FREE_ \
-    RABBITMQ_FORCE_BOOT RABBITMQ_LDAP_ RABBITMQ_LOAD_DEFINITIONS RABBITMQ_MANAGEMENT_ RABBITMQ_SSL_ RABBITMQ_ULIMIT_ \
-    RABBITMQ_VHOST RABBITMQ_VM_MEMORY_";
+const BITNAMI_VARIABLES: &[&str] = &[
+    "BITNAMI_",
+    "RABBITMQ_COMMUNITY_PLUGINS",
+    "RABBITMQ_DEFINITIONS_FILE",
+    "RABBITMQ_DISK_FREE_",
+    "RABBITMQ_FORCE_BOOT",
+    "RABBITMQ_LDAP_",
+    "RABBITMQ_LOAD_DEFINITIONS",
+    "RABBITMQ_MANAGEMENT_",
+    "RABBITMQ_SSL_",
+    "RABBITMQ_ULIMIT_",
+    "RABBITMQ_VHOST",
+    "RABBITMQ_VM_MEMORY_",
+];
 
-/// The presets of Bitnami with more memory than the default of the built-in chart: name, request and limit.
-const PRESETS: [[&str; 3]; 4] =
-    [["medium", "1Gi", "1536Mi"], ["large", "2Gi", "3Gi"], ["xlarge", "3Gi", "6Gi"], ["2xlarge", "3Gi", "12Gi"]];
+/// The presets of Bitnami with more memory than the default of the built-in chart: name, request
+/// and limit.
+const PRESETS: [[&str; 3]; 4] = [
+    ["medium", "1Gi", "1536Mi"],
+    ["large", "2Gi", "3Gi"],
+    ["xlarge", "3Gi", "6Gi"],
+    ["2xlarge", "3Gi", "12Gi"],
+];
 
 /// The grace period of the built-in chart, in seconds.
 const GRACE_PERIOD: u64 = 600;
 
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+
 impl Translator<'_> {
     pub(super) fn environment(&mut self, from: &str, variables: &Value) {
         let list = match variables {
-            Value::Object(map) => map.iter().map(|(name, value)| json!({"name": name, "value": text(value)})).collect(),
+            Value::Object(map) => map
+                .iter()
+                .map(|(name, value)| json!({"name": name, "value": text(value)}))
+                .collect(),
             Value::Array(list) => list.clone(),
-            _ => return self.leave(from, super::TEMPLATE),
+            _ => return self.leave(from, TEMPLATE),
         };
+
         for variable in list {
             let name = text(&variable["name"]);
             let from = format!("{from}.{name}");
             if name == "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS" && variable["value"].is_string() {
                 self.erlang_arguments(&from, &text(&variable["value"]));
-            } else if BITNAMI_VARIABLES.split(' ').any(|start| name.starts_with(start)) {
+            } else if BITNAMI_VARIABLES.iter().any(|start| name.starts_with(start)) {
                 self.leave(&from, "only the image of Bitnami reads this variable");
             } else {
                 self.carry(&from, "extraEnv", json!([variable]));
@@ -56,8 +90,11 @@ impl Translator<'_> {
 
     pub(super) fn schedulers(&mut self) {
         for section in ["", "rabbitmq."] {
-            let Some(all) = self.take(&format!("{section}maxAvailableSchedulers")) else { continue };
-            let online = self.take(&format!("{section}onlineSchedulers")).unwrap_or_else(|| all.clone());
+            let Some(all) = self.take(&format!("{section}maxAvailableSchedulers")) else {
+                continue;
+            };
+            let online =
+                self.take(&format!("{section}onlineSchedulers")).unwrap_or_else(|| all.clone());
 
             // The charts leave the argument out for 0 and for an empty text.
             if !["0", ""].contains(&text(&all).as_str()) {
@@ -75,28 +112,35 @@ impl Translator<'_> {
                 "configMap" => json!({"name": entry["name"], "defaultMode": mode}),
                 _ => json!({"claimName": entry["pvcName"]}),
             };
+
             let name = text(&entry["name"]).replace('.', "-");
             self.add("extraVolumes", json!([{"name": name, kind: source}]));
             self.add("extraVolumeMounts", json!([{"name": name, "mountPath": entry["mountPath"]}]));
         }
     }
 
-    /// Gives the extra volumes names that the chart does not use, and removes what needs a volume of the old chart.
+    /// Gives the extra volumes names that the chart does not use, and removes what needs a volume
+    /// of the old chart.
     pub(super) fn volumes(&mut self) {
         const OLD_VOLUME: &str = "it uses a volume or folder of the old chart";
         let volumes = self.remove_list("extraVolumes");
         let is_extra = |mount: &Value| volumes.iter().any(|volume| volume["name"] == mount["name"]);
+
         for volume in &volumes {
             self.add("extraVolumes", json!([renamed(volume)]));
         }
+
         for mount in self.remove_list("extraVolumeMounts") {
             let path = text(&mount["mountPath"]);
-            if is_extra(&mount) && !RESERVED_FOLDERS.split(' ').any(|folder| Path::new(&path).starts_with(folder)) {
+            let is_reserved =
+                RESERVED_FOLDERS.iter().any(|folder| Path::new(&path).starts_with(folder));
+            if is_extra(&mount) && !is_reserved {
                 self.add("extraVolumeMounts", json!([renamed(&mount)]));
             } else {
                 self.leave(&format!("mount {path}"), OLD_VOLUME);
             }
         }
+
         for key in ["initContainers", "sidecars"] {
             for mut container in self.remove_list(key) {
                 if !items(&container["volumeMounts"]).iter().all(is_extra) {
@@ -111,19 +155,23 @@ impl Translator<'_> {
         }
     }
 
-    /// Completes the old resources. Helm adds the defaults of the built-in chart, and no request may exceed its limit.
+    /// Completes the old resources. Helm adds the defaults of the built-in chart, and no request
+    /// may exceed its limit.
     pub(super) fn memory_limit(&mut self) {
         let preset = self.take("resourcesPreset").unwrap_or_default();
         let resources = self.values["resources"].clone();
         if resources.is_null() {
             if let Some([_, request, limit]) = PRESETS.iter().find(|[name, ..]| preset == *name) {
-                self.add("resources", json!({"requests": {"memory": request}, "limits": {"memory": limit}}));
+                let memory = json!({"requests": {"memory": request}, "limits": {"memory": limit}});
+                self.add("resources", memory);
             }
             return;
         }
-        let defaults = &crate::chart::builtin_contents().defaults;
+
+        let defaults = &builtin_contents().defaults;
         for name in ["cpu", "memory"] {
-            let (request, limit) = (&resources["requests"][name], &resources["limits"][name]);
+            let request = &resources["requests"][name];
+            let limit = &resources["limits"][name];
             if request.is_null() && !limit.is_null() {
                 self.add(&format!("resources.requests.{name}"), limit.clone());
             } else if limit.is_null() && exceeds(request, &defaults["resources"]["limits"][name]) {
@@ -135,13 +183,15 @@ impl Translator<'_> {
     /// Keeps the longer of both grace periods.
     pub(super) fn grace_period(&mut self) {
         const KEY: &str = "terminationGracePeriodSeconds";
-        if let Some(seconds) = self.take(KEY).filter(|seconds| seconds.as_u64() > Some(GRACE_PERIOD)) {
+        if let Some(seconds) = self.take(KEY)
+            && seconds.as_u64() > Some(GRACE_PERIOD)
+        {
             self.add(KEY, seconds);
         }
     }
 
-    /// Points the scheduling rules at the pods of the new release. Removes the labels by which the old Service would
-    /// select these pods.
+    /// Points the scheduling rules at the pods of the new release. Removes the labels by which the
+    /// old Service would select these pods.
     pub(super) fn selectors(&mut self) {
         let old = self.old.pod_labels();
         for key in ["affinity", "topologySpreadConstraints"] {
@@ -149,6 +199,7 @@ impl Translator<'_> {
                 replace_selectors(rules, &old, &self.new_pods);
             }
         }
+
         if let Some(Value::Object(labels)) = self.values.get_mut("podLabels") {
             labels.retain(|key, _| old[key].is_null() && key != NAME && key != INSTANCE);
         }
@@ -162,26 +213,32 @@ impl Translator<'_> {
         if !self.values["affinity"].is_null() || (pods != "hard" && !selects_nodes) {
             return;
         }
-        let required = |terms: Value| json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});
-        let preferred = |key: &str, term: Value| json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, key: term}]});
+
         let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": self.new_pods});
-        let rule = if pods == "hard" { required(json!([term])) } else { preferred("podAffinityTerm", term) };
-        self.add("affinity.podAntiAffinity", rule);
-        let term = json!({"matchExpressions": [{"key": nodes["key"], "operator": "In", "values": nodes["values"]}]});
+        if pods == "hard" {
+            self.add("affinity.podAntiAffinity", json!({REQUIRED: [term]}));
+        } else {
+            let rule = json!({PREFERRED: [{"weight": 1, "podAffinityTerm": term}]});
+            self.add("affinity.podAntiAffinity", rule);
+        }
+
+        let expression = json!({"key": nodes["key"], "operator": "In", "values": nodes["values"]});
+        let term = json!({"matchExpressions": [expression]});
         if nodes["type"] == "hard" {
-            self.add("affinity.nodeAffinity", required(json!({"nodeSelectorTerms": [term]})));
+            self.add("affinity.nodeAffinity", json!({REQUIRED: {"nodeSelectorTerms": [term]}}));
         } else if selects_nodes {
-            self.add("affinity.nodeAffinity", preferred("preference", term));
+            let rule = json!({PREFERRED: [{"weight": 1, "preference": term}]});
+            self.add("affinity.nodeAffinity", rule);
         }
     }
 }
 
 fn exceeds(request: &Value, limit: &Value) -> bool {
-    let parse = |amount| parse_thousandths(&text(amount));
-    matches!((parse(request), parse(limit)), (Some(request), Some(limit)) if request > limit)
+    let amounts = parse_thousandths(&text(request)).zip(parse_thousandths(&text(limit)));
+    amounts.is_some_and(|(request, limit)| request > limit)
 }
 
-/// Returns a volume or a mount with a prefix in its name.
+/// A volume or a mount with a prefix in its name.
 fn renamed(entry: &Value) -> Value {
     let mut entry = entry.clone();
     if let Some(Value::String(name)) = entry.get_mut("name") {
@@ -192,23 +249,32 @@ fn renamed(entry: &Value) -> Value {
 
 /// Replaces each `labelSelector` that consists of labels of the old pods.
 fn replace_selectors(rules: &mut Value, old_labels: &Value, new: &Value) {
-    if let Some(selector) = rules.get_mut("labelSelector").filter(|selector| selects(selector, old_labels)) {
+    if let Some(selector) = rules.get_mut("labelSelector")
+        && selects(selector, old_labels)
+    {
         selector.clone_from(new);
     }
-    match rules {
-        Value::Array(list) => list.iter_mut().for_each(|rule| replace_selectors(rule, old_labels, new)),
-        Value::Object(map) => map.values_mut().for_each(|rule| replace_selectors(rule, old_labels, new)),
-        _ => {}
+
+    let children: Vec<&mut Value> = match rules {
+        Value::Array(list) => list.iter_mut().collect(),
+        Value::Object(map) => map.values_mut().collect(),
+        _ => Vec::new(),
+    };
+    for child in children {
+        replace_selectors(child, old_labels, new);
     }
 }
 
+/// Whether the selector has conditions, and each of them demands one of these labels.
 fn selects(selector: &Value, labels: &Value) -> bool {
     let mut matches = Vec::new();
     for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
         matches.push(labels[key] == *value);
     }
     for rule in items(&selector["matchExpressions"]) {
-        matches.push(rule["operator"] == "In" && rule["values"] == json!([labels[text(&rule["key"])]]));
+        matches.push(
+            rule["operator"] == "In" && rule["values"] == json!([labels[text(&rule["key"])]]),
+        );
     }
     !matches.is_empty() && !matches.contains(&false)
 }

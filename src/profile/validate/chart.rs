@@ -1,23 +1,74 @@
-//! Finds out which chart a profile uses.
+//! The section `chart` of a profile, and the chart that it stands for.
 
 use std::path::{Component, Path, PathBuf};
 
-use super::custom_chart;
+use schemars::JsonSchema;
+use serde_json::Value;
+
+use super::custom_chart::{self, RawCustomChart};
 use super::raw::RawProfile;
-use crate::chart::chart_ref::ChartRef;
+use super::section::{Expected, Section};
 use crate::chart::{
-    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRequest, DeclaredFamily, EmbeddedChart,
-    ExportedChart, ExternalChart, LookupError, ValuesLayout, reference,
+    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest,
+    DeclaredFamily, EmbeddedChart, ExportedChart, ExternalChart, LookupError, ValuesLayout,
+    reference,
 };
 use crate::profile::errors::Diagnostics;
-use crate::tools::yaml::sanitize;
-
-/// A function that identifies a chart.
-pub type ChartLookupFn<'a> = &'a dyn Fn(&ChartRequest) -> Result<ChartMetadata, LookupError>;
+use crate::profile::schema::{EMBEDDED_CHART, LOCAL_CHART, NOT_BLANK, remote_chart};
+use crate::system::yaml::sanitize;
 
 const REF: [&str; 2] = ["chart", "ref"];
 const VERSION: [&str; 2] = ["chart", "version"];
 const DIALECT: [&str; 2] = ["chart", "dialect"];
+
+const DEFAULT_REFERENCE: &str = "builtin";
+
+/// A function that identifies a chart.
+pub type ChartLookupFn<'a> = &'a dyn Fn(&ChartRequest) -> Result<ChartMetadata, LookupError>;
+
+#[derive(Default, JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+pub(super) struct RawChart<'a> {
+    // In a doc comment, rustdoc would take the address for a link.
+    #[schemars(description = "builtin (the chart inside mqctl), operator (a RabbitmqCluster for \
+        the RabbitMQ Cluster Operator), REPO/CHART from a Helm repository, oci://HOST/CHART, or \
+        the path of a folder or .tgz file, relative to the profile.")]
+    #[schemars(rename = "ref")]
+    #[schemars(pattern(format!("{EMBEDDED_CHART}|{LOCAL_CHART}|{}", remote_chart())))]
+    #[schemars(extend("not" = {"pattern": r"^[A-Za-z0-9][^/]*/[^/]*\.(tgz|gz)$"}))]
+    #[schemars(extend("default" = DEFAULT_REFERENCE, "examples" = ["bitnami/rabbitmq"]))]
+    reference: Option<&'a str>,
+
+    /// Exact version of the chart. Required for a chart from a repository or registry.
+    #[schemars(pattern(NOT_BLANK), extend("examples" = ["16.0.16"]))]
+    version: Option<&'a str>,
+
+    /// Family of the chart. Needed only if mqctl does not recognize the chart.
+    #[schemars(extend("enum" = dialects(), "examples" = ["bitnami"]))]
+    dialect: Option<&'a str>,
+
+    /// The values of a chart that belongs to no known family.
+    pub(super) custom: Option<RawCustomChart<'a>>,
+}
+
+impl<'a> RawChart<'a> {
+    pub(super) fn read(top: &Section<'a>, errors: &mut Diagnostics) -> Self {
+        // `chart: operator` is short for `chart: {ref: operator}`.
+        if let Some(reference) = top.get("chart").and_then(Value::as_str)
+            && EmbeddedChart::from_reference(reference).is_some()
+        {
+            return Self { reference: Some(reference), ..Self::default() };
+        }
+
+        let section = top.section::<Self>("chart", errors);
+        Self {
+            reference: section.text("ref", Expected::Text, errors),
+            version: section.text("version", Expected::Text, errors),
+            dialect: section.text("dialect", Expected::Form(&known_dialects()), errors),
+            custom: RawCustomChart::read(&section, errors),
+        }
+    }
+}
 
 /// The fields of a profile that `chart` in its file determines.
 pub(super) struct ResolvedChart {
@@ -26,44 +77,56 @@ pub(super) struct ResolvedChart {
     pub(super) exported: Option<ExportedChart>,
 }
 
-/// Returns the profile's chart. `check` calls this function after it has checked the other fields, because Helm does
-/// not run for a profile with mistakes.
-pub(super) fn chart(
+/// Finds out which chart the profile uses. `path` is that of the profile.
+pub(super) fn resolve(
     file: &RawProfile,
     path: &Path,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
 ) -> Option<ResolvedChart> {
-    let declared = file.dialect.map(|word| declared(word, errors));
-    if file.custom.is_some() && file.dialect != Some(CUSTOM) {
-        errors.at_key(&["chart", "custom"], "only a chart of `dialect: custom` has it; set that, or delete this key");
+    let has_dialect = file.chart.dialect.is_some();
+    let declared = file.chart.dialect.and_then(|word| parse_dialect(word, errors));
+    if file.chart.custom.is_some() && declared != Some(DeclaredFamily::Custom) {
+        let text = "only a chart of `dialect: custom` has it; set that, or delete this key";
+        errors.at_key(&["chart", "custom"], text);
     }
-    let text = file.chart_ref.unwrap_or("builtin");
-    if let Some(embedded) = EmbeddedChart::from_reference(text) {
-        if file.dialect.is_some() {
+
+    let reference = file.chart.reference.unwrap_or(DEFAULT_REFERENCE);
+    if let Some(embedded) = EmbeddedChart::from_reference(reference) {
+        if has_dialect {
             errors.at_value(&DIALECT, "the built-in chart has no dialect; delete this key");
         }
         require_version(file, BUILTIN_VERSION, errors);
         return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: None });
     }
-    let location = ChartLocation::read(text).map_err(|reason| errors.at_value(&REF, reason)).ok()?;
-    // A folder may contain a copy of the built-in chart, which needs no image. Only the lookup shows that.
-    let may_be_exported = declared.is_none() && !location.is_remote() && !location.is_packed();
+
+    let location = match ChartLocation::read(reference) {
+        Ok(location) => location,
+        Err(reason) => {
+            errors.at_value(&REF, reason);
+            return None;
+        }
+    };
+
+    // A folder may contain a copy of the built-in chart, which needs no image. Only the lookup
+    // shows that.
+    let may_be_exported = !has_dialect && !location.is_remote() && !location.is_packed();
     if !may_be_exported {
         require_image(file, errors);
     }
+
     let location = match location {
-        ChartLocation::Local(chart) => ChartLocation::Local(beside(path, &chart)),
+        ChartLocation::Local(chart) => ChartLocation::Local(join_to_folder(path, &chart)),
         remote @ ChartLocation::Remote(_) => {
             require_exact_version(file, errors)?;
             remote
         }
     };
-    let declared = match declared {
-        Some(family) => Some(family?),
-        None => None,
-    };
-    let resolved = resolve(file, location, declared, lookup, errors);
+    if has_dialect && declared.is_none() {
+        return None;
+    }
+
+    let resolved = identify(file, location, declared, lookup, errors);
     if may_be_exported && resolved.as_ref().is_none_or(|resolved| resolved.exported.is_none()) {
         require_image(file, errors);
     }
@@ -71,83 +134,137 @@ pub(super) fn chart(
 }
 
 /// Joins a relative path to the profile's folder.
-fn beside(profile: &Path, path: &Path) -> PathBuf {
+fn join_to_folder(profile: &Path, path: &Path) -> PathBuf {
     let joined = profile.parent().unwrap_or(Path::new("")).join(path);
     joined.components().filter(|part| *part != Component::CurDir).collect()
 }
 
 fn require_version(file: &RawProfile, actual: &str, errors: &mut Diagnostics) {
-    if let Some(version) = file.chart_version.filter(|version| *version != actual) {
-        errors.at_value(&VERSION, format!("the chart is version {actual}, not `{}`", sanitize(version)));
+    if let Some(version) = file.chart.version
+        && version != actual
+    {
+        let text = format!("the chart is version {actual}, not `{}`", sanitize(version));
+        errors.at_value(&VERSION, text);
     }
 }
 
 /// Requires an exact version of a remote chart, so that every run uses the same chart.
 fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<()> {
-    match file.chart_version {
+    match file.chart.version {
         Some(version) if reference::is_exact(version) => return Some(()),
         Some(range) => {
-            let text = format!("expected one version such as 16.0.16, not a range; found `{}`", sanitize(range));
+            let text = format!(
+                "expected one version such as 16.0.16, not a range; found `{}`",
+                sanitize(range)
+            );
             errors.at_value(&VERSION, text);
         }
         None if errors.has(&VERSION) => {}
-        None => errors.at_value(&VERSION, "missing: a chart that is not on this computer needs a version"),
+        None => {
+            let text = "missing: a chart that is not on this computer needs a version";
+            errors.at_value(&VERSION, text);
+        }
     }
     None
 }
 
-fn declared(word: &str, errors: &mut Diagnostics) -> Option<DeclaredFamily> {
-    let dialect =
-        ChartFamily::from_name(word).map(DeclaredFamily::Family).or((word == CUSTOM).then_some(DeclaredFamily::Custom));
-    if dialect.is_none() {
-        errors.at_value(&DIALECT, format!("expected {}, found `{}`", known_dialects(), sanitize(word)));
+fn parse_dialect(word: &str, errors: &mut Diagnostics) -> Option<DeclaredFamily> {
+    if word == CUSTOM {
+        return Some(DeclaredFamily::Custom);
     }
-    dialect
+
+    let family = ChartFamily::from_name(word);
+    if family.is_none() {
+        let text = format!("expected {}, found `{}`", known_dialects(), sanitize(word));
+        errors.at_value(&DIALECT, text);
+    }
+    family.map(DeclaredFamily::Family)
 }
 
-/// Returns the valid values of `chart.dialect`, for messages.
-pub(super) fn known_dialects() -> String {
+/// The valid values of `chart.dialect`.
+fn dialects() -> Vec<&'static str> {
+    ChartFamily::ALL.into_iter().map(ChartFamily::as_str).chain([CUSTOM]).collect()
+}
+
+/// The valid values of `chart.dialect`, as a part of a message.
+fn known_dialects() -> String {
     format!("{} or {CUSTOM}", ChartFamily::ALL.map(ChartFamily::as_str).join(", "))
 }
 
-fn resolve(
+/// Finds out what the chart at this location is: a copy of the built-in chart, a chart of a known
+/// family, or a custom chart.
+fn identify(
     file: &RawProfile,
     location: ChartLocation,
     declared: Option<DeclaredFamily>,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
 ) -> Option<ResolvedChart> {
-    let custom = if declared == Some(DeclaredFamily::Custom) { custom_chart::custom(file, errors) } else { None };
-    let inferred = location.infer_metadata(file.chart_version, declared);
-    let request = ChartRequest { location, version: file.chart_version.map(str::to_owned), declared, inferred };
-    let ChartMetadata { name, version, dialect: detected, metadata_error, exported_digest, contents } =
-        look_up(&request, lookup, errors)?;
-    require_version(file, &version, errors);
-    if let (Some(digest), None) = (exported_digest, declared) {
-        let exported = ExportedChart { reference: request.location.name(), version, digest, contents };
-        let embedded = EmbeddedChart::from_name(&name).unwrap_or_default();
-        return Some(ResolvedChart { chart: ChartRef::Builtin, embedded, exported: Some(exported) });
+    let custom = match declared {
+        Some(DeclaredFamily::Custom) => custom_chart::check(file, errors),
+        _ => None,
+    };
+
+    let request = ChartRequest {
+        inferred: location.infer_metadata(file.chart.version, declared),
+        location,
+        version: file.chart.version.map(str::to_owned),
+        declared,
+    };
+    let metadata = look_up(&request, lookup, errors)?;
+    require_version(file, &metadata.version, errors);
+
+    if declared.is_none()
+        && let Some(digest) = metadata.exported_digest
+    {
+        return Some(ResolvedChart {
+            chart: ChartRef::Builtin,
+            embedded: EmbeddedChart::from_name(&metadata.name).unwrap_or_default(),
+            exported: Some(ExportedChart {
+                reference: request.location.name(),
+                version: metadata.version,
+                digest,
+                contents: metadata.contents,
+            }),
+        });
     }
+
     let dialect = match declared {
         Some(DeclaredFamily::Family(family)) => ValuesLayout::Family(family),
         Some(DeclaredFamily::Custom) => ValuesLayout::Custom(Box::new(custom?)),
-        None => ValuesLayout::Family(detected?),
+        None => ValuesLayout::Family(metadata.dialect?),
     };
     if let ValuesLayout::Family(family) = dialect
-        && let Some(why) = family.unsupported_version(&version, declared.is_some())
+        && let Some(reason) = family.unsupported_version(&metadata.version, declared.is_some())
     {
-        errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, why);
+        errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, reason);
     }
-    let chart = ExternalChart { location: request.location, name, version, dialect, metadata_error, contents };
-    let chart = ChartRef::External(chart.with_usual_defaults());
-    Some(ResolvedChart { chart, embedded: EmbeddedChart::default(), exported: None })
+
+    let chart = ExternalChart {
+        location: request.location,
+        name: metadata.name,
+        version: metadata.version,
+        dialect,
+        metadata_error: metadata.metadata_error,
+        contents: metadata.contents,
+    };
+    Some(ResolvedChart {
+        chart: ChartRef::External(chart.with_usual_defaults()),
+        embedded: EmbeddedChart::default(),
+        exported: None,
+    })
 }
 
-fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagnostics) -> Option<ChartMetadata> {
+fn look_up(
+    request: &ChartRequest,
+    lookup: ChartLookupFn<'_>,
+    errors: &mut Diagnostics,
+) -> Option<ChartMetadata> {
     let needs_helm = request.location.is_remote() || request.location.is_packed();
     if needs_helm && !errors.is_empty() {
         return request.inferred.clone();
     }
+
     match lookup(request) {
         Ok(metadata) => return Some(metadata),
         Err(LookupError::InvalidReference(reason)) => {
@@ -156,7 +273,8 @@ fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagn
         Err(LookupError::UnknownFamily(reason)) => {
             errors.at_value(&DIALECT, format!("missing, and {reason}: {}", known_dialects()));
         }
-        // The check goes on without the chart, so that mqctl can report the other mistakes of the profile first.
+        // The check goes on without the chart, so that mqctl can report the other mistakes of the
+        // profile first.
         Err(LookupError::Failed(error)) => {
             errors.chart_error = Some(error);
             return request.inferred.clone();
@@ -165,10 +283,12 @@ fn look_up(request: &ChartRequest, lookup: ChartLookupFn<'_>, errors: &mut Diagn
     None
 }
 
-/// Requires the image for an external chart. The default image is for the built-in chart, and other charts may need
-/// another layout. `version` names an image too, and has its own check.
+/// Requires the image for an external chart. The default image is for the built-in chart, and other
+/// charts may need another layout. `version` names an image too, and has its own check.
 fn require_image(file: &RawProfile, errors: &mut Diagnostics) {
-    if file.version_tag.is_none() && (file.repository.is_none() || file.tag.is_none()) {
-        errors.at_value(&["image"], "missing `repository` or `tag`: name an image that fits this chart");
+    let has_image = file.image.repository.is_some() && file.image.tag.is_some();
+    if !has_image && file.version_tag.is_none() {
+        let text = "missing `repository` or `tag`: name an image that fits this chart";
+        errors.at_value(&["image"], text);
     }
 }

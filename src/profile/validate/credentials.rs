@@ -1,103 +1,207 @@
-//! Checks the credentials of a profile, which contain the sources of secrets, but no secret. No message repeats their
-//! content, because a user may have written a secret there.
+//! The section `credentials` of a profile, which contains the sources of secrets, but no secret. No
+//! message repeats its content, because a user may have written a secret there.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use schemars::JsonSchema;
 
-use super::raw::{SECRET, SOURCES, Section, Text};
-use crate::profile::SecretSource;
+use super::section::{Expected, Section};
 use crate::profile::errors::Diagnostics;
-use crate::tools::units;
+use crate::profile::schema::{DNS_NAME, FILE_PATH, USERNAME, keys_of};
+use crate::profile::{Credentials, SecretSource};
+use crate::system::units::{is_dns_name, is_name_char};
 
-/// Checks a user name. Accepts fewer names than RabbitMQ: only those that need no quoting in rabbitmq.conf, URLs and
+#[derive(JsonSchema)]
+#[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct RawCredentials<'a> {
+    /// First user of the brokers; not guest.
+    #[schemars(pattern(USERNAME), extend("not" = {"const": "guest"}))]
+    #[schemars(extend("default" = Credentials::USERNAME, "examples" = ["shop"]))]
+    pub(super) username: Option<&'a str>,
+
+    /// Source of the first user's password. Default: NAME.secrets.yaml beside the profile, or the
+    /// cluster.
+    // Unlike `Option<RawSource>`, `default` does not allow `null`.
+    #[schemars(with = "RawSource", default)]
+    #[schemars(extend("examples" = [{"env": "RABBITMQ_PASSWORD"}]))]
+    pub(super) password: Option<SecretSource>,
+
+    /// Source of the Erlang cookie, with which the brokers authenticate each other. Default:
+    /// NAME.secrets.yaml beside the profile, or the cluster.
+    #[schemars(with = "RawSource", default)]
+    #[schemars(extend("examples" = [{"secret": {"key": "cookie", "name": "mq"}}]))]
+    erlang_cookie: Option<SecretSource>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(rename = "source", deny_unknown_fields)]
+#[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
+pub(super) struct RawSource {
+    /// Environment variable of mqctl.
+    #[schemars(pattern("^[A-Za-z_][A-Za-z0-9_]*$"), extend("examples" = ["RABBITMQ_PASSWORD"]))]
+    env: Option<String>,
+
+    /// Path of a file, absolute or relative to the profile. ~ is not expanded.
+    #[schemars(pattern(FILE_PATH), extend("examples" = ["mq.password"]))]
+    file: Option<PathBuf>,
+
+    /// Program and its arguments. It prints the secret.
+    #[schemars(length(min = 1), extend("prefixItems" = [{"minLength": 1}]))]
+    #[schemars(extend("examples" = [["pass", "show", "prodmq"]]))]
+    command: Option<Vec<String>>,
+
+    /// Key of a Secret in the namespace of the release.
+    #[schemars(with = "SecretKey", default)]
+    #[schemars(extend("examples" = [{"key": "password", "name": "mq-credentials"}]))]
+    secret: Option<SecretKey>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+pub(super) struct SecretKey {
+    /// Name of the Secret.
+    #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["mq-credentials"]))]
+    pub(super) name: String,
+
+    /// Key of the Secret's data.
+    #[schemars(pattern("^[A-Za-z0-9._-]{1,253}$"), extend("examples" = ["password"]))]
+    pub(super) key: String,
+}
+
+impl<'a> RawCredentials<'a> {
+    /// Relative paths start at the folder of `profile`.
+    pub(super) fn read(top: &Section<'a>, profile: &Path, errors: &mut Diagnostics) -> Self {
+        let section = top.section::<Self>("credentials", errors);
+        Self {
+            username: section.text("username", Expected::Text, errors),
+            password: read_source(&section, "password", profile, errors),
+            erlang_cookie: read_source(&section, "erlangCookie", profile, errors),
+        }
+    }
+
+    pub(super) fn check(&self, errors: &mut Diagnostics) -> Credentials {
+        let username = self.username.unwrap_or(Credentials::USERNAME);
+        if let Err(text) = check_username(username) {
+            errors.at_value(&["credentials", "username"], text);
+        }
+
+        Credentials {
+            username: username.to_owned(),
+            password: self.password.clone(),
+            erlang_cookie: self.erlang_cookie.clone(),
+        }
+    }
+}
+
+fn read_source(
+    credentials: &Section<'_>,
+    key: &'static str,
+    profile: &Path,
+    errors: &mut Diagnostics,
+) -> Option<SecretSource> {
+    let value = credentials.get(key)?;
+    let kinds = keys_of::<RawSource>();
+
+    let Some(map) = value.as_object() else {
+        let advice = if value.is_null() {
+            "or delete the key"
+        } else {
+            "a profile must not contain the secret itself"
+        };
+        let text = format!("expected a source: one of {}; {advice}", kinds.join(", "));
+        errors.at_value(&credentials.path(key), text);
+        return None;
+    };
+
+    // If the mapping has only unknown keys, the messages about them are enough.
+    let section = credentials.section_with_keys(key, &kinds, errors);
+    if map.is_empty() || kinds.iter().filter(|kind| section.has(kind)).count() > 1 {
+        let text = format!("expected exactly one of {}", kinds.join(", "));
+        errors.at_value(&credentials.path(key), text);
+        return None;
+    }
+
+    RawSource::read(&section, profile, errors).into_source()
+}
+
+impl RawSource {
+    fn read(section: &Section<'_>, profile: &Path, errors: &mut Diagnostics) -> Self {
+        let env = if section.has("env") {
+            section.required_text("env", "the name of an environment variable", is_variable, errors)
+        } else {
+            None
+        };
+        Self {
+            env,
+            file: section.file("file", profile, errors),
+            command: read_command(section, errors),
+            secret: SecretKey::read(section, errors),
+        }
+    }
+
+    fn into_source(self) -> Option<SecretSource> {
+        match self {
+            Self { env: Some(name), .. } => Some(SecretSource::Env(name)),
+            Self { file: Some(path), .. } => Some(SecretSource::File(path)),
+            Self { command: Some(words), .. } => Some(SecretSource::Command(words)),
+            Self { secret: Some(SecretKey { name, key }), .. } => {
+                Some(SecretSource::Secret { name, key })
+            }
+            _ => None,
+        }
+    }
+}
+
+fn read_command(source: &Section<'_>, errors: &mut Diagnostics) -> Option<Vec<String>> {
+    let words: Vec<String> =
+        serde_json::from_value(source.get("command")?.clone()).unwrap_or_default();
+
+    let has_program = words.first().is_some_and(|program| !program.is_empty());
+    if !has_program || words.iter().any(|word| word.contains('\0')) {
+        errors.at_value(&source.path("command"), "expected a list: a program and its arguments");
+        return None;
+    }
+    Some(words)
+}
+
+impl SecretKey {
+    pub(super) fn read(source: &Section<'_>, errors: &mut Diagnostics) -> Option<Self> {
+        if !source.get("secret")?.is_object() {
+            errors.at_value(&source.path("secret"), "expected a mapping with `name` and `key`");
+            return None;
+        }
+
+        let section = source.section::<Self>("secret", errors);
+        let name = section.required_text("name", "the name of a Secret", is_dns_name, errors);
+        let key = section.required_text("key", "a key of the Secret", is_secret_key, errors);
+        Some(Self { name: name?, key: key? })
+    }
+}
+
+/// Accepts fewer names than RabbitMQ: only those that need no quoting in rabbitmq.conf, URLs and
 /// shells.
 pub(super) fn check_username(name: &str) -> Result<(), &'static str> {
-    if !(name.starts_with(|c: char| c.is_ascii_alphanumeric())
+    let is_plain = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.len() <= 64
-        && name.chars().all(units::is_name_char))
-    {
+        && name.chars().all(is_name_char);
+    if !is_plain {
         return Err("expected 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`, a letter or digit first");
     }
     if name == "guest" {
-        return Err("RabbitMQ lets this user log in only from the broker's own host; choose another name");
+        return Err(
+            "RabbitMQ lets this user log in only from the broker's own host; choose another name",
+        );
     }
     Ok(())
 }
 
-impl Section<'_> {
-    /// Returns the source of a secret. `profile` is the path of the profile, at which relative paths start.
-    pub(super) fn source(&self, key: &'static str, profile: &Path, errors: &mut Diagnostics) -> Option<SecretSource> {
-        let value = self.get(key)?;
-        let Some(map) = value.as_object() else {
-            let advice =
-                if value.is_null() { "or delete the key" } else { "a profile must not contain the secret itself" };
-            errors.at_value(&self.path(key), format!("expected a source: one of {}; {advice}", SOURCES.join(", ")));
-            return None;
-        };
-        let section = self.section(key, &SOURCES, errors);
-        let mut sources = SOURCES.into_iter().filter(|source| map.contains_key(*source));
-        match (sources.next(), sources.next()) {
-            (Some("env"), None) => {
-                section.valid("env", "the name of an environment variable", is_variable, errors).map(SecretSource::Env)
-            }
-            (Some("file"), None) => section.file("file", profile, errors).map(SecretSource::File),
-            (Some("command"), None) => section.command(errors),
-            (Some(_), None) => section.secret(errors),
-            // `section` has reported the unknown keys.
-            (None, _) if !map.is_empty() => None,
-            _ => {
-                errors.at_value(&self.path(key), format!("expected exactly one of {}", SOURCES.join(", ")));
-                None
-            }
-        }
-    }
-
-    fn command(&self, errors: &mut Diagnostics) -> Option<SecretSource> {
-        let words = self.get("command")?.as_array();
-        let words = words.and_then(|words| words.iter().map(Value::as_str).collect::<Option<Vec<&str>>>());
-        let is_command = |words: &Vec<&str>| {
-            words.first().is_some_and(|program| !program.is_empty()) && !words.iter().any(|word| word.contains('\0'))
-        };
-        let Some(words) = words.filter(is_command) else {
-            errors.at_value(&self.path("command"), "expected a list: a program and its arguments");
-            return None;
-        };
-        Some(SecretSource::Command(words.into_iter().map(str::to_owned).collect()))
-    }
-
-    pub(super) fn secret(&self, errors: &mut Diagnostics) -> Option<SecretSource> {
-        if !self.get("secret")?.is_object() {
-            errors.at_value(&self.path("secret"), "expected a mapping with `name` and `key`");
-            return None;
-        }
-        let secret = self.section("secret", &SECRET, errors);
-        let name = secret.valid("name", "the name of a Secret", units::is_dns_name, errors);
-        let key = secret.valid("key", "a key of the Secret", is_secret_key, errors);
-        Some(SecretSource::Secret { name: name?, key: key? })
-    }
-
-    /// Returns a required text if it is valid.
-    fn valid(&self, key: &str, expected: &str, is_valid: fn(&str) -> bool, errors: &mut Diagnostics) -> Option<String> {
-        if self.get(key).is_none() {
-            errors.at_value(&self.path(key), format!("missing; expected {expected}"));
-        }
-        let text = self.text(key, Text::Form(expected), errors)?;
-        if !is_valid(text) {
-            errors.at_value(&self.path(key), format!("expected {expected}"));
-            return None;
-        }
-        Some(text.to_owned())
-    }
-}
-
-/// Returns whether POSIX allows this name for an environment variable.
+/// Whether POSIX allows this name for an environment variable.
 pub(super) fn is_variable(name: &str) -> bool {
-    let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    name.chars().all(word) && name.starts_with(|c: char| word(c) && !c.is_ascii_digit())
+    name.starts_with(|c: char| !c.is_ascii_digit())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// Returns whether this is a valid key in the data of a Secret, according to the Kubernetes API reference.
+/// Source: the Kubernetes API reference, `data` of a Secret.
 fn is_secret_key(key: &str) -> bool {
-    !key.is_empty() && key.len() <= 253 && key.chars().all(units::is_name_char)
+    (1..=253).contains(&key.len()) && key.chars().all(is_name_char)
 }

@@ -1,57 +1,91 @@
-//! Checks the section `tls` of a profile. No message repeats the Secret's name: a user may have pasted a private key.
+//! The section `tls` of a profile. No message repeats the Secret's name: a user may have pasted a
+//! private key.
 
 use std::net::IpAddr;
 
+use schemars::JsonSchema;
 use serde_json::Value;
 
-use super::raw::{Section, TLS};
+use super::section::Section;
 use crate::profile::errors::Diagnostics;
-use crate::profile::tls::CertificateOptions;
-use crate::tools::units;
+use crate::profile::schema::DNS_NAME;
+use crate::system::units::is_dns_name;
 
-const EXPECTED: &str = "expected `tls: {secret: NAME}` with the name of a Secret, or `tls: {generate: true}`";
+const EXPECTED: &str =
+    "expected `tls: {secret: NAME}` with the name of a Secret, or `tls: {generate: true}`";
 
-#[derive(Default)]
+const HOST_OR_ADDRESS: &str =
+    r"^((\*\.)?[a-z0-9]([a-z0-9.-]*[a-z0-9])?|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$";
+
+#[derive(Default, JsonSchema)]
+#[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RawTls<'a> {
+    /// Secret of type kubernetes.io/tls in the namespace of the release.
+    #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["prodmq-tls"]))]
     pub(super) secret: Option<&'a str>,
-    pub(super) certificate: CertificateOptions,
+
+    /// Let mqctl create a certificate authority once, and a certificate for the brokers.
+    #[schemars(rename = "generate", default, extend("examples" = [true]))]
+    pub(super) is_generated: bool,
+
+    /// Host names and addresses that clients connect to. mqctl adds them to a generated
+    /// certificate, and looks for them in your own.
+    #[schemars(with = "Option<Vec<String>>", inner(pattern(HOST_OR_ADDRESS)))]
+    #[schemars(extend("examples" = [["mq.example.com"]]))]
+    pub(super) names: Vec<String>,
+
+    /// Keep the ports without TLS open.
+    #[schemars(extend("default" = true, "examples" = [false]))]
     pub(super) plain_listeners: Option<bool>,
+
+    /// Encrypt the traffic between brokers. A change stops all brokers once.
+    #[schemars(extend("default" = false, "examples" = [true]))]
     pub(super) between_nodes: Option<bool>,
 }
 
-impl<'a> Section<'a> {
-    pub(super) fn tls(&self, errors: &mut Diagnostics) -> RawTls<'a> {
-        let Some(content) = self.get("tls").filter(|tls| !tls.is_null()) else { return RawTls::default() };
-        if !content.is_object() {
-            errors.at_value(&["tls"], EXPECTED);
-            return RawTls::default();
+impl<'a> RawTls<'a> {
+    pub(super) fn read(top: &Section<'a>, errors: &mut Diagnostics) -> Self {
+        match top.get("tls") {
+            Some(Value::Object(_)) => {}
+            None | Some(Value::Null) => return Self::default(),
+            Some(_) => {
+                errors.at_value(&["tls"], EXPECTED);
+                return Self::default();
+            }
         }
-        let section = self.section("tls", &TLS, errors);
+
+        let section = top.section::<Self>("tls", errors);
         let is_generated = section.flag("generate", errors) == Some(true);
-        let secret = section.get("secret").and_then(Value::as_str).filter(|name| units::is_dns_name(name));
-        if is_generated && section.get("secret").is_some() {
-            errors.at_key(&["tls", "generate"], "`tls.secret` names a certificate already; keep only one of them");
+        let secret = section.get("secret").and_then(Value::as_str).filter(|name| is_dns_name(name));
+        if is_generated && section.has("secret") {
+            let text = "`tls.secret` names a certificate already; keep only one of them";
+            errors.at_key(&["tls", "generate"], text);
         } else if !is_generated && secret.is_none() {
             errors.at_value(&["tls", "secret"], EXPECTED);
         }
-        RawTls {
+
+        Self {
             secret,
-            certificate: CertificateOptions { is_generated, names: names(&section, errors) },
+            is_generated,
+            names: read_names(&section, errors),
             plain_listeners: section.flag("plainListeners", errors),
             between_nodes: section.flag("betweenNodes", errors),
         }
     }
 }
 
-fn names(section: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {
+fn read_names(section: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {
+    let words = section.words("names", errors).unwrap_or_default();
+
     let mut names = Vec::new();
-    for (index, name) in section.words("names", errors).unwrap_or_default().into_iter().enumerate() {
+    for (index, name) in words.into_iter().enumerate() {
         if let Ok(address) = name.parse::<IpAddr>() {
             names.push(address.to_string());
-        } else if units::is_dns_name(name.strip_prefix("*.").unwrap_or(name)) {
+        } else if is_dns_name(name.strip_prefix("*.").unwrap_or(name)) {
             names.push(name.to_owned());
         } else {
-            let text = "expected a host name in lower case, such as mq.example.com, or an IP address";
+            let text =
+                "expected a host name in lower case, such as mq.example.com, or an IP address";
             errors.at_value(&["tls", "names", &index.to_string()], text);
         }
     }

@@ -1,98 +1,199 @@
-//! Checks `users`, the users of applications.
+//! The list `users` of a profile: the users of applications.
 
-use super::credentials::check_username;
-use super::raw::{Section, Text};
+use schemars::JsonSchema;
+
+use super::credentials::{RawSource, SecretKey, check_username};
+use super::section::{Expected, Section};
+use crate::profile::Credentials;
 use crate::profile::errors::{Diagnostics, nearest};
-use crate::profile::{Credentials, SecretSource};
-use crate::tools::rabbitmq::shovels;
-use crate::tools::rabbitmq::users::{ApplicationUser, VhostPermission};
-use crate::tools::units;
+use crate::profile::schema::USERNAME;
+use crate::rabbitmq::shovels;
+use crate::rabbitmq::users::{ApplicationUser, VhostPermission};
+use crate::system::units::is_name_char;
 
-pub(crate) const USER: [&str; 4] = ["name", "password", "permissions", "tags"];
-pub(crate) const PERMISSION: [&str; 4] = ["vhost", "configure", "write", "read"];
+/// The tags that have a meaning for RabbitMQ. It accepts any other tag, so a typing error would go
+/// unnoticed.
+const TAGS: [&str; 5] =
+    ["administrator", "monitoring", "policymaker", "management", "impersonator"];
 
-/// The tags that have a meaning for RabbitMQ. It accepts any other tag, so a typing error would go unnoticed.
-const TAGS: [&str; 5] = ["administrator", "monitoring", "policymaker", "management", "impersonator"];
+const DEFAULT_VHOST: &str = "/";
 
-impl Section<'_> {
-    pub(super) fn users(&self, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
-        let administrator = self.get("credentials").and_then(|section| section["username"].as_str());
-        let mut users: Vec<ApplicationUser> = Vec::new();
-        self.each_entry("users", &USER, errors, &mut |entry, errors| {
-            let name = entry.user_name(administrator.unwrap_or(Credentials::USERNAME), errors);
-            if users.iter().any(|user| Some(&user.name) == name.as_ref()) {
-                errors.at_value(&entry.path("name"), "an earlier entry has the same name");
-            }
-            let (tags, permissions) = (entry.tags(errors), entry.permissions(errors));
-            if let (Some(name), Some(SecretSource::Secret { name: secret, key })) = (name, entry.password(errors)) {
-                users.push(ApplicationUser { name, secret, key, tags, permissions });
-            }
-        });
-        users
-    }
+/// No regular expression begins with `*`.
+const NAME_PATTERN: &str = "^([^*]|$)";
 
-    fn user_name(&self, administrator: &str, errors: &mut Diagnostics) -> Option<String> {
-        if self.get("name").is_none() {
-            errors.at_value(&self.path("name"), "missing; for example `name: orders`");
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+pub(super) struct RawUser {
+    /// Name of the user; not guest, and not the first user.
+    #[schemars(required, pattern(USERNAME))]
+    #[schemars(extend("not" = {"const": "guest"}, "examples" = ["orders"]))]
+    name: Option<String>,
+
+    /// Source of the password; only `secret` is allowed.
+    #[schemars(with = "RawSource", extend("required" = ["secret"]))]
+    #[schemars(extend("examples" = [{"secret": {"key": "password", "name": "orders-mq"}}]))]
+    password: Option<SecretKey>,
+
+    /// One entry for each virtual host that the user may connect to.
+    #[schemars(extend("type" = ["array", "null"]))]
+    #[schemars(extend("examples" = [[{"vhost": "shop", "write": ".*"}]]))]
+    permissions: Vec<RawPermission>,
+
+    /// Tags, such as management, monitoring, policymaker or administrator.
+    #[schemars(default, inner(pattern("^[A-Za-z0-9._-]{1,64}$")))]
+    #[schemars(extend("examples" = [["monitoring"]]))]
+    tags: Vec<String>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+struct RawPermission {
+    /// Virtual host. mqctl creates it if it is missing.
+    #[schemars(with = "Option<String>", pattern("^.{1,255}$"))]
+    #[schemars(extend("default" = DEFAULT_VHOST, "examples" = ["shop"]))]
+    vhost: String,
+
+    /// Regular expression for the queues and exchanges that the user may declare and delete.
+    /// Default: none.
+    #[schemars(pattern(NAME_PATTERN), extend("examples" = ["^orders-"]))]
+    configure: Option<String>,
+
+    /// Regular expression for the exchanges that the user may publish to, and the queues that it
+    /// may bind. Default: none.
+    #[schemars(pattern(NAME_PATTERN), extend("examples" = [".*"]))]
+    write: Option<String>,
+
+    /// Regular expression for the queues that the user may consume from, and the exchanges that it
+    /// may bind to. Default: none.
+    #[schemars(pattern(NAME_PATTERN), extend("examples" = ["^orders-"]))]
+    read: Option<String>,
+}
+
+/// Leaves out users without a valid name or password.
+pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
+    let administrator = top
+        .get("credentials")
+        .and_then(|credentials| credentials["username"].as_str())
+        .unwrap_or(Credentials::USERNAME);
+
+    let mut users: Vec<ApplicationUser> = Vec::new();
+    top.each_entry::<RawUser>("users", errors, &mut |entry, errors| {
+        let name = read_name(entry, administrator, errors);
+        if users.iter().any(|user| Some(&user.name) == name.as_ref()) {
+            errors.at_value(&entry.path("name"), "an earlier entry has the same name");
         }
-        let name = self.text("name", Text::Free, errors)?;
-        let problem = match check_username(name) {
-            Err(problem) => problem,
-            Ok(()) if name == administrator => "this is the administrator in `credentials`; choose another name",
-            Ok(()) if name == shovels::USER => "`mqctl migrate` needs this user; choose another name",
-            Ok(()) => return Some(name.to_owned()),
+
+        let user = RawUser {
+            name,
+            tags: read_tags(entry, errors),
+            permissions: read_permissions(entry, errors),
+            password: read_password(entry, errors),
         };
-        errors.at_value(&self.path("name"), problem);
-        None
-    }
+        users.extend(user.into_user());
+    });
+    users
+}
 
-    fn password(&self, errors: &mut Diagnostics) -> Option<SecretSource> {
-        if self.get("password").and_then(|source| source.get("secret")).is_none() {
-            let text = "expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself";
-            errors.at_value(&self.path("password"), text);
-            return None;
-        }
-        self.section("password", &["secret"], errors).secret(errors)
-    }
-
-    fn tags(&self, errors: &mut Diagnostics) -> Vec<String> {
-        let tags = self.words("tags", errors).unwrap_or_default();
-        for tag in &tags {
-            let meant = if *tag == "admin" { Some(TAGS[0]) } else { nearest(tag, &TAGS) };
-            if !(1..=64).contains(&tag.len()) || !tag.chars().all(units::is_name_char) {
-                errors.at_value(&self.path("tags"), "expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`");
-            } else if let Some(meant) = meant.filter(|meant| meant != tag) {
-                errors.at_value(&self.path("tags"), format!("RabbitMQ ignores `{tag}`; did you mean `{meant}`?"));
-            }
-        }
-        tags.into_iter().map(str::to_owned).collect()
-    }
-
-    fn permissions(&self, errors: &mut Diagnostics) -> Vec<VhostPermission> {
-        if self.get("permissions").is_none() {
-            let text = "missing; for example `permissions: [{vhost: /, configure: '.*', write: '.*', read: '.*'}]`";
-            errors.at_value(&self.path("permissions"), text);
-        }
-        let mut permissions: Vec<VhostPermission> = Vec::new();
-        self.each_entry("permissions", &PERMISSION, errors, &mut |entry, errors| {
-            let vhost = entry.text("vhost", Text::Free, errors).unwrap_or("/").to_owned();
-            if !(1..=255).contains(&vhost.len()) || vhost.contains(char::is_control) {
-                errors.at_value(&entry.path("vhost"), "expected the name of a virtual host, 1 to 255 bytes");
-            } else if permissions.iter().any(|earlier| earlier.vhost == vhost) {
-                errors.at_value(&entry.path("vhost"), "an earlier entry has the same virtual host");
-            }
-            let [configure, write, read] = ["configure", "write", "read"].map(|key| entry.name_pattern(key, errors));
-            permissions.push(VhostPermission { vhost, configure, write, read });
+impl RawUser {
+    fn into_user(self) -> Option<ApplicationUser> {
+        let SecretKey { name: secret, key } = self.password?;
+        let permissions = self.permissions.into_iter().map(|permission| VhostPermission {
+            vhost: permission.vhost,
+            configure: permission.configure.unwrap_or_default(),
+            write: permission.write.unwrap_or_default(),
+            read: permission.read.unwrap_or_default(),
         });
-        permissions
+        Some(ApplicationUser {
+            name: self.name?,
+            secret,
+            key,
+            tags: self.tags,
+            permissions: permissions.collect(),
+        })
+    }
+}
+
+fn read_name(user: &Section<'_>, administrator: &str, errors: &mut Diagnostics) -> Option<String> {
+    if !user.has("name") {
+        errors.at_value(&user.path("name"), "missing; for example `name: orders`");
+        return None;
     }
 
-    /// Finds only the most common mistake. RabbitMQ uses PCRE, so a broker checks the rest.
-    fn name_pattern(&self, key: &str, errors: &mut Diagnostics) -> String {
-        let text = self.text(key, Text::Form("a regular expression"), errors).unwrap_or_default();
-        if text.starts_with('*') || text.contains(char::is_control) {
-            errors.at_value(&self.path(key), "expected a regular expression on one line; '.*' matches all names");
+    let name = user.text("name", Expected::Text, errors)?;
+    let problem = match check_username(name) {
+        Err(problem) => problem,
+        Ok(()) if name == administrator => {
+            "this is the administrator in `credentials`; choose another name"
         }
-        text.to_owned()
+        Ok(()) if name == shovels::USER => "`mqctl migrate` needs this user; choose another name",
+        Ok(()) => return Some(name.to_owned()),
+    };
+    errors.at_value(&user.path("name"), problem);
+    None
+}
+
+fn read_password(user: &Section<'_>, errors: &mut Diagnostics) -> Option<SecretKey> {
+    if user.get("password").and_then(|source| source.get("secret")).is_none() {
+        let text = "expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the \
+                    password itself";
+        errors.at_value(&user.path("password"), text);
+        return None;
     }
+
+    let source = user.section_with_keys("password", &["secret"], errors);
+    SecretKey::read(&source, errors)
+}
+
+fn read_tags(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {
+    let tags = user.words("tags", errors).unwrap_or_default();
+    for &tag in &tags {
+        let meant = if tag == "admin" { Some("administrator") } else { nearest(tag, &TAGS) };
+        if !(1..=64).contains(&tag.len()) || !tag.chars().all(is_name_char) {
+            let text = "expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`";
+            errors.at_value(&user.path("tags"), text);
+        } else if let Some(meant) = meant
+            && meant != tag
+        {
+            let text = format!("RabbitMQ ignores `{tag}`; did you mean `{meant}`?");
+            errors.at_value(&user.path("tags"), text);
+        }
+    }
+    tags.into_iter().map(str::to_owned).collect()
+}
+
+fn read_permissions(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<RawPermission> {
+    if !user.has("permissions") {
+        let text = "missing; for example \
+                    `permissions: [{vhost: /, configure: '.*', write: '.*', read: '.*'}]`";
+        errors.at_value(&user.path("permissions"), text);
+    }
+
+    let mut permissions: Vec<RawPermission> = Vec::new();
+    user.each_entry::<RawPermission>("permissions", errors, &mut |entry, errors| {
+        let vhost = entry.text("vhost", Expected::Text, errors).unwrap_or(DEFAULT_VHOST);
+        if !(1..=255).contains(&vhost.len()) || vhost.contains(char::is_control) {
+            let text = "expected the name of a virtual host, 1 to 255 bytes";
+            errors.at_value(&entry.path("vhost"), text);
+        } else if permissions.iter().any(|earlier| earlier.vhost == vhost) {
+            errors.at_value(&entry.path("vhost"), "an earlier entry has the same virtual host");
+        }
+
+        permissions.push(RawPermission {
+            vhost: vhost.to_owned(),
+            configure: read_pattern(entry, "configure", errors),
+            write: read_pattern(entry, "write", errors),
+            read: read_pattern(entry, "read", errors),
+        });
+    });
+    permissions
+}
+
+/// Finds only the most common mistake. RabbitMQ uses PCRE, so a broker checks the rest.
+fn read_pattern(permission: &Section<'_>, key: &str, errors: &mut Diagnostics) -> Option<String> {
+    let pattern = permission.text(key, Expected::Form("a regular expression"), errors)?;
+    if pattern.starts_with('*') || pattern.contains(char::is_control) {
+        let text = "expected a regular expression on one line; '.*' matches all names";
+        errors.at_value(&permission.path(key), text);
+    }
+    Some(pattern.to_owned())
 }

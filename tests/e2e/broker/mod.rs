@@ -1,13 +1,13 @@
-//! Calls each Erlang function of mqctl on each version of RabbitMQ. Those that need a cluster have their own tests with
-//! several brokers; here they show that they reach their checks.
+//! Calls each Erlang function of mqctl on each version of RabbitMQ. Those that need a cluster have
+//! their own tests with several brokers; here they show that they reach their checks.
 
 use std::cell::RefCell;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use mqctl::tools::rabbitmq::broker::Function;
-use mqctl::tools::secret::SecretStore;
-use mqctl::tools::target::Target;
+use mqctl::kube::target::Target;
+use mqctl::rabbitmq::broker::Function;
+use mqctl::system::secret::SecretStore;
 use serde_json::{Value, json};
 use strum::IntoEnumIterator as _;
 
@@ -23,7 +23,8 @@ const PASSWORD: &str = "it's \"$x\" \\ é 😀 ~s.";
 
 pub(crate) fn tests() -> Vec<Test> {
     let test = |tag: &'static str| {
-        Setup::builtin(Helm::Four, tag, 1).test(&format!("each function, {}", version(tag)), each_function)
+        Setup::builtin(Helm::Four, tag, 1)
+            .test(&format!("each function, {}", version(tag)), each_function)
     };
     vec![
         test(KHEPRI),
@@ -52,13 +53,18 @@ fn each_function(world: &mut World) {
     members(&caller);
     stopped_broker(&caller);
 
-    let called = caller.called.borrow();
-    assert_eq!(Vec::from_iter(Function::iter().filter(|function| !called.contains(function))), []);
+    let tested = caller.called.borrow();
+    let untested: Vec<_> = Function::iter().filter(|function| !tested.contains(function)).collect();
+    assert_eq!(untested, []);
     assert_eq!(modules_of_mqctl(world), modules_before, "no code stays in the broker");
 }
 
 fn modules_of_mqctl(world: &World) -> String {
-    eval(world, "mq-0", r#"[Module || {Module, _} <- code:all_loaded(), lists:prefix("mqctl", atom_to_list(Module))]."#)
+    eval(
+        world,
+        "mq-0",
+        r#"[Module || {Module, _} <- code:all_loaded(), lists:prefix("mqctl", atom_to_list(Module))]."#,
+    )
 }
 
 struct Caller<'a> {
@@ -75,13 +81,24 @@ impl Caller<'_> {
         let call = function.with(input).on(&target, "mq-0");
 
         let mut kubectl = Command::new("kubectl");
-        kubectl.args(&call.args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        kubectl
+            .args(&call.args)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         let mut child = kubectl.spawn().expect("kubectl starts");
-        child.stdin.take().unwrap().write_all(&call.stdin.fill(&SecretStore::default()).unwrap()).unwrap();
+        child
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(&call.stdin.fill(&SecretStore::default()).unwrap())
+            .unwrap();
         let output = child.wait_with_output().unwrap();
 
         match output.stdout.strip_prefix(b"mqctl ") {
-            Some(json) if output.status.success() => Ok(serde_json::from_slice(json).expect("JSON")),
+            Some(json) if output.status.success() => {
+                Ok(serde_json::from_slice(json).expect("JSON"))
+            }
             _ => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
         }
     }
@@ -110,17 +127,27 @@ impl Caller<'_> {
 fn credentials(caller: &Caller<'_>) {
     let disclosed = caller.call(Function::DiscloseCredentials, json!({}));
     let secret = caller.world.namespace.object("secret", "mq-mqctl-credentials")["data"].take();
-    assert_eq!(disclosed, json!({"cookie": secret["erlang-cookie"], "password": secret["password"]}));
+    assert_eq!(
+        disclosed,
+        json!({"cookie": secret["erlang-cookie"], "password": secret["password"]})
+    );
 
     let login = json!({"username": "user", "password": PASSWORD, "details": []});
     assert_eq!(caller.call(Function::ReadStatus, login.clone())["login"], false);
     caller.call(Function::ChangePassword, login.clone());
     assert_eq!(caller.call(Function::ReadStatus, login.clone())["login"], true);
     assert!(caller.call(Function::LogInOverTls, login)["accepted"].is_string());
-    assert_eq!(caller.call(Function::ListOpenUsers, json!({"guesses": [PASSWORD]})), json!(["user"]));
+    assert_eq!(
+        caller.call(Function::ListOpenUsers, json!({"guesses": [PASSWORD]})),
+        json!(["user"])
+    );
 
-    let error = caller.try_call(Function::ChangePassword, json!({"username": "nobody", "password": "canary"}));
-    assert!(error.as_ref().is_err_and(|text| text.contains("no_such_user") && !text.contains("canary")), "{error:?}");
+    let error = caller
+        .try_call(Function::ChangePassword, json!({"username": "nobody", "password": "canary"}));
+    assert!(
+        error.as_ref().is_err_and(|text| text.contains("no_such_user") && !text.contains("canary")),
+        "{error:?}"
+    );
 }
 
 fn users(caller: &Caller<'_>) {
@@ -129,7 +156,8 @@ fn users(caller: &Caller<'_>) {
     let input = json!({"owner": "mqctl:test", "users": [user], "passwords": {"app": PASSWORD}});
 
     assert_eq!(caller.call(Function::WriteUsers, input.clone()), json!({"problem": null}));
-    let existing = json!([{"name": "app", "tags": ["mqctl:test"], "permissions": permissions, "login": true}]);
+    let existing =
+        json!([{"name": "app", "tags": ["mqctl:test"], "permissions": permissions, "login": true}]);
     assert_eq!(caller.call(Function::ReadUsers, input.clone())["existing"], existing);
 
     caller.call(Function::DeleteUsers, json!({"owner": "mqctl:test", "names": ["app", "user"]}));
@@ -145,28 +173,39 @@ fn queues(caller: &Caller<'_>) {
     assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));
 
     let cluster = caller.call(Function::ListQueues, json!({"withCounts": true}));
-    let summary = |queue: &Value| json!([queue["name"], queue["type"], queue["leader"], queue["counts"].is_object()]);
+    let summary = |queue: &Value| {
+        json!([queue["name"], queue["type"], queue["leader"], queue["counts"].is_object()])
+    };
     let listed: Vec<Value> = cluster["queues"].as_array().unwrap().iter().map(summary).collect();
     let node = caller.node();
     let expected = [("Grüße 中", "classic"), ("quorum", "quorum"), ("stream", "stream")];
     assert_eq!(listed, expected.map(|(name, kind)| json!([name, kind, node, true])));
     assert_eq!(cluster["queues"][1]["counts"], json!({"ready": 5, "unacked": 0, "consumers": 0}));
 
-    let details = ["defined", "transient", "applications", "differingSettings", "largest", "queueReport", "impaired"];
+    let details = [
+        "defined",
+        "transient",
+        "applications",
+        "differingSettings",
+        "largest",
+        "queueReport",
+        "impaired",
+    ];
     let settings = json!({
         "username": "user", "details": details, "largest": 1, "conf": "heartbeat = 7\n", "advanced": "[{rabbit, []}].",
     });
     let status = caller.call(Function::ReadStatus, settings);
-    let unknown: Vec<&String> = status.as_object().unwrap().keys().filter(|key| status[key].is_null()).collect();
+    let unknown: Vec<&String> =
+        status.as_object().unwrap().keys().filter(|key| status[key].is_null()).collect();
     assert!(unknown.iter().all(|key| ["login", "khepri"].contains(&key.as_str())), "{status:#}");
     assert_eq!(status["differingSettings"], json!([{"key": "heartbeat", "found": "60"}]));
     assert_eq!((&status["queues"], &status["impaired"]["queues"]), (&json!(3), &json!([])));
 }
 
 fn definitions(caller: &Caller<'_>) {
-    let policy =
-        |name, pattern| json!({"vhost": "/", "name": name, "pattern": pattern, "definition": {"max-length": 9}});
-    let parameter = json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
+    let policy = |name, pattern| json!({"vhost": "/", "name": name, "pattern": pattern, "definition": {"max-length": 9}});
+    let parameter =
+        json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
     let good = json!({"definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
     caller.call(Function::ImportDefinitions, good);
     let export = caller.call(Function::ExportDefinitions, json!({}));
@@ -176,9 +215,12 @@ fn definitions(caller: &Caller<'_>) {
     caller.assert_fails(Function::ImportDefinitions, bad.clone(), "regular expression");
     assert_eq!(caller.call(Function::FindRefusedDefinition, bad)["position"], 1);
 
-    let entry =
-        |kind, name| json!({"entries": [{"kind": kind, "names": ["/", name], "inUse": false, "description": name}]});
-    caller.assert_fails(Function::DeleteDefinitions, entry("queues", "quorum"), "quorum is in use now");
+    let entry = |kind, name| json!({"entries": [{"kind": kind, "names": ["/", name], "inUse": false, "description": name}]});
+    caller.assert_fails(
+        Function::DeleteDefinitions,
+        entry("queues", "quorum"),
+        "quorum is in use now",
+    );
     caller.call(Function::DeleteDefinitions, entry("policies", "good"));
     assert_eq!(caller.call(Function::ExportDefinitions, json!({}))["policies"], json!([]));
 }
@@ -187,8 +229,7 @@ fn definitions(caller: &Caller<'_>) {
 fn migration(caller: &Caller<'_>) {
     let declare = r#"rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"z", 233>>), true, false, [], none, <<"e2e">>), ok."#;
     eval(caller.world, "mq-0", declare);
-    let mut input =
-        json!({"user": "mover", "prefix": "move-", "password": PASSWORD, "vhosts": ["/"], "host": "localhost:1"});
+    let mut input = json!({"user": "mover", "prefix": "move-", "password": PASSWORD, "vhosts": ["/"], "host": "localhost:1"});
     let inventory = caller.call(Function::ReadInventory, input.clone());
     assert_eq!(inventory["queues"][3]["name"], "z\u{10FEE9}", "{inventory:#}");
 
@@ -210,7 +251,11 @@ fn members(caller: &Caller<'_>) {
     let place = |size| json!({"size": size, "onlyTooSmall": false, "seconds": 10});
     caller.call(Function::PlaceMembers, place(1));
     caller.assert_fails(Function::PlaceMembers, place(3), "the cluster has 1 of 3 brokers");
-    caller.assert_fails(Function::LeaveCluster, json!({"peer": node, "lost": []}), "4 queues still need this broker");
+    caller.assert_fails(
+        Function::LeaveCluster,
+        json!({"peer": node, "lost": []}),
+        "4 queues still need this broker",
+    );
 
     caller.call(Function::AwaitDispensable, json!({"size": 1}));
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));

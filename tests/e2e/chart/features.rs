@@ -33,30 +33,43 @@ fn protocols() {
     let credentials = world.credentials();
     assert_eq!(declare_untyped(&world, credentials.password()), "classic");
 
-    let addresses = ["mq", "mq-stream-0", "mq-stream-1", "mq-stream-2"].map(|name| load_balancer(&world, name));
+    let addresses =
+        ["mq", "mq-stream-0", "mq-stream-1", "mq-stream-2"].map(|name| load_balancer(&world, name));
     create_certificate(&world, &addresses);
     world.set_field("/plugins", json!(["rabbitmq_web_mqtt", "rabbitmq_stream"]));
     world.set_field("/tls", json!({"secret": "certificate"}));
-    world.set_field("/values/stream/brokers", addresses[1..].iter().map(|host| json!({"host": host})).collect());
+    world.set_field(
+        "/values/stream/brokers",
+        addresses[1..].iter().map(|host| json!({"host": host})).collect(),
+    );
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     assert_eq!(declare_untyped(&world, credentials.password()), "classic");
     let mut clients = client("protocols");
-    clients.arg(world.work().join("tls.crt")).args(&addresses).env("PASSWORD", credentials.password());
+    clients
+        .arg(world.work().join("tls.crt"))
+        .args(&addresses)
+        .env("PASSWORD", credentials.password());
     assert_eq!(World::run(&mut clients).expect(0).stdout, "1883\n8883\n15675\n15676\n5552\n5551\n");
 
     // The pod of a running or failed `helm test` must not count as a broker.
     shell(&world, "helm get hooks mq -n $NS | kubectl create -n $NS -f -");
-    world
-        .namespace
-        .until("the test pod passes", LIMIT, |ns| ns.object("pod", "mq-test")["status"]["phase"] == "Succeeded");
+    world.namespace.until("the test pod passes", LIMIT, |ns| {
+        ns.object("pod", "mq-test")["status"]["phase"] == "Succeeded"
+    });
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert_leaders_move(&world, credentials.password());
 }
 
 fn assert_leaders_move(world: &World, password: &str) {
-    Broker::of(&world.namespace, "mq-0", password).fill("led", Kind::Quorum, 5, Some("client-local"));
-    let leaders = || world.namespace.shell("mq-1", "rabbitmqctl -q list_queues type leader | grep quorum");
+    Broker::of(&world.namespace, "mq-0", password).fill(
+        "led",
+        Kind::Quorum,
+        5,
+        Some("client-local"),
+    );
+    let leaders =
+        || world.namespace.shell("mq-1", "rabbitmqctl -q list_queues type leader | grep quorum");
     assert!(leaders().contains("@mq-0"), "{}", leaders());
     world.namespace.shell("mq-0", "sh /mqctl/scripts/pre-stop.sh 60");
     assert!(!leaders().contains("@mq-0"), "{}", leaders());
@@ -71,7 +84,8 @@ fn load_balancer(world: &World, service: &str) -> String {
 }
 
 fn create_certificate(world: &World, addresses: &[String]) {
-    let names = format!("DNS:mq.$NS.svc,DNS:mq.$NS.svc.cluster.local,IP:{}", addresses.join(",IP:"));
+    let names =
+        format!("DNS:mq.$NS.svc,DNS:mq.$NS.svc.cluster.local,IP:{}", addresses.join(",IP:"));
     let request = "openssl req -x509 -days 365 -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt -subj /CN=mq";
     shell(world, &format!("{request} -addext subjectAltName={names}"));
     shell(world, "kubectl -n $NS create secret tls certificate --cert tls.crt --key tls.key");
@@ -80,10 +94,14 @@ fn create_certificate(world: &World, addresses: &[String]) {
 fn helm_alone() {
     let world = World::new("helm alone", Helm::Three, KHEPRI, 1);
     world.mqctl(&["chart", "export", "chart"]).expect(0);
-    shell(&world, "kubectl create ns $NS && kubectl label ns $NS pod-security.kubernetes.io/enforce=restricted");
+    shell(
+        &world,
+        "kubectl create ns $NS && kubectl label ns $NS pod-security.kubernetes.io/enforce=restricted",
+    );
     store_password(&world, "correct-horse");
     world.namespace.kubectl(&["create", "configmap", "variables", "--from-literal=SECOND=envFrom"]);
-    std::fs::write(world.work().join("values.json"), extended_values(&world).to_string()).expect("a file");
+    std::fs::write(world.work().join("values.json"), extended_values(&world).to_string())
+        .expect("a file");
     world.helm(&["lint", "chart", "--strict", "--values", "values.json"]).expect(0);
     world.helm(&["install", NAME, "chart", "--values", "values.json", "--wait"]).expect(0);
     let seen = world.namespace.shell("mq-0", "echo $FIRST $SECOND $(ls /shared)");
@@ -98,7 +116,8 @@ fn helm_alone() {
     assert!(log.contains("login_refused") && !log.contains("horse"), "{log}");
     assert_metrics(&world);
 
-    // A broker that recovers or waits for peers is in this state too: the VM runs, and RabbitMQ does not.
+    // A broker that recovers or waits for peers is in this state too: the VM runs, and RabbitMQ
+    // does not.
     world.namespace.shell("mq-0", "rabbitmqctl stop_app");
     let probe = &world.namespace.object("pod", "mq-0")["spec"]["containers"][0]["livenessProbe"];
     world.namespace.shell("mq-0", probe["exec"]["command"][2].as_str().expect("a script"));
@@ -130,18 +149,25 @@ fn extended_values(world: &World) -> Value {
 /// Checks that all queries have data, and that a memory alarm raises its alerts and no others.
 fn assert_metrics(world: &World) {
     let render = |key: &str, filter: &str| {
-        let helm =
-            "helm template mq chart -n $NS --set replicas=1,credentials.existingSecret=a -s templates/monitoring.yaml";
+        let helm = "helm template mq chart -n $NS --set replicas=1,credentials.existingSecret=a -s templates/monitoring.yaml";
         let to_json = "kubectl patch --local -f - --type merge -p {} -o json";
         shell(world, &format!("{helm} --set {key}.enabled=true | {to_json} | jq -r '{filter}'"))
     };
     world.namespace.shell("mq-0", "rabbitmqctl set_vm_memory_high_watermark 0.001");
     let pod = world.namespace.object("pod", "mq-0");
     let address = format!("{}:15692", pod["status"]["podIP"].as_str().expect("an address"));
-    let arguments = [&address, &world.namespace.0, &render("prometheusRule", ".spec"), &render("dashboard", ".data[]")];
+    let arguments = [
+        &address,
+        &world.namespace.0,
+        &render("prometheusRule", ".spec"),
+        &render("dashboard", ".data[]"),
+    ];
     let alerts = World::run(client("metrics").args(arguments)).expect(0).stdout;
     // Other tests write to the same disk.
-    assert_eq!(alerts.replace("RabbitMQDiskFilling\n", ""), "RabbitMQMemoryAlarm\nRabbitMQMemoryHigh\n");
+    assert_eq!(
+        alerts.replace("RabbitMQDiskFilling\n", ""),
+        "RabbitMQMemoryAlarm\nRabbitMQMemoryHigh\n"
+    );
 }
 
 /// Uses RabbitMQ 4.0.5, because it applies a new default to existing virtual hosts.
@@ -163,7 +189,9 @@ fn queue_type() {
     assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
 
     world.mqctl(&["chart", "export", "chart"]).expect(0);
-    world.helm(&["upgrade", NAME, "chart", "--reuse-values", "--set", "initialQueueType=", "--wait"]).expect(0);
+    world
+        .helm(&["upgrade", NAME, "chart", "--reuse-values", "--set", "initialQueueType=", "--wait"])
+        .expect(0);
     assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
     assert_metrics(&world);
 }
@@ -171,12 +199,19 @@ fn queue_type() {
 /// Declares a durable queue without a type, and returns the type that it has.
 fn declare_untyped(world: &World, password: &str) -> String {
     Broker::of(&world.namespace, "mq-0", password).session(async |channel| {
-        channel.queue_declare("untyped".into(), QueueDeclareOptions::durable(), FieldTable::default()).await
+        channel
+            .queue_declare("untyped".into(), QueueDeclareOptions::durable(), FieldTable::default())
+            .await
     });
-    world.namespace.shell("mq-0", "rabbitmqctl -q list_queues type --no-table-headers").trim().to_owned()
+    world
+        .namespace
+        .shell("mq-0", "rabbitmqctl -q list_queues type --no-table-headers")
+        .trim()
+        .to_owned()
 }
 
-/// Prepares a program of `tests/clients`. It keeps the user's environment, which configures the package managers.
+/// Prepares a program of `tests/clients`. It keeps the user's environment, which configures the
+/// package managers.
 pub(crate) fn client(name: &str) -> Command {
     let mut command = Command::new(format!("{REPOSITORY}/tests/clients/run"));
     command.arg(name);

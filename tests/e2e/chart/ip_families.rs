@@ -14,7 +14,9 @@ use crate::harness::world::{NAME, World};
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("IPv6 only", || serves_and_recovers(&new_world(KHEPRI), &["IPv6"])).long().on_test_cluster("ipv6"),
+        Test::new("IPv6 only", || serves_and_recovers(&new_world(KHEPRI), &["IPv6"]))
+            .long()
+            .on_test_cluster("ipv6"),
         Test::new("dual stack", || serves_and_recovers(&new_world(MNESIA), &["IPv4", "IPv6"]))
             .long()
             .on_test_cluster("dual"),
@@ -23,7 +25,10 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn new_world(tag: &str) -> World {
     let mut world = World::new("ip families", Helm::Four, tag, 2);
-    world.set_field("/plugins", json!(["rabbitmq_web_mqtt", "rabbitmq_web_stomp", "rabbitmq_stream"]));
+    world.set_field(
+        "/plugins",
+        json!(["rabbitmq_web_mqtt", "rabbitmq_web_stomp", "rabbitmq_stream"]),
+    );
     world.set_field("/values/service", json!({"ipFamilyPolicy": "PreferDualStack"}));
     world.set_field("/tls", json!({"generate": true, "betweenNodes": true}));
     world.set_field("/expose", json!({"type": "LoadBalancer"}));
@@ -51,8 +56,9 @@ fn assert_stream_replicates_with_tls(world: &World) {
     let declare = r#"rabbitmqctl eval 'rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, <<"log">>), true, false,
         [{<<"x-queue-type">>, longstr, <<"stream">>}], none, <<"e2e">>).'"#;
     world.namespace.shell("mq-0", declare);
-    let transport =
-        world.namespace.shell("mq-0", "rabbitmqctl eval 'application:get_env(osiris, replication_transport).'");
+    let transport = world
+        .namespace
+        .shell("mq-0", "rabbitmqctl eval 'application:get_env(osiris, replication_transport).'");
     assert_eq!(transport.trim(), "{ok,ssl}");
     // The leader has one such reader for each replica that it has connected to.
     let readers =
@@ -64,13 +70,19 @@ fn assert_stream_replicates_with_tls(world: &World) {
 }
 
 fn assert_all_ports_are_open(world: &World, service: &Value) {
-    let addresses: Vec<IpAddr> = serde_json::from_value(service["spec"]["clusterIPs"].clone()).expect("addresses");
+    let addresses: Vec<IpAddr> =
+        serde_json::from_value(service["spec"]["clusterIPs"].clone()).expect("addresses");
     for address in addresses {
         for port in service["spec"]["ports"].as_array().expect("ports") {
-            let socket = SocketAddr::new(address, serde_json::from_value(port["port"].clone()).expect("a port"));
-            world.namespace.until(&format!("{socket} accepts a connection"), Duration::from_secs(20), |_| {
-                TcpStream::connect_timeout(&socket, Duration::from_secs(3)).is_ok()
-            });
+            let socket = SocketAddr::new(
+                address,
+                serde_json::from_value(port["port"].clone()).expect("a port"),
+            );
+            world.namespace.until(
+                &format!("{socket} accepts a connection"),
+                Duration::from_secs(20),
+                |_| TcpStream::connect_timeout(&socket, Duration::from_secs(3)).is_ok(),
+            );
         }
     }
 }

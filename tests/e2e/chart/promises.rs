@@ -49,7 +49,11 @@ fn growing_restarts_nobody(world: &mut World) {
     world.set_field("/replicas", 4.into());
     finish_install(world);
     let after = world.namespace.pods();
-    assert_eq!((&after[..3], after.len()), (&before[..], 4), "no pod is restarted by a change of replicas");
+    assert_eq!(
+        (&after[..3], after.len()),
+        (&before[..], 4),
+        "no pod is restarted by a change of replicas"
+    );
 }
 
 /// A delete does not wait for a single waiting broker without a majority.
@@ -74,7 +78,8 @@ fn early_stop() {
         world.namespace.kubectl(&["delete", "pod", "mq-0", "--wait=false"]);
         world.namespace.until("another container runs", Duration::from_secs(90), |n| {
             let pod = n.object("pod", "mq-0");
-            pod["metadata"]["uid"] != old && pod.pointer("/status/containerStatuses/0/state/running").is_some()
+            pod["metadata"]["uid"] != old
+                && pod.pointer("/status/containerStatuses/0/state/running").is_some()
         });
         let young = uid(&world);
         world.namespace.kubectl(&["annotate", "pod", "mq-0", "mqctl/stopping=true"]);

@@ -21,7 +21,10 @@ fn under_all_rules() {
     follow_hints_of_check(&mut world);
     add_pull_secret_after_failed_pull(&world);
     let password = with_messages(&world);
-    assert_eq!(world.namespace.shell("mq-0", "echo $(id -u):$(id -g)").trim(), format!("{ASSIGNED_ID}:0"));
+    assert_eq!(
+        world.namespace.shell("mq-0", "echo $(id -u):$(id -g)").trim(),
+        format!("{ASSIGNED_ID}:0")
+    );
     world.helm(&["test", NAME]).expect(0);
     assert_doctor_finds_no_problem(&world);
 
@@ -40,7 +43,8 @@ fn under_all_rules() {
 
     // Now no StatefulSet exists whose settings the helper pods could copy.
     world.delete();
-    let found = world.mqctl(&["recover", NAME, "--evidence-only", "--yes", "-o", "json"]).expect(0).json();
+    let found =
+        world.mqctl(&["recover", NAME, "--evidence-only", "--yes", "-o", "json"]).expect(0).json();
     assert_eq!(found["helperPods"].as_array().map(Vec::len), Some(2), "{found:#}");
     assert_eq!(found["evidence"]["winner"], "mq-0", "{found:#}");
 }
@@ -49,7 +53,11 @@ fn follow_hints_of_check(world: &mut World) {
     let repository = format!("{REGISTRY}/rabbitmq");
     for (hint, field, value) in [
         ("`image.repository`", "/image/repository", json!(repository)),
-        ("`values.image.pullPolicy`", "/values/image", json!({"pullPolicy": "Always", "pullSecrets": ["registry"]})),
+        (
+            "`values.image.pullPolicy`",
+            "/values/image",
+            json!({"pullPolicy": "Always", "pullSecrets": ["registry"]}),
+        ),
         ("`values.livenessProbe`", "/values/livenessProbe", json!({"enabled": true})),
         ("`values.resources`", "/values/resources/limits/cpu", json!(1)),
     ] {
@@ -61,7 +69,9 @@ fn follow_hints_of_check(world: &mut World) {
 }
 
 fn add_pull_secret_after_failed_pull(world: &World) {
-    world.mqctl(&["install", NAME, "--yes", "--timeout", "10s"]).assert_stderr(&["helm release installed"]);
+    world
+        .mqctl(&["install", NAME, "--yes", "--timeout", "10s"])
+        .assert_stderr(&["helm release installed"]);
     wait_for_finding(world, "IMG");
     let server = format!("--docker-server={REGISTRY}");
     world.namespace.kubectl(&[
@@ -80,7 +90,11 @@ fn add_pull_secret_after_failed_pull(world: &World) {
 fn wait_for_finding(world: &World, code: &str) {
     world.namespace.until(code, BOOT, |_| {
         let found = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
-        found["findings"].as_array().expect("findings").iter().any(|finding| finding["code"] == code)
+        found["findings"]
+            .as_array()
+            .expect("findings")
+            .iter()
+            .any(|finding| finding["code"] == code)
     });
 }
 
@@ -94,7 +108,8 @@ pub(crate) fn assert_doctor_finds_no_problem(world: &World) {
     ran.expect(0);
 }
 
-/// Kills both brokers, `mq-1` last. Then only `mq-0` gets a pod, so mqctl needs a helper pod for the other volume.
+/// Kills both brokers, `mq-1` last. Then only `mq-0` gets a pod, so mqctl needs a helper pod for
+/// the other volume.
 pub(crate) fn deadlock_two_brokers(world: &World) {
     deadlock(world, &[&["mq-0"], &["mq-1"]]);
     wait_for_finding(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });

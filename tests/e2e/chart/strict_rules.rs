@@ -13,7 +13,8 @@ pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
 
 const RULES: &str = include_str!("strict_rules.yaml");
 
-/// The rules apply while this value exists. During that time, the whole cluster looks like `OpenShift` to charts.
+/// The rules apply while this value exists. During that time, the whole cluster looks like
+/// `OpenShift` to charts.
 pub(crate) struct StrictRules {
     file: tempfile::NamedTempFile,
 }
@@ -21,8 +22,10 @@ pub(crate) struct StrictRules {
 impl StrictRules {
     pub(crate) fn enforce(namespace: &Namespace) -> Self {
         let rules = Self { file: tempfile::NamedTempFile::new().expect("a file") };
-        let text =
-            RULES.replace("NAMESPACE", &namespace.0).replace("ASSIGNED_ID", ASSIGNED_ID).replace("REGISTRY", REGISTRY);
+        let text = RULES
+            .replace("NAMESPACE", &namespace.0)
+            .replace("ASSIGNED_ID", ASSIGNED_ID)
+            .replace("REGISTRY", REGISTRY);
         std::fs::write(&rules.file, text).expect("the rules");
         namespace.kubectl(&["apply", "--filename", &rules.file.path().display().to_string()]);
         assert_enforced(namespace);
@@ -33,7 +36,11 @@ impl StrictRules {
 impl Drop for StrictRules {
     fn drop(&mut self) {
         let mut delete = std::process::Command::new("kubectl");
-        delete.args(["delete", "--selector", "e2e/cluster-wide", "--filename"]).arg(self.file.path()).output().ok();
+        delete
+            .args(["delete", "--selector", "e2e/cluster-wide", "--filename"])
+            .arg(self.file.path())
+            .output()
+            .ok();
     }
 }
 
@@ -53,7 +60,9 @@ fn assert_enforced(namespace: &Namespace) {
     ] {
         let mut container = valid_container();
         *container.pointer_mut(field).expect("a field of the container") = value;
-        namespace.until(message, Duration::from_secs(60), |_| try_pod(namespace, &container).contains(message));
+        namespace.until(message, Duration::from_secs(60), |_| {
+            try_pod(namespace, &container).contains(message)
+        });
     }
 }
 
@@ -72,7 +81,8 @@ fn valid_container() -> Value {
 /// Returns the pod as the API server would store it, or the reason for its rejection.
 fn try_pod(namespace: &Namespace, container: &Value) -> String {
     let pod = json!({"spec": {"containers": [container]}}).to_string();
-    let args = ["run", "trial", "--image=none", "--dry-run=server", "--output=yaml", "--overrides", &pod];
+    let args =
+        ["run", "trial", "--image=none", "--dry-run=server", "--output=yaml", "--overrides", &pod];
     let output = namespace.command(&args).output().expect("kubectl starts");
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }

@@ -10,22 +10,32 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 use crate::program::REPOSITORY;
 
-const PROTOCOLS: [&str; 7] = ["amqp", "management", "mqtt", "web_mqtt", "stomp", "web_stomp", "stream"];
+const PROTOCOLS: [&str; 7] =
+    ["amqp", "management", "mqtt", "web_mqtt", "stomp", "web_stomp", "stream"];
 const PLUGINS: [&str; 3] = ["rabbitmq_web_mqtt", "rabbitmq_web_stomp", "rabbitmq_stream"];
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const LOGIN: &str = "logged in as user over TLS";
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::operator(Helm::Four, KHEPRI, 1).test("TLS only, generated and renewed, operator", generated).long(),
-        Setup::builtin(Helm::Four, OLD, 1).test("TLS with Secrets as from cert-manager", own_secret).long(),
-        Setup::builtin(Helm::Three, KHEPRI, 2).test("TLS between brokers is turned off and on", switched).long(),
+        Setup::operator(Helm::Four, KHEPRI, 1)
+            .test("TLS only, generated and renewed, operator", generated)
+            .long(),
+        Setup::builtin(Helm::Four, OLD, 1)
+            .test("TLS with Secrets as from cert-manager", own_secret)
+            .long(),
+        Setup::builtin(Helm::Three, KHEPRI, 2)
+            .test("TLS between brokers is turned off and on", switched)
+            .long(),
     ]
 }
 
 fn generated(world: &mut World) {
     world.set_field("/plugins", json!(PLUGINS));
-    world.set_field("/tls", json!({"generate": true, "plainListeners": false, "names": ["192.0.2.1", "fd00::1"]}));
+    world.set_field(
+        "/tls",
+        json!({"generate": true, "plainListeners": false, "names": ["192.0.2.1", "fd00::1"]}),
+    );
     world.install().assert_stderr(&[LOGIN]);
     trust_generated_authority(world);
     assert_clients_work(world, &PROTOCOLS);
@@ -35,7 +45,10 @@ fn generated(world: &mut World) {
     assert_eq!(findings(world), [""; 0]);
 
     let (before, pods) = (certificates(world), world.namespace.pods());
-    world.mqctl(&["credentials", "rotate", NAME, "--certificate", "--yes"]).expect(0).assert_stderr(&[LOGIN]);
+    world
+        .mqctl(&["credentials", "rotate", NAME, "--certificate", "--yes"])
+        .expect(0)
+        .assert_stderr(&[LOGIN]);
     assert_ne!(certificates(world)["certificate"], before["certificate"]);
     assert!(serves_the_secret(world));
     assert_eq!(world.namespace.pods(), pods);
@@ -45,7 +58,8 @@ fn generated(world: &mut World) {
     assert_eq!(certificates(world)["authority"], before["authority"]);
     assert_clients_work(world, &["amqp"]);
 
-    // Without both Secrets, as in a new namespace, the authority comes from the file beside the profile.
+    // Without both Secrets, as in a new namespace, the authority comes from the file beside the
+    // profile.
     world.namespace.kubectl(&["delete", "secret", "mq-mqctl-ca", "mq-mqctl-tls"]);
     world.install().assert_stderr(&[LOGIN]);
     assert_eq!(certificates(world)["authority"], before["authority"]);
@@ -54,28 +68,42 @@ fn generated(world: &mut World) {
 
 fn own_secret(world: &mut World) {
     let authority = "-1 900 basicConstraints=critical,CA:true keyUsage=keyCertSign";
-    shell(world, &format!("kubectl create namespace $0; $1 root root {authority}; $1 middle root {authority}"));
+    shell(
+        world,
+        &format!(
+            "kubectl create namespace $0; $1 root root {authority}; $1 middle root {authority}"
+        ),
+    );
     write_secret(world, "-80 10 subjectAltName=DNS:other", "own.crt", "");
     world.set_field("/plugins", json!(PLUGINS));
     world.set_field("/tls", json!({"secret": "own"}));
     world.install().assert_stderr(&[LOGIN]);
     let found = findings(world).join("\n");
-    assert!(["expires soon", "does not match", "has no chain"].iter().all(|text| found.contains(text)), "{found}");
+    assert!(
+        ["expires soon", "does not match", "has no chain"].iter().all(|text| found.contains(text)),
+        "{found}"
+    );
 
-    let (valid, pods) = ("-1 90 subjectAltName=DNS:localhost,DNS:mq.$0.svc", world.namespace.pods());
+    let (valid, pods) =
+        ("-1 90 subjectAltName=DNS:localhost,DNS:mq.$0.svc", world.namespace.pods());
     write_secret(world, valid, "own.crt middle.crt", "");
     world.namespace.until("the broker has the new certificate", BOOT, |_| serves_the_secret(world));
     assert_clients_work(world, &PROTOCOLS);
     assert_eq!(findings(world), [""; 0]);
     assert_eq!(world.namespace.pods(), pods);
 
-    world.set_field("/tls", json!({"secret": "own", "betweenNodes": true, "plainListeners": false}));
+    world
+        .set_field("/tls", json!({"secret": "own", "betweenNodes": true, "plainListeners": false}));
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["`ca.crt`"]);
     write_secret(world, valid, "own.crt middle.crt", "--from-file ca.crt=root.crt");
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&[LOGIN]);
     assert_only_tls(world);
-    let replication = world.namespace.shell(world.pod(0), "rabbitmqctl eval 'application:get_all_env(osiris).'");
-    assert!(replication.contains("{replication_transport,ssl}") && replication.contains("match_fun"), "{replication}");
+    let replication =
+        world.namespace.shell(world.pod(0), "rabbitmqctl eval 'application:get_all_env(osiris).'");
+    assert!(
+        replication.contains("{replication_transport,ssl}") && replication.contains("match_fun"),
+        "{replication}"
+    );
 }
 
 fn switched(world: &mut World) {
@@ -88,7 +116,8 @@ fn switched(world: &mut World) {
         world.mqctl(&UPGRADE).expect(0).assert_stderr(&["all brokers stop", LOGIN]);
         assert_eq!(encrypted_peers(world), if is_on { "1" } else { "0" });
     }
-    let without_certificate = "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
+    let without_certificate =
+        "timeout 60 openssl s_client -tls1_2 -connect localhost:25672 </dev/null 2>&1 || true";
     let refused = world.namespace.shell(world.pod(0), without_certificate);
     assert!(refused.contains("alert handshake failure"), "{refused}");
     world.namespace.shell(world.pod(1), "sh /mqctl/scripts/pre-stop.sh 60");
@@ -102,17 +131,27 @@ fn switched(world: &mut World) {
 /// Runs a script with the namespace as `$0`, and `tests/tls/issue` as `$1`.
 fn shell(world: &World, script: &str) -> String {
     let issue = format!("{REPOSITORY}/tests/tls/issue");
-    World::run(world.command("sh").args(["-ec", script, &world.namespace.0, &issue])).expect(0).stdout
+    World::run(world.command("sh").args(["-ec", script, &world.namespace.0, &issue]))
+        .expect(0)
+        .stdout
 }
 
 fn write_secret(world: &World, certificate: &str, chain: &str, more_files: &str) {
     let create = "create secret generic own --type kubernetes.io/tls --from-file tls.crt --from-file tls.key=own.key";
     shell(world, &format!("$1 own middle {certificate}; cat {chain} >tls.crt"));
-    shell(world, &format!("kubectl {create} {more_files} --dry-run=client -o json | kubectl -n $0 apply -f -"));
+    shell(
+        world,
+        &format!(
+            "kubectl {create} {more_files} --dry-run=client -o json | kubectl -n $0 apply -f -"
+        ),
+    );
 }
 
 fn trust_generated_authority(world: &World) {
-    shell(world, r"kubectl -n $0 get secret mq-mqctl-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >root.crt");
+    shell(
+        world,
+        r"kubectl -n $0 get secret mq-mqctl-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >root.crt",
+    );
 }
 
 fn certificates(world: &World) -> Value {
@@ -123,7 +162,9 @@ fn certificates(world: &World) -> Value {
 fn findings(world: &World) -> Vec<String> {
     let page = world.mqctl(&["doctor", NAME, "-o", "json"]).expect(0).json();
     let all = page["findings"].as_array().expect("findings").iter();
-    all.filter(|finding| finding["code"] == "CERTIFICATE").map(|finding| finding["message"].to_string()).collect()
+    all.filter(|finding| finding["code"] == "CERTIFICATE")
+        .map(|finding| finding["message"].to_string())
+        .collect()
 }
 
 /// Returns whether all TLS ports show the certificate that is in the Secret now.
@@ -131,7 +172,8 @@ fn serves_the_secret(world: &World) -> bool {
     let script = "for port in 5671 15671 8883 61614 5551 15676 15673; do
         openssl s_client -connect localhost:$port </dev/null 2>/dev/null | openssl x509 -outform der | sha256sum; done | uniq";
     let shown = world.namespace.shell(world.pod(0), script);
-    certificates(world)["certificate"]["fingerprint"] == format!("sha256:{}", shown.trim_end_matches([' ', '-', '\n']))
+    certificates(world)["certificate"]["fingerprint"]
+        == format!("sha256:{}", shown.trim_end_matches([' ', '-', '\n']))
 }
 
 fn encrypted_peers(world: &World) -> String {
@@ -144,7 +186,11 @@ fn assert_only_tls(world: &World) {
     let service = world.namespace.object("service", NAME)["spec"]["ports"].to_string();
     for port in [5671, 5672, 15672, 1883, 61613, 5552, 15675, 15674] {
         assert_eq!(sockets.contains(&format!(":{port:04X} ")), port == 5671, "{port}: {sockets}");
-        assert_eq!(service.contains(&format!("\"port\":{port}")), port == 5671, "{port}: {service}");
+        assert_eq!(
+            service.contains(&format!("\"port\":{port}")),
+            port == 5671,
+            "{port}: {service}"
+        );
     }
 }
 
@@ -153,12 +199,33 @@ fn assert_clients_work(world: &World, protocols: &[&str]) {
     if !world.work().join("libraries").exists() {
         // pip needs the user's own configuration.
         let mut pip = world.command("python3");
-        pip.env("HOME", std::env::var("HOME").expect("HOME")).args(["-m", "pip", "install", "--no-compile"]);
-        World::run(pip.args(["--target", "libraries", "--requirement", &format!("{folder}/requirements.txt")]))
-            .expect(0);
+        pip.env("HOME", std::env::var("HOME").expect("HOME")).args([
+            "-m",
+            "pip",
+            "install",
+            "--no-compile",
+        ]);
+        World::run(pip.args([
+            "--target",
+            "libraries",
+            "--requirement",
+            &format!("{folder}/requirements.txt"),
+        ]))
+        .expect(0);
     }
     let script = format!("{folder}/clients.py");
-    let python = ["connect", NAME, "--exec", "--", "env", "PYTHONPATH=libraries", "timeout", "180", "python3", &script];
+    let python = [
+        "connect",
+        NAME,
+        "--exec",
+        "--",
+        "env",
+        "PYTHONPATH=libraries",
+        "timeout",
+        "180",
+        "python3",
+        &script,
+    ];
     let ran = world.mqctl(&[&python, protocols].concat()).expect(0);
     assert_eq!(ran.stdout.lines().collect::<Vec<_>>(), protocols);
 }

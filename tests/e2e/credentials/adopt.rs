@@ -1,4 +1,5 @@
-//! Restores lost secrets from the cluster, or creates new ones for the same volumes. No message is lost.
+//! Restores lost secrets from the cluster, or creates new ones for the same volumes. No message is
+//! lost.
 
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI};
@@ -39,13 +40,20 @@ fn another_file_gives_way(world: &World, before: &Credentials) {
     let text = std::fs::read_to_string(&file).expect("the secrets file");
     let other = text.replace(before.password(), "another-password");
     std::fs::write(&file, &other).expect("the same file");
-    world.mqctl(&INSTALL).expect(78).assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
+    world
+        .mqctl(&INSTALL)
+        .expect(78)
+        .assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
     adopt(world, &ADOPT, before);
     assert_settled(world);
     assert_eq!(&world.credentials().agree(), before);
     let folder = std::fs::read_dir(file.parent().expect("a folder")).expect("its entries");
-    let copies: Vec<_> = folder.map(|e| e.expect("an entry").path()).filter(|p| name(p).starts_with("old-")).collect();
-    let kept: Vec<String> = copies.iter().map(|copy| std::fs::read_to_string(copy).expect("a copy")).collect();
+    let copies: Vec<_> = folder
+        .map(|e| e.expect("an entry").path())
+        .filter(|p| name(p).starts_with("old-"))
+        .collect();
+    let kept: Vec<String> =
+        copies.iter().map(|copy| std::fs::read_to_string(copy).expect("a copy")).collect();
     assert_eq!(kept, [other], "the file is kept as it was");
 }
 
@@ -96,9 +104,15 @@ fn lose_both(world: &World) {
 #[track_caller]
 fn assert_refused(world: &World, args: &[&str]) {
     let pods = world.namespace.pods();
-    world.mqctl(args).expect(78).assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
+    world
+        .mqctl(args)
+        .expect(78)
+        .assert_stderr(&["mqctl credentials adopt mq", "nothing was changed"]);
     assert!(!world.secrets_file().exists(), "the secrets file was written");
-    assert!(world.namespace.object("secret", "mq-mqctl-credentials").is_null(), "the Secret was written");
+    assert!(
+        world.namespace.object("secret", "mq-mqctl-credentials").is_null(),
+        "the Secret was written"
+    );
     assert_eq!(world.namespace.pods(), pods, "a pod was touched");
 }
 
@@ -119,7 +133,8 @@ fn assert_settled(world: &World) {
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 
-/// Reads through another broker than the one that the messages were published through, if there is one.
+/// Reads through another broker than the one that the messages were published through, if there is
+/// one.
 fn assert_every_message_is_there(world: &World, password: &str) {
     let last = world.profile["replicas"].as_u64().expect("replicas") - 1;
     let broker = Broker::of(&world.namespace, &format!("mq-{last}"), password);

@@ -27,7 +27,10 @@ pub(super) fn tests() -> Vec<Test> {
 /// Returns the secrets as text and as base64.
 fn needles() -> Vec<String> {
     let both = [COOKIE, PASSWORD];
-    both.iter().map(|text| (*text).to_owned()).chain(both.iter().map(|text| STANDARD.encode(text))).collect()
+    both.iter()
+        .map(|text| (*text).to_owned())
+        .chain(both.iter().map(|text| STANDARD.encode(text)))
+        .collect()
 }
 
 fn assert_clean(what: &str, text: &str) {
@@ -36,10 +39,13 @@ fn assert_clean(what: &str, text: &str) {
     }
 }
 
-/// Proves that the watcher finds a secret in the arguments of one process and in the environment of another.
+/// Proves that the watcher finds a secret in the arguments of one process and in the environment of
+/// another.
 fn the_watcher_sees() {
     let script = format!("sleep 60 & exec sh -c 'sleep 60; :' {COOKIE}");
-    let run = Running::start(Command::new("sh").args(["-c", &script]).env("E2E", STANDARD.encode(PASSWORD)));
+    let run = Running::start(
+        Command::new("sh").args(["-c", &script]).env("E2E", STANDARD.encode(PASSWORD)),
+    );
     let seen = || {
         let watcher = Watcher::of(run.group(), &needles());
         let begun = std::time::Instant::now();
@@ -48,7 +54,8 @@ fn the_watcher_sees() {
     };
     let both = || {
         let hits = seen();
-        let of = |start: &str, end: &str| hits.iter().any(|h| h.starts_with(start) && h.contains(end));
+        let of =
+            |start: &str, end: &str| hits.iter().any(|h| h.starts_with(start) && h.contains(end));
         of("cmdline of sh", COOKIE) && of("environ of sleep", "sleep 60")
     };
     assert!(becomes(Duration::from_secs(10), both), "the watcher saw {:?}", seen());
@@ -81,11 +88,13 @@ fn canary(helm: Helm, tag: &str) {
 fn write_secrets_file(world: &World) {
     use std::os::unix::fs::PermissionsExt as _;
     let file = world.secrets_file();
-    std::fs::write(&file, format!("erlangCookie: {COOKIE}\npassword: {PASSWORD}\n")).expect("the secrets file");
+    std::fs::write(&file, format!("erlangCookie: {COOKIE}\npassword: {PASSWORD}\n"))
+        .expect("the secrets file");
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("its mode");
 }
 
-/// Runs mqctl, and checks that arguments, environment and output of all its processes contain no secret.
+/// Runs mqctl, and checks that arguments, environment and output of all its processes contain no
+/// secret.
 fn watched(world: &World, args: &[&str]) -> RunResult {
     let run = world.start(args);
     let watcher = Watcher::of(run.group(), &needles());
@@ -97,18 +106,24 @@ fn watched(world: &World, args: &[&str]) -> RunResult {
     ran
 }
 
-/// Checks that the watcher saw the processes that receive secrets on standard input. Otherwise, the test proves
-/// nothing.
+/// Checks that the watcher saw the processes that receive secrets on standard input. Otherwise, the
+/// test proves nothing.
 fn assert_children_were_seen(args: &[&str], seen: &Seen) {
     let expected: &[&str] = match args[0] {
-        "install" if args.contains(&"--yes") => &["create --validate=false", "upgrade --install", "rabbitmqctl eval"],
-        "status" => &["rabbitmqctl eval"],
+        "install" if args.contains(&"--yes") => {
+            &["create --validate=false", "upgrade --install", "sh -s mqctl_"]
+        }
+        "status" => &["sh -s mqctl_"],
         "delete" => &["uninstall"],
         _ => &["kubectl"],
     };
     for words in expected {
         let there = seen.programs.iter().any(|program| program.contains(words));
-        assert!(there, "{args:?}: `{words}` was not seen in {} looks: {:#?}", seen.looks, seen.programs);
+        assert!(
+            there,
+            "{args:?}: `{words}` was not seen in {} looks: {:#?}",
+            seen.looks, seen.programs
+        );
     }
 }
 
@@ -122,19 +137,30 @@ fn the_secret_object_holds_both(world: &World) {
 
 fn helm_keeps_none(world: &World) {
     for what in ["values", "manifest", "hooks", "notes", "all"] {
-        assert_clean(&format!("helm get {what}"), &world.helm(&["get", what, NAME]).expect(0).everything());
+        assert_clean(
+            &format!("helm get {what}"),
+            &world.helm(&["get", what, NAME]).expect(0).everything(),
+        );
     }
 }
 
-/// Searches objects, events and logs, and the arguments and environment of each process in the containers.
+/// Searches objects, events and logs, and the arguments and environment of each process in the
+/// containers.
 fn the_cluster_shows_none(world: &World) {
-    let kinds = "statefulsets,pods,services,configmaps,events,controllerrevisions,persistentvolumeclaims";
-    assert_clean(kinds, &world.namespace.kubectl(&["get", kinds, "--output", "json", "--show-managed-fields"]));
+    let kinds =
+        "statefulsets,pods,services,configmaps,events,controllerrevisions,persistentvolumeclaims";
+    assert_clean(
+        kinds,
+        &world.namespace.kubectl(&["get", kinds, "--output", "json", "--show-managed-fields"]),
+    );
     assert_clean("the log", &world.namespace.kubectl(&["logs", "mq-0", "--all-containers"]));
     // What ends between the list and the look is no error.
     let script = "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' ' '; true";
     let processes = world.namespace.shell("mq-0", script);
-    assert!(processes.contains("beam.smp") && processes.contains("RABBITMQ_NODENAME"), "{processes}");
+    assert!(
+        processes.contains("beam.smp") && processes.contains("RABBITMQ_NODENAME"),
+        "{processes}"
+    );
     assert_clean("the container's processes", &processes);
 }
 

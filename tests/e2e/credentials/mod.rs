@@ -8,5 +8,8 @@ mod users;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [users::tests(), adopt::tests(), rotate::tests(), canary::tests()].into_iter().flatten().collect()
+    [users::tests(), adopt::tests(), rotate::tests(), canary::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

@@ -40,7 +40,10 @@ fn rotated(world: &World) {
 
     std::fs::write(world.secrets_file(), other_checkout).expect("the secrets file");
     for rotation in [&PASSWORD[..], &COOKIE] {
-        world.mqctl(rotation).expect(78).assert_stderr(&["is outdated", "mqctl credentials adopt mq"]);
+        world
+            .mqctl(rotation)
+            .expect(78)
+            .assert_stderr(&["is outdated", "mqctl credentials adopt mq"]);
     }
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     assert_eq!(accepted(world, &old), "false");
@@ -48,7 +51,8 @@ fn rotated(world: &World) {
     drain(world, newest.password());
 }
 
-/// Returns the answer of the broker to a login with this password. The password belongs to a temporary cluster.
+/// Returns the answer of the broker to a login with this password. The password belongs to a
+/// temporary cluster.
 pub(crate) fn accepted(world: &World, password: &str) -> String {
     let check = format!(
         "rabbitmqctl -q eval 'element(1, rabbit_access_control:check_user_pass_login(<<\"user\">>, <<\"{password}\">>)) =:= ok.'"
@@ -68,7 +72,8 @@ fn assert_settled(world: &World) {
 const COOKIE_STEPS: [&str; 5] =
     ["stored in the Secret", "shutdown announced", "mq-1 stopped", "mq-0 stopped", "rewritten"];
 
-/// Each run is killed one step later than the previous one. On Mnesia, the start works only if the order was kept.
+/// Each run is killed one step later than the previous one. On Mnesia, the start works only if the
+/// order was kept.
 fn killed(world: &World) {
     let password = with_messages(world);
     let before = world.credentials();

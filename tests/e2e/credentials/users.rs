@@ -44,7 +44,10 @@ fn whole_life(world: &mut World) {
     refuse(world);
     change_and_remove(world);
     reinstall(world);
-    assert_eq!(client(world, "orders", FIRST).at("shop").drain(Kind::Quorum), messages(Kind::Quorum, 5));
+    assert_eq!(
+        client(world, "orders", FIRST).at("shop").drain(Kind::Quorum),
+        messages(Kind::Quorum, 5)
+    );
     remove_all(world);
     assert!(may_declare(&client(world, "manual", "by-hand-1234"), "any"));
 }
@@ -57,9 +60,13 @@ fn user(name: &str, vhost: &str, configure: &str) -> Value {
 }
 
 fn declare(world: &mut World) {
-    let users = [user("orders", "shop", ".*"), user("audit", "/", "^audit"), user("old", "bücher €", "^é")];
+    let users =
+        [user("orders", "shop", ".*"), user("audit", "/", "^audit"), user("old", "bücher €", "^é")];
     world.set_field("/users", json!(users));
-    world.mqctl(&INSTALL).expect(78).assert_stderr(&["Secret `apps` of user `orders` does not exist"]);
+    world
+        .mqctl(&INSTALL)
+        .expect(78)
+        .assert_stderr(&["Secret `apps` of user `orders` does not exist"]);
     world.assert_nothing_changed();
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     store(world, FIRST);
@@ -77,7 +84,9 @@ fn rotate(world: &World) {
     store(world, SECOND);
     let old = client(world, "orders", FIRST).at("shop");
     let upgrade = old.held_while(|| world.mqctl(&UPGRADE).expect(0));
-    assert_no_password(&upgrade.assert_stderr(&["~ user `orders`: password from Secret apps"]).everything());
+    assert_no_password(
+        &upgrade.assert_stderr(&["~ user `orders`: password from Secret apps"]).everything(),
+    );
     assert!(!may_declare(&client(world, "orders", FIRST).at("shop"), "any"));
     assert!(may_declare(&client(world, "orders", SECOND).at("shop"), "any"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
@@ -123,10 +132,16 @@ fn reinstall(world: &mut World) {
     world.delete();
     store(world, FIRST);
     world.set_field("/users", json!([user("orders", "shop", ".*"), user("manual", "/", "")]));
-    world.mqctl(&INSTALL).expect(78).assert_stderr(&["no broker is ready", "that mqctl did not create"]);
+    world
+        .mqctl(&INSTALL)
+        .expect(78)
+        .assert_stderr(&["no broker is ready", "that mqctl did not create"]);
     assert!(may_declare(&client(world, "orders", SECOND).at("shop"), "any"));
     world.set_field("/users", json!([user("orders", "shop", ".*")]));
-    world.mqctl(&CONFIRMED).expect(0).assert_stderr(&["users written: orders", "users deleted: audit"]);
+    world
+        .mqctl(&CONFIRMED)
+        .expect(0)
+        .assert_stderr(&["users written: orders", "users deleted: audit"]);
 }
 
 fn remove_all(world: &mut World) {
@@ -145,12 +160,14 @@ fn client(world: &World, name: &str, password: &str) -> Broker {
     Broker::of(&world.namespace, &pod, &escaped.concat()).with_user(name)
 }
 
-/// Returns `false` if the broker refuses the login, the virtual host or the queue. Any other error fails the test.
+/// Returns `false` if the broker refuses the login, the virtual host or the queue. Any other error
+/// fails the test.
 #[track_caller]
 fn may_declare(client: &Broker, queue: &str) -> bool {
     let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
-    let result =
-        client.try_session(async |channel| channel.queue_declare(queue.into(), options, FieldTable::default()).await);
+    let result = client.try_session(async |channel| {
+        channel.queue_declare(queue.into(), options, FieldTable::default()).await
+    });
     let Err(error) = result else { return true };
     assert!(error.clone().contains("refused"), "{error}");
     false

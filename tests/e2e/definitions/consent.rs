@@ -44,7 +44,11 @@ fn hooks_are_named(world: &mut World) {
     world.set_field("/values/annotations", json!({"changed": "yes"}));
     let expected = [&line("pre-upgrade"), "a Helm hook did not complete: Job/tidy (pre-upgrade)"];
     let upgrade = world.mqctl(&["upgrade", NAME, "--yes"]).assert_stderr(&expected);
-    let hint = upgrade.stderr.lines().find_map(|line| line.strip_prefix("hint: kubectl ")).expect("a hint");
+    let hint = upgrade
+        .stderr
+        .lines()
+        .find_map(|line| line.strip_prefix("hint: kubectl "))
+        .expect("a hint");
     let description = World::run(world.command("kubectl").args(hint.split(' '))).expect(0).stdout;
     assert!(description.contains("helm.sh/hook"), "{description}");
 
@@ -55,10 +59,12 @@ fn hooks_are_named(world: &mut World) {
 
 fn definitions_in_use_need_the_name(world: &mut World) {
     let write = |world: &World, definitions: &Value| {
-        std::fs::write(world.work().join("profiles/d.json"), definitions.to_string()).expect("a file");
+        std::fs::write(world.work().join("profiles/d.json"), definitions.to_string())
+            .expect("a file");
     };
     let queue = json!({"vhost": "/", "name": "e2e.classic", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "classic"}});
-    let permission = json!({"vhost": "/", "user": "clerk", "configure": ".*", "write": ".*", "read": ".*"});
+    let permission =
+        json!({"vhost": "/", "user": "clerk", "configure": ".*", "write": ".*", "read": ".*"});
     let clerk = json!({"name": "clerk", "password": PASSWORD, "tags": ["monitoring"]});
     let complete = json!({"users": [clerk], "permissions": [permission], "queues": [queue]});
     write(world, &complete);
@@ -71,10 +77,14 @@ fn definitions_in_use_need_the_name(world: &mut World) {
     broker.bind("sales", Kind::Classic, "#");
     let mut harmful = complete.clone();
     harmful["permissions"][0]["read"] = json!("^other$");
-    harmful["policies"] = json!([{"vhost": "/", "name": "short", "pattern": ".*", "definition": {"message-ttl": 1}}]);
+    harmful["policies"] =
+        json!([{"vhost": "/", "name": "short", "pattern": ".*", "definition": {"message-ttl": 1}}]);
     broker.held_while(|| {
         write(world, &harmful);
-        world.mqctl(&["upgrade", NAME, "--yes"]).expect(64).assert_stderr(&["sets message-ttl 1", "may allow less"]);
+        world
+            .mqctl(&["upgrade", NAME, "--yes"])
+            .expect(64)
+            .assert_stderr(&["sets message-ttl 1", "may allow less"]);
 
         write(world, &json!({"queues": [queue]}));
         world.mqctl(&prune).expect(64).assert_stderr(&[
@@ -86,8 +96,7 @@ fn definitions_in_use_need_the_name(world: &mut World) {
     assert_eq!(broker.drain(Kind::Classic), messages(Kind::Classic, 3));
 
     // Without its client, the user needs only `--yes`.
-    let exchange =
-        json!({"vhost": "/", "name": "sales", "type": "topic", "durable": true, "auto_delete": false, "arguments": {}});
+    let exchange = json!({"vhost": "/", "name": "sales", "type": "topic", "durable": true, "auto_delete": false, "arguments": {}});
     let binding = json!({"vhost": "/", "source": "sales", "destination": "e2e.classic", "destination_type": "queue", "routing_key": "#", "arguments": {}});
     write(world, &json!({"queues": [queue], "exchanges": [exchange], "bindings": [binding]}));
     world.mqctl(&prune).expect(0).assert_stderr(&["deleted 1 user"]);
@@ -96,7 +105,13 @@ fn definitions_in_use_need_the_name(world: &mut World) {
 }
 
 fn restricting_a_user_of_the_profile_needs_the_name(world: &mut World) {
-    world.namespace.kubectl(&["create", "secret", "generic", "app", &format!("--from-literal=password={PASSWORD}")]);
+    world.namespace.kubectl(&[
+        "create",
+        "secret",
+        "generic",
+        "app",
+        &format!("--from-literal=password={PASSWORD}"),
+    ]);
     let users = |read: &str| {
         let password = json!({"secret": {"name": "app", "key": "password"}});
         json!([{"name": "app", "password": password, "permissions": [{"vhost": "/", "read": read}]}])

@@ -19,8 +19,10 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("whole life, 3.10", || life(World::new("definitions", Helm::Four, OLD, 1))).long(),
-        Test::new("whole life, 4.3", || life(World::new("definitions", Helm::Three, KHEPRI, 1))).long(),
+        Test::new("whole life, 3.10", || life(World::new("definitions", Helm::Four, OLD, 1)))
+            .long(),
+        Test::new("whole life, 4.3", || life(World::new("definitions", Helm::Three, KHEPRI, 1)))
+            .long(),
         Test::new("a queue that failed to recover", queue_that_failed_to_recover).long(),
     ]
 }
@@ -89,14 +91,21 @@ fn life(mut world: World) {
     definitions(&world, &["export", NAME, "--file", "first.json"], 0);
     import_waits_for_stopped_brokers(&world);
     let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
-    assert_eq!(permissions.matches(".*").count(), 6, "the user keeps its access to both virtual hosts: {permissions}");
+    assert_eq!(
+        permissions.matches(".*").count(),
+        6,
+        "the user keeps its access to both virtual hosts: {permissions}"
+    );
     exports_are_comparable(&world);
     a_refusal_names_the_entry(&world);
     killed_runs_end_complete(&world);
     messages_need_the_name_of_the_release(&world);
     definitions(&world, &["export", NAME, "--file", "last.json"], 0);
     let changes = definitions(&world, &["diff", "first.json", "last.json"], 2).stdout;
-    assert!(changes.starts_with("~ policy `shop short`: pattern \"^tmp\" -> \"^temp\"\n0 only in"), "{changes}");
+    assert!(
+        changes.starts_with("~ policy `shop short`: pattern \"^tmp\" -> \"^temp\"\n0 only in"),
+        "{changes}"
+    );
     sync_changes_values_in_place(&world);
     exports_keep_numbers_and_null(&world);
     if world.profile["image"]["tag"] == KHEPRI {
@@ -112,9 +121,14 @@ fn life(mut world: World) {
 fn imports_3_mb_into_a_small_broker(world: &World) {
     let hash = |n: u32| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(n));
     let value = |n: u32| (n * 1000..(n + 1) * 1000).map(hash).collect::<String>();
-    let parameters: Value = (0..190).map(|n| json!({"name": format!("large {n}"), "value": value(n)})).collect();
+    let parameters: Value =
+        (0..190).map(|n| json!({"name": format!("large {n}"), "value": value(n)})).collect();
     write(world, "large.json", &json!({"global_parameters": parameters}));
-    let import = definitions(world, &["import", NAME, "--file", "large.json", "--yes", "--timeout", "1s"], 0);
+    let import = definitions(
+        world,
+        &["import", NAME, "--file", "large.json", "--yes", "--timeout", "1s"],
+        0,
+    );
     assert!(!import.stderr.contains("trying again"), "{}", import.stderr);
 }
 
@@ -142,7 +156,12 @@ fn prune_keeps_a_protected_vhost(world: &World) {
     world.namespace.shell(POD, "rabbitmqctl enable_vhost_deletion_protection shop");
     let prune = definitions(world, &["sync", NAME, "--prune", "--confirm", NAME], 0).everything();
     assert!(prune.contains("virtual host `shop` stays with its content"), "{prune}");
-    assert!(world.namespace.shell(POD, "rabbitmqctl -q list_queues --vhost shop name").contains("orders"));
+    assert!(
+        world
+            .namespace
+            .shell(POD, "rabbitmqctl -q list_queues --vhost shop name")
+            .contains("orders")
+    );
 }
 
 fn sync_changes_values_in_place(world: &World) {
@@ -164,16 +183,25 @@ fn sync_changes_values_in_place(world: &World) {
         let export = world.namespace.shell(POD, "rabbitmqctl -q export_definitions -");
         let export: Value = serde_json::from_str(&export).expect("JSON");
         assert_eq!(export["parameters"], file["parameters"]);
-        let vhost = export["vhosts"].as_array().expect("a list").iter().find(|vhost| vhost["name"] == "links");
+        let vhost = export["vhosts"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .find(|vhost| vhost["name"] == "links");
         let expected = if world.profile["image"]["tag"] == OLD { "quorum" } else { queue_type };
-        let metadata = json!({"default_queue_type": expected, "description": expected, "tags": [expected]});
+        let metadata =
+            json!({"default_queue_type": expected, "description": expected, "tags": [expected]});
         assert_eq!(vhost.expect("the virtual host")["metadata"], metadata);
     }
     let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
-    assert!(!permissions.contains("links"), "only the file gives access to a new virtual host: {permissions}");
+    assert!(
+        !permissions.contains("links"),
+        "only the file gives access to a new virtual host: {permissions}"
+    );
 }
 
-/// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without an error.
+/// Stops the only broker, or the majority of three. RabbitMQ 3.10 then skips quorum queues without
+/// an error.
 fn import_waits_for_stopped_brokers(world: &World) {
     let pods: &[&str] = if world.profile["replicas"] == 1 { &[POD] } else { &["mq-1", "mq-2"] };
     for pod in pods {
@@ -184,13 +212,19 @@ fn import_waits_for_stopped_brokers(world: &World) {
     for pod in pods {
         world.namespace.shell(pod, "rabbitmqctl start_app");
     }
-    import.wait(LIMIT).expect(0).assert_stderr(&["mqctl keeps the existing permission `shop user`"]);
+    import
+        .wait(LIMIT)
+        .expect(0)
+        .assert_stderr(&["mqctl keeps the existing permission `shop user`"]);
 }
 
 fn exports_are_comparable(world: &World) {
     let [one, other] = ["one.json", "other.json"].map(|file| {
         definitions(world, &["export", NAME, "--file", file], 0);
-        assert_eq!(world.work().join(file).metadata().expect("a file").permissions().mode() & 0o777, 0o600);
+        assert_eq!(
+            world.work().join(file).metadata().expect("a file").permissions().mode() & 0o777,
+            0o600
+        );
         std::fs::read_to_string(world.work().join(file)).expect("a file")
     });
     assert_eq!(one, other);
@@ -212,8 +246,10 @@ fn exports_are_comparable(world: &World) {
 fn a_refusal_names_the_entry(world: &World) {
     let policies = [policy("/", "a", "^a"), policy("/", "broken", "("), policy("/", "c", "^c")];
     write(world, "bad.json", &json!({"policies": policies}));
-    definitions(world, &["import", NAME, "--file", "bad.json", "--yes"], 1)
-        .assert_stderr(&["refuses to import policy `/ broken` of `bad.json`", "regular expression"]);
+    definitions(world, &["import", NAME, "--file", "bad.json", "--yes"], 1).assert_stderr(&[
+        "refuses to import policy `/ broken` of `bad.json`",
+        "regular expression",
+    ]);
 }
 
 fn killed_runs_end_complete(world: &World) {
@@ -221,9 +257,15 @@ fn killed_runs_end_complete(world: &World) {
     changed["policies"][0]["pattern"] = "^temp".into();
     write(world, "profiles/d.json", &changed);
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2).stdout;
-    assert!(plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"), "{plan}");
+    assert!(
+        plan.contains("~ policy `shop short`") && !plan.contains("delete definitions"),
+        "{plan}"
+    );
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
-    assert!(rebuild.contains("replaces the values of the backup for policy `shop short`"), "{rebuild}");
+    assert!(
+        rebuild.contains("replaces the values of the backup for policy `shop short`"),
+        "{rebuild}"
+    );
     let sync = ["definitions", "sync", NAME, "--prune", "--confirm", NAME];
     for words in ["definitions saved", "imported 1 policy", "deleted 1 virtual host"] {
         kill_after(world, &sync, words);
@@ -256,14 +298,19 @@ fn queue_that_failed_to_recover() {
     const UNEXPORTED: &str = "after an import: queue `shop orders`";
     let mut world = World::new("definitions stopped", Helm::Four, MNESIA, 1);
     world.set_field("/definitions", json!("d.json"));
-    let file = json!({"vhosts": [{"name": "shop"}], "queues": [queue("shop", "orders", "classic")]});
+    let file =
+        json!({"vhosts": [{"name": "shop"}], "queues": [queue("shop", "orders", "classic")]});
     write(&world, "profiles/d.json", &file);
     world.install();
     let stores = r#"$(dirname "$(grep -lx shop $(find /var/lib/rabbitmq -name .vhost))")/msg_store_persistent"#;
-    world.namespace.shell(POD, &format!("rabbitmqctl stop_app && chmod 000 {stores} && rabbitmqctl start_app"));
+    world.namespace.shell(
+        POD,
+        &format!("rabbitmqctl stop_app && chmod 000 {stores} && rabbitmqctl start_app"),
+    );
     write(&world, "profiles/d.json", &json!({"vhosts": [{"name": "/"}]}));
 
-    let prune = world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
+    let prune =
+        world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
     assert!(prune.contains("virtual host `shop` stays"), "{prune}");
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
     assert!(rebuild.contains("unknown  shop orders") && rebuild.contains(UNEXPORTED), "{rebuild}");

@@ -1,4 +1,5 @@
-//! A bundle of a real release contains no canary secret, and gives the same findings as the cluster.
+//! A bundle of a real release contains no canary secret, and gives the same findings as the
+//! cluster.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -29,7 +30,8 @@ pub(super) fn tests() -> Vec<Test> {
 fn masked_and_replayed(world: &mut World) {
     // This chart takes the secrets as values, so they are in Helm's record.
     world.set_field("/chart", custom_chart(&BY_VALUE));
-    std::fs::write(world.secrets_file(), format!("erlangCookie: {COOKIE}\npassword: {PASSWORD}\n")).unwrap();
+    std::fs::write(world.secrets_file(), format!("erlangCookie: {COOKIE}\npassword: {PASSWORD}\n"))
+        .unwrap();
     std::fs::set_permissions(world.secrets_file(), std::fs::Permissions::from_mode(0o600)).unwrap();
     world.install();
     plant(world);
@@ -49,10 +51,12 @@ fn masked_and_replayed(world: &mut World) {
 }
 
 fn plant(world: &World) {
-    let mut lines: Vec<String> = [COOKIE, PASSWORD, OF_SECRET].into_iter().flat_map(in_many_forms).collect();
+    let mut lines: Vec<String> =
+        [COOKIE, PASSWORD, OF_SECRET].into_iter().flat_map(in_many_forms).collect();
     lines.push("amqps://app:CanaryOfAUrl@host".to_owned());
     let text = lines.join("\n");
-    // Only the definitions show that this is a secret, and only a ready broker has them. The log ends with the broker.
+    // Only the definitions show that this is a secret, and only a ready broker has them. The log
+    // ends with the broker.
     lines.extend(in_many_forms(OF_SHOVEL));
     let labels = json!({"app.kubernetes.io/instance": NAME, "release": NAME, "app": NAME});
     let metadata = json!({"name": "planted", "labels": labels, "annotations": {"note": "CanaryOfAnAnnotation"}});
@@ -63,8 +67,11 @@ fn plant(world: &World) {
         json!({"apiVersion": "v1", "kind": "Event", "metadata": metadata, "involvedObject": pod, "message": text}),
     ]);
     world.namespace.kubectl(&["annotate", "pod", "mq-0", &format!("mqctl/note={PASSWORD}")]);
-    let logged =
-        lines.iter().map(|line| format!("logger:warning(\"~s\", [\"{line}\"])")).collect::<Vec<_>>().join(", ");
+    let logged = lines
+        .iter()
+        .map(|line| format!("logger:warning(\"~s\", [\"{line}\"])"))
+        .collect::<Vec<_>>()
+        .join(", ");
     // With a letter beyond Latin-1, Erlang itself prints a list of numbers over several lines.
     let code = format!(
         "{logged}, logger:warning(\"~p\", [[1000 | \"{PASSWORD}{OF_SECRET}\"]]), \
@@ -89,18 +96,28 @@ fn break_the_image(world: &World) {
     });
 }
 
-/// Returns the findings in a new bundle. Checks that they are those of the cluster, and that it has no canary.
+/// Returns the findings in a new bundle. Checks that they are those of the cluster, and that it has
+/// no canary.
 pub(crate) fn same_findings(world: &World) -> Value {
     let saved = world.mqctl(&["bundle", NAME, "--file", "b.tar.gz", "-o", "json"]).expect(0).json();
     assert_eq!([&saved["warnings"], &saved["failedReads"]], [&json!([]), &json!([])], "{saved:#}");
     canaries::assert_none(&canaries::unpack(&world.work().join("b.tar.gz")));
     let live = world.mqctl(&DOCTOR);
-    let mut offline = world.mqctl_command(&["doctor", "--from-bundle", "work/b.tar.gz", "-o", "json"]);
+    let mut offline =
+        world.mqctl_command(&["doctor", "--from-bundle", "work/b.tar.gz", "-o", "json"]);
     let replayed = World::run(offline.env_clear().current_dir(world.root()));
     // Kubernetes changes its messages about an image between two attempts.
     let stable = |mut page: Value| {
-        page["findings"].as_array_mut().unwrap().iter_mut().for_each(|finding| finding["proof"] = Value::Null);
-        page["nodes"].as_array_mut().unwrap().iter_mut().for_each(|node| node["state"] = Value::Null);
+        page["findings"]
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .for_each(|finding| finding["proof"] = Value::Null);
+        page["nodes"]
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .for_each(|node| node["state"] = Value::Null);
         page
     };
     assert_eq!((replayed.code, stable(replayed.json())), (live.code, stable(live.json())));

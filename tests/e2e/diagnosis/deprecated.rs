@@ -1,4 +1,5 @@
-//! What `doctor` says about deprecated features, and its fixes, with real clients before and after each fix.
+//! What `doctor` says about deprecated features, and its fixes, with real clients before and after
+//! each fix.
 
 use serde_json::{Value, json};
 
@@ -14,19 +15,32 @@ pub(super) fn tests() -> Vec<Test> {
 fn fixes_help() {
     let mut world = World::new("deprecated", Helm::Four, KHEPRI, 1);
     // 4.3.6 denies the other features by default.
-    world.set_field("/values/configuration", json!("deprecated_features.permit.transient_nonexcl_queues = false"));
+    world.set_field(
+        "/values/configuration",
+        json!("deprecated_features.permit.transient_nonexcl_queues = false"),
+    );
     world.install();
 
-    // Not among them: the consumer with a global prefetch, and the one that rejects a message again and again.
-    let denied = ["amqp_address_v1", "amqp_filter_set_bug", "queue_master_locator", "transient_nonexcl_queues"];
+    // Not among them: the consumer with a global prefetch, and the one that rejects a message again
+    // and again.
+    let denied = [
+        "amqp_address_v1",
+        "amqp_filter_set_bug",
+        "queue_master_locator",
+        "transient_nonexcl_queues",
+    ];
     assert_eq!(failing_clients(&world), denied);
     let found = findings(&world);
-    assert!(found.iter().any(|finding| finding["message"].to_string().contains("refuse no client")), "{found:#?}");
+    assert!(
+        found.iter().any(|finding| finding["message"].to_string().contains("refuse no client")),
+        "{found:#?}"
+    );
     apply_fix(&mut world, &found);
     assert_eq!(failing_clients(&world), [""; 0]);
     assert!(findings(&world).iter().all(|finding| finding["severity"] != "warning"));
 
-    let configuration = world.profile["values"]["configuration"].as_str().expect("the fix has set it");
+    let configuration =
+        world.profile["values"]["configuration"].as_str().expect("the fix has set it");
     let harmful = format!("{configuration}\ndeprecated_features.permit.global_qos = true");
     world.set_field("/values/configuration", json!(harmful));
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
@@ -51,9 +65,11 @@ fn findings(world: &World) -> Vec<Value> {
 
 /// Puts the line that the warning prints into the profile, and runs the command that follows it.
 fn apply_fix(world: &mut World, findings: &[Value]) {
-    let warning = findings.iter().find(|finding| finding["severity"] == "warning").expect("a warning");
+    let warning =
+        findings.iter().find(|finding| finding["severity"] == "warning").expect("a warning");
     let fix = warning["fix"].as_str().expect("a fix");
-    let (line, command) = fix.split_once("     in the profile, then: mqctl ").expect("a line and a command");
+    let (line, command) =
+        fix.split_once("     in the profile, then: mqctl ").expect("a line and a command");
 
     let fields: Value = serde_yaml::from_str(line).expect("YAML");
     world.set_field("/values/configuration", fields["values"]["configuration"].clone());

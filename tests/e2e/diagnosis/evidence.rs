@@ -1,5 +1,5 @@
-//! `mqctl recover --evidence-only` after real outages names the broker that stopped last, or reports that it is
-//! unknown.
+//! `mqctl recover --evidence-only` after real outages names the broker that stopped last, or
+//! reports that it is unknown.
 
 use std::time::Duration;
 
@@ -48,8 +48,8 @@ fn assert_nothing_lost(world: &World, password: &str) {
     drain(world, password);
 }
 
-/// Logs in as a user that does not exist, so that the broker writes its name into the log. The message stands once
-/// within a line, once on a line of its own, and once after a carriage return.
+/// Logs in as a user that does not exist, so that the broker writes its name into the log. The
+/// message stands once within a line, once on a line of its own, and once after a carriage return.
 fn forge(world: &World, pod: &str, message: &str) {
     for user in [message.to_owned(), format!("\n{message}\n"), format!("\r\n{message}\r\n")] {
         let encoded: Vec<String> = user.bytes().map(|byte| format!("%{byte:02X}")).collect();
@@ -60,16 +60,22 @@ fn forge(world: &World, pod: &str, message: &str) {
     world.namespace.until("the log has the forged lines", BOOT, |namespace| {
         let log = namespace.kubectl(&["logs", pod, "--container", "rabbitmq"]);
         let forged: Vec<&str> = log.lines().filter(|line| line.contains(message)).collect();
-        assert!(forged.iter().all(|line| line.contains("[error] <")), "RabbitMQ stamps each line: {forged:#?}");
+        assert!(
+            forged.iter().all(|line| line.contains("[error] <")),
+            "RabbitMQ stamps each line: {forged:#?}"
+        );
         forged.len() >= 3
     });
 }
 
-/// A client without an account claims in the log of the oldest broker that it has outlived the others.
+/// A client without an account claims in the log of the oldest broker that it has outlived the
+/// others.
 fn forged_log_lines(world: &World) {
     world.install();
     forge(world, "mq-0", "Forcing node to start...");
-    forge(world, "mq-0", "Deprecated features: `ram_node_type`: this feature is not permitted anymore.");
+    let refusal = "operation basic.consume caused a connection exception not_implemented: \
+        a queue does not support global qos";
+    forge(world, "mq-0", refusal);
     let findings = world.mqctl(&["doctor", NAME, "-o", "json"]).json()["findings"].to_string();
 
     for peer in ["mq-1", "mq-2"] {
@@ -82,23 +88,34 @@ fn forged_log_lines(world: &World) {
 
     let found = world.mqctl(&RECOVER).expect(0).json();
     let verdict = (&found["evidence"]["winner"], &found["evidence"]["confidence"]);
-    let has_forged_finding = findings.contains("FORCEBOOT-ON") || findings.contains("ram_node_type");
-    assert_eq!((verdict, has_forged_finding), ((&json!("mq-2"), &json!("certain")), false), "{findings}\n{found:#}");
+    let has_forged_finding =
+        findings.contains("FORCEBOOT-ON") || findings.contains("global prefetch");
+    assert_eq!(
+        (verdict, has_forged_finding),
+        ((&json!("mq-2"), &json!("certain")), false),
+        "{findings}\n{found:#}"
+    );
 }
 
-/// `delete` stops the highest ordinal first and leaves no pod, so mqctl reads the volumes through helper pods.
+/// `delete` stops the highest ordinal first and leaves no pod, so mqctl reads the volumes through
+/// helper pods.
 fn stopped_by_delete(world: &World) {
     let password = with_messages(world);
     world.delete();
     let found = evidence(world);
     let verdict = &found["evidence"];
-    assert_eq!((&verdict["winner"], &verdict["confidence"]), (&json!("mq-0"), &json!("certain")), "{found:#}");
+    assert_eq!(
+        (&verdict["winner"], &verdict["confidence"]),
+        (&json!("mq-0"), &json!("certain")),
+        "{found:#}"
+    );
     assert_eq!(found["helperPods"].as_array().map(Vec::len), Some(3), "{found:#}");
     assert_eq!(verdict["togetherIsSafe"], true, "{found:#}");
     world.install();
     assert_nothing_lost(world, &password);
 
-    // The next stop takes the place of the one that is kept, where somebody agrees; then the winner's volume is lost.
+    // The next stop takes the place of the one that is kept, where somebody agrees; then the
+    // winner's volume is lost.
     world.delete();
     let page = world.mqctl(&["recover", NAME, "--evidence-only"]).expect(3).stdout;
     assert!(page.contains("pass --yes"), "{page}");
@@ -107,5 +124,9 @@ fn stopped_by_delete(world: &World) {
     let found = evidence(world);
     let verdict = &found["evidence"];
     assert_eq!(found["nodes"][0]["reading"]["store"], "blank", "{found:#}");
-    assert_eq!((&verdict["winner"], &verdict["confidence"]), (&json!("mq-1"), &json!("likely")), "{found:#}");
+    assert_eq!(
+        (&verdict["winner"], &verdict["confidence"]),
+        (&json!("mq-1"), &json!("likely")),
+        "{found:#}"
+    );
 }

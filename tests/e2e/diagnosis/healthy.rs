@@ -23,13 +23,31 @@ const LIMIT: Duration = Duration::from_secs(420);
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        test("no false alarm: clients and other workloads", Helm::Four, MNESIA, 1, clients_and_neighbours),
-        test("no false alarm: first start and restarts, 3.10", Helm::Three, OLD, 3, first_boot_and_restarts),
+        test(
+            "no false alarm: clients and other workloads",
+            Helm::Four,
+            MNESIA,
+            1,
+            clients_and_neighbours,
+        ),
+        test(
+            "no false alarm: first start and restarts, 3.10",
+            Helm::Three,
+            OLD,
+            3,
+            first_boot_and_restarts,
+        ),
         test("no false alarm: slow start, Khepri", Helm::Three, KHEPRI, 3, slow_boot),
     ]
 }
 
-fn test(name: &'static str, helm: Helm, tag: &'static str, nodes: u32, body: fn(&mut World, &mut Alarms)) -> Test {
+fn test(
+    name: &'static str,
+    helm: Helm,
+    tag: &'static str,
+    nodes: u32,
+    body: fn(&mut World, &mut Alarms),
+) -> Test {
     let body = move || {
         let (mut world, mut alarms) = (World::new(name, helm, tag, nodes), Alarms::default());
         body(&mut world, &mut alarms);
@@ -39,7 +57,8 @@ fn test(name: &'static str, helm: Helm, tag: &'static str, nodes: u32, body: fn(
     Test::new(name, body).long()
 }
 
-/// The false alarms of all situations. They are reported together at the end, because each situation takes long.
+/// The false alarms of all situations. They are reported together at the end, because each
+/// situation takes long.
 #[derive(Default)]
 struct Alarms {
     looks: usize,
@@ -57,7 +76,11 @@ impl Alarms {
         self.looks += 1;
         // A broker that restarts makes the release unhealthy for a moment, and is no finding.
         if !codes(&found).is_empty() {
-            self.told.push(format!("{situation}: exit {:?}, {:?}: {found:#}", ran.code, codes(&found)));
+            self.told.push(format!(
+                "{situation}: exit {:?}, {:?}: {found:#}",
+                ran.code,
+                codes(&found)
+            ));
         }
     }
 
@@ -142,7 +165,11 @@ async fn is_blocked_for_a_while(world: &World, channel: &Channel) -> lapin::Resu
     let mut states = String::new();
     for _ in 0..20 {
         let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
-        drop(channel.basic_publish("".into(), "e2e.classic".into(), options, b"late", properties).await?);
+        drop(
+            channel
+                .basic_publish("".into(), "e2e.classic".into(), options, b"late", properties)
+                .await?,
+        );
         tokio::time::sleep(Duration::from_secs(1)).await;
         states = world.namespace.shell("mq-0", "rabbitmqctl -q list_connections state");
         if states.contains("blocked") {
@@ -160,13 +187,18 @@ fn neighbours(world: &World, alarms: &mut Alarms) {
         "resources": {"limits": {"memory": "64Mi"}},
     });
     let spec = json!({"terminationGracePeriodSeconds": 1, "containers": [container]});
-    world.namespace.apply(&[json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "toolbox"}, "spec": spec})]);
-    world.namespace.until("the toolbox runs", BOOT, |namespace| ready(&namespace.object("pod", "toolbox")));
+    world.namespace.apply(&[
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "toolbox"}, "spec": spec}),
+    ]);
+    world
+        .namespace
+        .until("the toolbox runs", BOOT, |namespace| ready(&namespace.object("pod", "toolbox")));
     alarms.look(world, "a maintenance pod");
 
     let mut profile = world.profile.clone();
     profile["replicas"] = json!(1);
-    std::fs::write(world.work().join("profiles/other.yaml"), profile.to_string()).expect("another profile");
+    std::fs::write(world.work().join("profiles/other.yaml"), profile.to_string())
+        .expect("another profile");
     world.mqctl(&["install", "other", "--yes"]).expect(0);
     alarms.look(world, "another release beside it");
     alarms.look_at(world, "other", "this release beside another");
@@ -185,10 +217,23 @@ fn foreign_changes(world: &World, alarms: &mut Alarms) {
 /// All brokers restart with a tenth of a CPU core, which takes minutes.
 fn slow_boot(world: &mut World, alarms: &mut Alarms) {
     with_messages(world);
-    let scale = |replicas: &str| world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", replicas]);
+    let scale = |replicas: &str| {
+        world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", replicas])
+    };
     scale("0");
-    world.namespace.until("all nodes are stopped", BOOT, |namespace| namespace.list("pods").is_empty());
-    let slow = ["set", "resources", "statefulset", NAME, "--containers", "rabbitmq", "--limits", "cpu=100m"];
+    world
+        .namespace
+        .until("all nodes are stopped", BOOT, |namespace| namespace.list("pods").is_empty());
+    let slow = [
+        "set",
+        "resources",
+        "statefulset",
+        NAME,
+        "--containers",
+        "rabbitmq",
+        "--limits",
+        "cpu=100m",
+    ];
     world.namespace.kubectl(&slow);
     scale("3");
     alarms.look_while(world, "a slow boot", || {
@@ -210,5 +255,6 @@ fn first_boot_and_restarts(world: &mut World, alarms: &mut Alarms) {
 
     let before = world.namespace.pods();
     world.namespace.kubectl(&["rollout", "restart", "statefulset/mq"]);
-    alarms.look_while(world, "a rolling restart", || anew(&world.namespace, &before, &world.pods()));
+    alarms
+        .look_while(world, "a rolling restart", || anew(&world.namespace, &before, &world.pods()));
 }

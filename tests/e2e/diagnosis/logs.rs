@@ -11,7 +11,11 @@ use crate::harness::world::{NAME, World};
 const LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 2).test("logs: all pods, restarts, Ctrl-C", |world| logs(world)).long()]
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 2)
+            .test("logs: all pods, restarts, Ctrl-C", |world| logs(world))
+            .long(),
+    ]
 }
 
 fn logs(world: &World) {
@@ -19,7 +23,10 @@ fn logs(world: &World) {
     let all = world.mqctl(&["logs", NAME]).expect(0).stdout;
     for pod in world.brokers() {
         assert!(all.contains(&format!("{pod} | ")), "nothing of {pod}");
-        assert!(all.contains(&format!("── {pod}: startup complete ──")), "no boot of {pod} is marked");
+        assert!(
+            all.contains(&format!("── {pod}: startup complete ──")),
+            "no boot of {pod} is marked"
+        );
     }
     let credentials = world.credentials().agree();
     assert!(!all.contains(credentials.password()), "the password is in the log as it is shown");
@@ -27,7 +34,8 @@ fn logs(world: &World) {
     a_follower_sees_a_new_pod(world);
 }
 
-/// Stops the broker, so that its container restarts. The log of the previous container needs `--previous`.
+/// Stops the broker, so that its container restarts. The log of the previous container needs
+/// `--previous`.
 fn the_container_before_is_shown(world: &World) {
     world.mqctl(&["logs", NAME, "--pod", "0", "--previous"]).expect(1);
     let running = world.start(&["logs", NAME, "--follow", "--pod", "0", "--tail", "1"]);
@@ -39,7 +47,8 @@ fn the_container_before_is_shown(world: &World) {
     let booted = || running.stdout().contains("── mq-0: startup complete ──");
     world.namespace.until("the new container's boot is followed", LIMIT, |_| booted());
     let followed = running.stdout();
-    let mut lines: Vec<&str> = followed.lines().filter(|line| line.starts_with("mq-0 | 20")).collect();
+    let mut lines: Vec<&str> =
+        followed.lines().filter(|line| line.starts_with("mq-0 | 20")).collect();
     let count = lines.len();
     lines.dedup();
     assert_eq!(lines.len(), count, "a line was repeated: {followed}");

@@ -1,4 +1,5 @@
-//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. The drill has the faults that have a way out.
+//! What `status`, `doctor`, `logs`, `bundle` and the evidence report. The drill has the faults that
+//! have a way out.
 
 pub(crate) mod bundle;
 mod deprecated;

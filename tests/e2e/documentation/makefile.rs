@@ -1,5 +1,5 @@
-//! Moves a release from a Makefile to mqctl with the documented commands: import, delete, a full shutdown, three
-//! brokers, another chart. All messages exist at the end.
+//! Moves a release from a Makefile to mqctl with the documented commands: import, delete, a full
+//! shutdown, three brokers, another chart. All messages exist at the end.
 
 use std::os::unix::fs::symlink;
 use std::time::Duration;
@@ -66,7 +66,8 @@ fn make_install(world: &World, page: &Page) {
     let service = page.blocks("yaml").next().expect("a Service");
     std::fs::write(work.join("loadbalancer.yaml"), service).expect("the Service");
     namespace.kubectl(&["create", "namespace", &namespace.0]);
-    let recipe = recipe(page, "install").replace("$(COOKIE)", COOKIE).replace("$(PASSWORD)", PASSWORD);
+    let recipe =
+        recipe(page, "install").replace("$(COOKIE)", COOKIE).replace("$(PASSWORD)", PASSWORD);
     World::run(&mut shell(world, &here(world, &format!("set -e\n{recipe}")))).expect(0);
     namespace.until("2 brokers of the Makefile's are ready", BOOT, |namespace| {
         namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 2
@@ -96,8 +97,8 @@ fn walked(world: &World, stop: &Stop) {
     stop.assert_shown(&as_on_page(world, context.trim(), &seen));
 }
 
-/// `prodmq-0` stops first. Then `prodmq-1` stops with newer declarations. The new `prodmq-0` waits for it, and the
-/// StatefulSet waits for `prodmq-0`.
+/// `prodmq-0` stops first. Then `prodmq-1` stops with newer declarations. The new `prodmq-0` waits
+/// for it, and the StatefulSet waits for `prodmq-0`.
 fn full_stop(world: &World) {
     let (namespace, set) = (&world.namespace, Removed::new(world, NAME));
     namespace.kubectl(&["delete", "pod", "prodmq-0"]);
@@ -109,13 +110,21 @@ fn full_stop(world: &World) {
 /// Adds a member of the quorum queue on the third broker, as documented.
 fn grown(world: &World) {
     let members = world.namespace.shell("prodmq-0", "rabbitmqctl -q list_queues name members");
-    assert!(members.lines().any(|line| line.starts_with("e2e.quorum") && line.contains("prodmq-2")), "{members}");
+    assert!(
+        members.lines().any(|line| line.starts_with("e2e.quorum") && line.contains("prodmq-2")),
+        "{members}"
+    );
 }
 
 /// Reads from the new cluster.
 fn assert_every_message_is_there(world: &World) {
     let members = world.namespace.shell("prodmq-next-0", "rabbitmqctl -q list_queues name members");
-    assert!(members.lines().any(|line| line.starts_with("e2e.quorum") && line.contains("prodmq-next-2")), "{members}");
+    assert!(
+        members
+            .lines()
+            .any(|line| line.starts_with("e2e.quorum") && line.contains("prodmq-next-2")),
+        "{members}"
+    );
     for old in ["service/prodmq-lb", "statefulset/prodmq"] {
         let (kind, name) = old.split_once('/').expect("two words");
         assert!(world.namespace.object(kind, name).is_null(), "{old} is gone");

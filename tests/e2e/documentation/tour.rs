@@ -37,7 +37,11 @@ fn tour(world: &World) {
 /// Returns a user's shell. Only the namespace is that of the test.
 pub(crate) fn shell(world: &World, command: &str) -> Command {
     let mut shell = world.command("sh");
-    shell.args(["-c", command]).env("MQCTL_NAMESPACE", &world.namespace.0).env("TERM", "xterm").env_remove("CI");
+    shell
+        .args(["-c", command])
+        .env("MQCTL_NAMESPACE", &world.namespace.0)
+        .env("TERM", "xterm")
+        .env_remove("CI");
     shell
 }
 
@@ -47,7 +51,8 @@ fn take_image_of_suite(world: &World) {
         return;
     }
     let profile = world.work().join("profiles/prodmq.yaml");
-    let mut profile = std::fs::OpenOptions::new().append(true).open(profile).expect("what init wrote");
+    let mut profile =
+        std::fs::OpenOptions::new().append(true).open(profile).expect("what init wrote");
     writeln!(profile, "image: {{repository: {}}}", image()).expect("a line more");
 }
 

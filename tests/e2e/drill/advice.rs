@@ -28,7 +28,10 @@ impl<'a> Step<'a> {
     fn parse(text: &'a str) -> Self {
         // A remark follows after five spaces.
         let text = text.split_once("     ").map_or(text, |(step, _remark)| step);
-        if ["mqctl ", "kubectl ", "helm ", "printf "].iter().any(|program| text.starts_with(program)) {
+        if ["mqctl ", "kubectl ", "helm ", "printf "]
+            .iter()
+            .any(|program| text.starts_with(program))
+        {
             return Self::Command(text);
         }
 
@@ -60,7 +63,8 @@ impl Advised {
         }
     }
 
-    /// Runs a command in a shell, and follows its first hint while it fails. Returns whether the last command succeeded.
+    /// Runs a command in a shell, and follows its first hint while it fails. Returns whether the
+    /// last command succeeded.
     pub(super) fn execute(&mut self, world: &mut World, command: &str) -> bool {
         let mut command = command.to_owned();
         for _ in 0..=MOST_HINTS {
@@ -80,19 +84,27 @@ impl Advised {
     }
 
     pub(super) fn record(&mut self, command: &str, ran: &RunResult) {
-        self.transcript += &format!("$ {command}\n{}{}[{}]\n", ran.stderr, ran.stdout, ran.ending());
+        self.transcript +=
+            &format!("$ {command}\n{}{}[{}]\n", ran.stderr, ran.stdout, ran.ending());
     }
 
     /// Reads the loss from the hint to rebuild, and from the recommended strategies, such as
-    /// `1  start mq-0, forget mq-2, then let it rejoin  classic queues of mq-2 with their messages  recommended`.
+    /// `1  start mq-0, forget mq-2, then let it rejoin  classic queues of mq-2 with their messages
+    /// recommended`.
     pub(super) fn announced_loss(&self) -> Loss {
-        let is_rebuild = |line: &str| line.starts_with("$ mqctl rebuild") && line.contains("loses all messages");
-        let mut loss = Loss { all_messages: self.transcript.lines().any(is_rebuild), ..Loss::default() };
+        let is_rebuild =
+            |line: &str| line.starts_with("$ mqctl rebuild") && line.contains("loses all messages");
+        let mut loss =
+            Loss { all_messages: self.transcript.lines().any(is_rebuild), ..Loss::default() };
 
-        for strategy in self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended")) {
+        for strategy in
+            self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended"))
+        {
             let (_, rest) = strategy.split_once("classic queues of ").unwrap_or_default();
-            let pods =
-                rest.split([' ', ',']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with("mq-"));
+            let pods = rest
+                .split([' ', ','])
+                .filter(|word| !word.is_empty())
+                .take_while(|word| word.starts_with("mq-"));
             loss.classic_queues_of.extend(pods.map(str::to_owned));
             loss.newest |= strategy.contains("what only they knew");
         }
@@ -100,7 +112,8 @@ impl Advised {
     }
 }
 
-/// Prepares a command line. The consent is in the environment, so that the line stays as it was printed.
+/// Prepares a command line. The consent is in the environment, so that the line stays as it was
+/// printed.
 pub(super) fn shell(world: &World, command: &str) -> std::process::Command {
     let mut shell = world.command("sh");
     shell.args(["-c", command]).env("MQCTL_YES", "true").env("MQCTL_CONFIRM", NAME);

@@ -1,4 +1,5 @@
-//! An application that publishes numbered messages, and remembers each one that a broker has confirmed.
+//! An application that publishes numbered messages, and remembers each one that a broker has
+//! confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use futures_lite::StreamExt as _;
 use lapin::options::{
-    BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
-    ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
+    BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions,
+    ConfirmSelectOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
 };
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Confirmation, ExchangeKind};
@@ -19,7 +20,8 @@ use crate::harness::amqp::Broker;
 use crate::harness::environment::OLD;
 use crate::harness::world::World;
 
-/// The application has a user of its own, so that it outlives a rotation, and shows that users survive a fault.
+/// The application has a user of its own, so that it outlives a rotation, and shows that users
+/// survive a fault.
 const USER: &str = "clerk";
 const PASSWORD: &str = "clerk-password";
 /// Messages reach their queues through this exchange, which shows that bindings survive too.
@@ -61,7 +63,8 @@ struct Book {
 pub(super) struct Ledger {
     namespace: String,
     pods: Vec<&'static str>,
-    /// RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument that asks for that.
+    /// RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument
+    /// that asks for that.
     has_locator: bool,
     book: Arc<Mutex<Book>>,
 }
@@ -76,19 +79,24 @@ impl Drop for Traffic {
     fn drop(&mut self) {
         self.is_over.store(true, Ordering::SeqCst);
         let ended = self.thread.take().map(JoinHandle::join);
-        assert!(std::thread::panicking() || matches!(ended, Some(Ok(()))), "the publisher has crashed");
+        assert!(
+            std::thread::panicking() || matches!(ended, Some(Ok(()))),
+            "the publisher has crashed"
+        );
     }
 }
 
 impl Ledger {
     /// Creates the user, a quorum queue, a stream, and a classic queue on each broker.
     pub(super) fn open(world: &World) -> Self {
-        let create_user =
-            format!("rabbitmqctl add_user {USER} {PASSWORD} && rabbitmqctl set_permissions {USER} '.*' '.*' '.*'");
+        let create_user = format!(
+            "rabbitmqctl add_user {USER} {PASSWORD} && rabbitmqctl set_permissions {USER} '.*' '.*' '.*'"
+        );
         world.namespace.shell(world.pod(0), &create_user);
 
         let (namespace, pods) = (world.namespace.0.clone(), world.brokers());
-        let ledger = Self { namespace, pods, has_locator: !world.has_version(OLD), book: Arc::default() };
+        let ledger =
+            Self { namespace, pods, has_locator: !world.has_version(OLD), book: Arc::default() };
         let declared = ledger.through(world.pod(0), async |channel| {
             declare_exchange(channel, EXCHANGE, false).await?;
             ledger.declare_queue(channel, QUORUM, "quorum").await?;
@@ -100,10 +108,16 @@ impl Ledger {
         ledger
     }
 
-    /// Gives each queue a message from before the fault, and then publishes through one broker after the other.
+    /// Gives each queue a message from before the fault, and then publishes through one broker
+    /// after the other.
     pub(super) fn start_traffic(&self) -> Traffic {
-        let confirmed = self.through(self.pods[0], async |channel| self.publish_round(channel, PATIENCE).await);
-        assert_eq!(confirmed.expect("the release is whole").len(), self.queues().len(), "the release is whole");
+        let confirmed =
+            self.through(self.pods[0], async |channel| self.publish_round(channel, PATIENCE).await);
+        assert_eq!(
+            confirmed.expect("the release is whole").len(),
+            self.queues().len(),
+            "the release is whole"
+        );
         let last_number = self.book().last_number;
         self.book().last_before_fault = last_number;
 
@@ -111,7 +125,8 @@ impl Ledger {
         let (ledger, ends) = (self.clone(), Arc::clone(&is_over));
         let thread = std::thread::spawn(move || {
             for pod in ledger.pods.iter().cycle().take_while(|_| !ends.load(Ordering::SeqCst)) {
-                if ledger.through(pod, async |channel| ledger.visit(channel, &ends).await).is_err() {
+                if ledger.through(pod, async |channel| ledger.visit(channel, &ends).await).is_err()
+                {
                     std::thread::sleep(HASTE);
                 }
             }
@@ -119,7 +134,8 @@ impl Ledger {
         Traffic { is_over, thread: Some(thread) }
     }
 
-    /// Declares an exchange and publishes messages through this broker. Brokers that are down know nothing of them.
+    /// Declares an exchange and publishes messages through this broker. Brokers that are down know
+    /// nothing of them.
     pub(super) fn write_through(&self, pod: &str) {
         let number = self.next_number();
         let written = self.through(pod, async |channel| {
@@ -131,7 +147,8 @@ impl Ledger {
         self.book().exchanges.insert(number);
     }
 
-    /// Publishes and consumes through every broker. Returns who was not served, and what is lost beyond this loss.
+    /// Publishes and consumes through every broker. Returns who was not served, and what is lost
+    /// beyond this loss.
     pub(super) fn audit(&self, loss: &Loss) -> Vec<String> {
         let mut broken = self.declare_classic_queues();
 
@@ -139,8 +156,11 @@ impl Ledger {
         for pod in &self.pods {
             match self.through(pod, async |channel| self.publish_round(channel, PATIENCE).await) {
                 Ok(confirmed) => {
-                    let silent = self.queues().into_iter().filter(|queue| !confirmed.contains_key(queue));
-                    broken.extend(silent.map(|queue| format!("{pod} confirms no message to `{queue}`")));
+                    let silent =
+                        self.queues().into_iter().filter(|queue| !confirmed.contains_key(queue));
+                    broken.extend(
+                        silent.map(|queue| format!("{pod} confirms no message to `{queue}`")),
+                    );
                     last.extend(confirmed);
                 }
                 Err(error) => broken.push(format!("{pod} serves no publisher: {error}")),
@@ -150,7 +170,9 @@ impl Ledger {
         for ((queue, last), pod) in last.iter().zip(self.pods.iter().cycle()) {
             // Each broker serves a stream from its own copy.
             let readers = if queue == STREAM { &self.pods[..] } else { std::slice::from_ref(pod) };
-            broken.extend(readers.iter().filter_map(|pod| self.audit_queue(pod, queue, *last, loss).err()));
+            broken.extend(
+                readers.iter().filter_map(|pod| self.audit_queue(pod, queue, *last, loss).err()),
+            );
         }
 
         broken.extend(self.audit_exchanges(loss));
@@ -160,7 +182,8 @@ impl Ledger {
     /// Consumes a queue up to its last message, and compares that with the book.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
         let consumed = self.through(pod, async |channel| consume(channel, queue, last).await);
-        let consumed = consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
+        let consumed =
+            consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
 
         let mut book = self.book();
         let confirmed = book.messages.remove(queue).unwrap_or_default();
@@ -173,7 +196,8 @@ impl Ledger {
                 || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
                 || (loss.newest && number > book.last_before_fault)
         };
-        let missing: Vec<&u64> = confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
+        let missing: Vec<&u64> =
+            confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
         if missing.is_empty() {
             Ok(())
         } else {
@@ -186,17 +210,21 @@ impl Ledger {
         let required = declared.into_iter().filter(|_| !loss.newest).map(exchange);
 
         let find = |name: String| {
-            let found = self.through(self.pods[0], async |channel| declare_exchange(channel, &name, true).await);
+            let found = self.through(self.pods[0], async |channel| {
+                declare_exchange(channel, &name, true).await
+            });
             found.err().map(|error| format!("the exchange `{name}` is lost: {error}"))
         };
         required.filter_map(find).collect()
     }
 
-    /// Declares them again at each audit, because Mnesia deletes the queues of a forgotten broker. Returns the errors.
+    /// Declares them again at each audit, because Mnesia deletes the queues of a forgotten broker.
+    /// Returns the errors.
     fn declare_classic_queues(&self) -> Vec<String> {
         let declare = |pod: &&str| {
             let queue = classic_queue(pod);
-            let declared = self.through(pod, async |channel| self.declare_queue(channel, &queue, "classic").await);
+            let declared = self
+                .through(pod, async |channel| self.declare_queue(channel, &queue, "classic").await);
             declared.err().map(|error| format!("{pod} declares no queue: {error}"))
         };
         self.pods.iter().filter_map(declare).collect()
@@ -206,12 +234,17 @@ impl Ledger {
         let mut arguments = FieldTable::default();
         arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
         if self.has_locator {
-            arguments.insert("x-queue-leader-locator".into(), AMQPValue::LongString("client-local".into()));
+            arguments.insert(
+                "x-queue-leader-locator".into(),
+                AMQPValue::LongString("client-local".into()),
+            );
         }
         channel.queue_declare(queue.into(), QueueDeclareOptions::durable(), arguments).await?;
 
         let options = QueueBindOptions::default();
-        channel.queue_bind(queue.into(), EXCHANGE.into(), queue.into(), options, FieldTable::default()).await
+        channel
+            .queue_bind(queue.into(), EXCHANGE.into(), queue.into(), options, FieldTable::default())
+            .await
     }
 
     async fn visit(&self, channel: &Channel, is_over: &AtomicBool) -> lapin::Result<()> {
@@ -223,9 +256,15 @@ impl Ledger {
         Ok(())
     }
 
-    /// Publishes one message to each queue. Returns the number of those that were confirmed within the limit.
-    async fn publish_round(&self, channel: &Channel, limit: Duration) -> lapin::Result<BTreeMap<String, u64>> {
-        // A broker also confirms a message that reaches no queue. With this flag it returns the message first.
+    /// Publishes one message to each queue. Returns the number of those that were confirmed within
+    /// the limit.
+    async fn publish_round(
+        &self,
+        channel: &Channel,
+        limit: Duration,
+    ) -> lapin::Result<BTreeMap<String, u64>> {
+        // A broker also confirms a message that reaches no queue. With this flag it returns the
+        // message first.
         let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
         let persistent = BasicProperties::default().with_delivery_mode(2);
 
@@ -233,8 +272,9 @@ impl Ledger {
         for queue in self.queues() {
             let number = self.next_number();
             let (key, body) = (queue.as_str().into(), number.to_string());
-            let confirm =
-                channel.basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone()).await?;
+            let confirm = channel
+                .basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone())
+                .await?;
 
             if let Ok(answer) = timeout(limit, confirm).await
                 && matches!(answer?, Confirmation::Ack(None))
@@ -247,15 +287,25 @@ impl Ledger {
     }
 
     /// Connects to the broker in this pod, and works on a channel with confirms.
-    fn through<T>(&self, pod: &str, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> Result<T, String> {
-        Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER).try_session(async |channel| {
-            channel.confirm_select(ConfirmSelectOptions::default()).await?;
-            work(channel).await
-        })
+    fn through<T>(
+        &self,
+        pod: &str,
+        work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
+    ) -> Result<T, String> {
+        Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER).try_session(
+            async |channel| {
+                channel.confirm_select(ConfirmSelectOptions::default()).await?;
+                work(channel).await
+            },
+        )
     }
 
     fn queues(&self) -> Vec<String> {
-        self.pods.iter().map(|pod| classic_queue(pod)).chain([QUORUM, STREAM].map(str::to_owned)).collect()
+        self.pods
+            .iter()
+            .map(|pod| classic_queue(pod))
+            .chain([QUORUM, STREAM].map(str::to_owned))
+            .collect()
     }
 
     fn next_number(&self) -> u64 {
@@ -279,8 +329,11 @@ fn exchange(number: u64) -> String {
 
 /// Declares a durable exchange. A passive declaration fails if the exchange does not exist.
 async fn declare_exchange(channel: &Channel, name: &str, passive: bool) -> lapin::Result<()> {
-    let options = ExchangeDeclareOptions { durable: true, passive, ..ExchangeDeclareOptions::default() };
-    channel.exchange_declare(name.into(), ExchangeKind::Direct, options, FieldTable::default()).await
+    let options =
+        ExchangeDeclareOptions { durable: true, passive, ..ExchangeDeclareOptions::default() };
+    channel
+        .exchange_declare(name.into(), ExchangeKind::Direct, options, FieldTable::default())
+        .await
 }
 
 /// Returns the numbers of all messages up to the last one, or up to a silence.
@@ -290,15 +343,20 @@ async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<BTr
         arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
     }
     channel.basic_qos(1000, BasicQosOptions::default()).await?;
-    let mut deliveries =
-        channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments).await?;
+    let mut deliveries = channel
+        .basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments)
+        .await?;
 
     let mut consumed = BTreeSet::new();
     while !consumed.contains(&last)
         && let Ok(Some(delivery)) = timeout(PATIENCE, deliveries.next()).await
     {
         let delivery = delivery?;
-        consumed.insert(String::from_utf8_lossy(&delivery.data).parse().expect("only the ledger publishes here"));
+        consumed.insert(
+            String::from_utf8_lossy(&delivery.data)
+                .parse()
+                .expect("only the ledger publishes here"),
+        );
         channel.basic_ack(delivery.delivery_tag, BasicAckOptions::default()).await?;
     }
     Ok(consumed)

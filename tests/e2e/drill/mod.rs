@@ -1,11 +1,12 @@
 //! The drill: one piece of code that runs every row of a table of faults.
 //!
-//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue and a stream, and keep a ledger.
+//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue and a
+//!    stream, and keep a ledger.
 //! 2. The row causes its fault.
 //! 3. `doctor` names the cause first, and `status` and `recover` give the same verdict.
 //! 4. The fix that `doctor` prints is executed as printed, at most three times.
-//! 5. Now that mqctl says healthy, a client publishes and consumes through every broker. The ledger must match, except
-//!    for the loss that mqctl has announced.
+//! 5. Now that mqctl says healthy, a client publishes and consumes through every broker. The ledger
+//!    must match, except for the loss that mqctl has announced.
 //!
 //! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows.
 
@@ -23,7 +24,8 @@ use self::release::Release;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 
-/// The releases of one setup that rows have left whole. They are deleted when the last row of that setup has ended.
+/// The releases of one setup that rows have left whole. They are deleted when the last row of that
+/// setup has ended.
 type Idle = Arc<Mutex<Vec<Release>>>;
 
 pub(crate) fn tests() -> Vec<Test> {

@@ -38,7 +38,8 @@ impl Release {
         self.advised.transcript()
     }
 
-    /// Runs one row. Returns the promises that mqctl has broken, without the known gaps of that row.
+    /// Runs one row. Returns the promises that mqctl has broken, without the known gaps of that
+    /// row.
     pub(super) fn drill(&mut self, fault: &Fault) -> Vec<String> {
         let mut broken = self.under_traffic(&fault.may_lose(&self.world), |release| {
             (fault.cause)(release);
@@ -59,15 +60,16 @@ impl Release {
             broken
         });
 
-        let is_known = |promise: &mut String| fault.known_gaps.iter().any(|gap| promise.contains(gap));
+        let is_known =
+            |promise: &mut String| fault.known_gaps.iter().any(|gap| promise.contains(gap));
         for gap in broken.extract_if(.., is_known) {
             println!("       known gap of `{}`: {gap}", fault.name);
         }
         broken
     }
 
-    /// Disturbs the release while clients publish, follows the advice back to health, and asks the clients.
-    /// Returns the broken promises, with those that `disturb` has found.
+    /// Disturbs the release while clients publish, follows the advice back to health, and asks the
+    /// clients. Returns the broken promises, with those that `disturb` has found.
     pub(super) fn under_traffic(
         &mut self,
         may_lose: &Loss,
@@ -85,11 +87,16 @@ impl Release {
         drop(traffic);
 
         let announced = self.advised.announced_loss();
-        if announced.classic_queues_of != may_lose.classic_queues_of || announced.all_messages != may_lose.all_messages
+        if announced.classic_queues_of != may_lose.classic_queues_of
+            || announced.all_messages != may_lose.all_messages
         {
-            broken.push(format!("mqctl has announced {announced:?}, but the fault costs {may_lose:?}"));
+            broken.push(format!(
+                "mqctl has announced {announced:?}, but the fault costs {may_lose:?}"
+            ));
         }
-        broken.extend(self.ledger.audit(&Loss { newest: announced.newest && may_lose.newest, ..announced }));
+        broken.extend(
+            self.ledger.audit(&Loss { newest: announced.newest && may_lose.newest, ..announced }),
+        );
         broken.extend(self.audit_credentials());
 
         // Helm meets no field of another manager, and the profile still describes the release.
@@ -103,14 +110,18 @@ impl Release {
     fn compare_verdicts(&self, report: &Value) -> Vec<String> {
         let word = |is_healthy| if is_healthy { "healthy" } else { "unhealthy" };
         let of_doctor = report["healthy"] == true;
-        let of_status = self.world.mqctl(&["status", NAME, "-o", "json"]).json()["verdict"] == "healthy";
-        // Without consent, `recover` succeeds only if it sees nothing to do. It also repairs what is only a warning.
+        let of_status =
+            self.world.mqctl(&["status", NAME, "-o", "json"]).json()["verdict"] == "healthy";
+        // Without consent, `recover` succeeds only if it sees nothing to do. It also repairs what
+        // is only a warning.
         let of_recover = of_doctor || self.world.mqctl(&["recover", NAME]).code == Some(0);
 
         [("status", of_status), ("recover", of_recover)]
             .into_iter()
             .filter(|(_, verdict)| *verdict != of_doctor)
-            .map(|(command, verdict)| format!("`{command}` says {}, `doctor` says {}", word(verdict), word(of_doctor)))
+            .map(|(command, verdict)| {
+                format!("`{command}` says {}, `doctor` says {}", word(verdict), word(of_doctor))
+            })
             .collect()
     }
 
@@ -119,7 +130,8 @@ impl Release {
         self.fixed.push(finding.clone());
     }
 
-    /// Follows the fixes of `doctor` until it finds no problem. Returns its last report if they do not get there.
+    /// Follows the fixes of `doctor` until it finds no problem. Returns its last report if they do
+    /// not get there.
     fn follow_advice(&mut self) -> Result<(), Value> {
         loop {
             let report = self.settled_report();
@@ -152,7 +164,8 @@ impl Release {
         self.world.mqctl(&[&DOCTOR[..], &["--wait", "--timeout", "3m"]].concat()).json()
     }
 
-    /// The secrets file and the cluster have the same credentials, which only a rotation changes, and a client logs in.
+    /// The secrets file and the cluster have the same credentials, which only a rotation changes,
+    /// and a client logs in.
     fn audit_credentials(&mut self) -> Vec<String> {
         let now = self.world.credentials();
         let mut broken = Vec::new();

@@ -22,23 +22,34 @@ fn run(release: &mut Release, command: &str) {
     ran.expect(0);
 }
 
-/// Boots `mq-2` with its own data. mqctl cannot choose between it and `mq-1`, so it keeps a copy of each folder.
+/// Boots `mq-2` with its own data. mqctl cannot choose between it and `mq-1`, so it keeps a copy of
+/// each folder.
 pub(super) fn force_boot(release: &mut Release, via: &str) {
     let node = release.world.pod(2);
-    release.world.mqctl(&["force-boot", NAME, "--yes"]).expect(78).assert_stderr(&[&format!("and {node} tie")]);
+    release
+        .world
+        .mqctl(&["force-boot", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&[&format!("and {node} tie")]);
     run(release, &format!("mqctl force-boot mq --node {node} --via {via}"));
 
     for pod in release.world.brokers() {
         let find = "find /var/lib/rabbitmq /opt/bitnami /data -path '*/mqctl-copy-of-*/schema.DAT' 2>/dev/null; true";
-        assert!(release.world.namespace.shell(pod, find).contains(pod), "{pod} has no copy of its folder");
+        assert!(
+            release.world.namespace.shell(pod, find).contains(pod),
+            "{pod} has no copy of its folder"
+        );
     }
 }
 
-/// Pauses mqctl when it sees `mq-2` wait, until two containers have ended and Kubernetes delays the next one.
+/// Pauses mqctl when it sees `mq-2` wait, until two containers have ended and Kubernetes delays the
+/// next one.
 pub(super) fn force_boot_during_restarts(release: &mut Release) {
-    let (command, namespace) = ("mqctl force-boot mq --node mq-2 --via file", &release.world.namespace);
-    let container =
-        |namespace: &Namespace| -> Value { namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].take() };
+    let (command, namespace) =
+        ("mqctl force-boot mq --node mq-2 --via file", &release.world.namespace);
+    let container = |namespace: &Namespace| -> Value {
+        namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].take()
+    };
 
     let mut run = Running::start(&mut shell(&release.world, command));
     run.wait_for_stderr("mq-2 waiting for tables", BOOT);
@@ -51,14 +62,16 @@ pub(super) fn force_boot_during_restarts(release: &mut Release) {
                 && end.output().expect("kubectl starts").status.success()
         });
     }
-    namespace.until("no container runs", BOOT, |namespace| container(namespace)["state"]["running"].is_null());
+    namespace.until("no container runs", BOOT, |namespace| {
+        container(namespace)["state"]["running"].is_null()
+    });
     run.signal("CONT");
 
     release.advised.record(command, &run.wait(STEP).expect(0));
 }
 
-/// Recovers from the loss of the volume of `mq-2`. Each run is killed after the first step that no earlier run has
-/// completed. Clients must never meet the blank broker before the others.
+/// Recovers from the loss of the volume of `mq-2`. Each run is killed after the first step that no
+/// earlier run has completed. Clients must never meet the blank broker before the others.
 pub(super) fn killed_after_each_step(release: &mut Release) {
     /// More than any strategy has steps.
     const MOST_RUNS: usize = 30;
@@ -94,10 +107,11 @@ pub(super) fn killed_after_each_step(release: &mut Release) {
     served.assert_others_first(&["mq-2".to_owned()]);
 }
 
-/// Returns the text at the end of each step, from lines such as ` 12.3s mq-2 released`. Other lines of that form show the
-/// state of a pod, or a detail within a step.
+/// Returns the text at the end of each step, from lines such as ` 12.3s mq-2 released`. Other lines
+/// of that form show the state of a pod, or a detail within a step.
 fn ended_steps(stderr: &str) -> impl Iterator<Item = String> {
-    const STEPS_OF_PODS: [&str; 6] = ["released", "held back", "started", "recreated", "starts with", "forgotten"];
+    const STEPS_OF_PODS: [&str; 6] =
+        ["released", "held back", "started", "recreated", "starts with", "forgotten"];
     const DETAILS: [&str; 4] = ["succeeded after", "the API server", " queue, ", " queues, "];
 
     stderr.lines().filter_map(|line| {

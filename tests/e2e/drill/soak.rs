@@ -1,4 +1,5 @@
-//! The soak: faults of the drill, commands and kills in an order that nobody has planned. `tests/soak` starts it.
+//! The soak: faults of the drill, commands and kills in an order that nobody has planned.
+//! `tests/soak` starts it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
@@ -42,10 +43,14 @@ enum Round {
     },
 }
 
-/// Returns one test for each kind of release, if `MQCTL_SOAK_MINUTES` and `MQCTL_SOAK_SEED` are set.
+/// Returns one test for each kind of release, if `MQCTL_SOAK_MINUTES` and `MQCTL_SOAK_SEED` are
+/// set.
 pub(crate) fn tests() -> Vec<Test> {
-    let number = |variable| std::env::var(variable).ok().map(|text| text.parse::<u64>().expect(variable));
-    let Some((minutes, seed)) = number("MQCTL_SOAK_MINUTES").zip(number("MQCTL_SOAK_SEED")) else { return Vec::new() };
+    let number =
+        |variable| std::env::var(variable).ok().map(|text| text.parse::<u64>().expect(variable));
+    let Some((minutes, seed)) = number("MQCTL_SOAK_MINUTES").zip(number("MQCTL_SOAK_SEED")) else {
+        return Vec::new();
+    };
 
     let mut seeds = Rng::with_seed(seed);
     let test = |(name, setup): (&'static str, Setup)| {
@@ -69,7 +74,8 @@ fn soak(name: &str, setup: Setup, mut random: Rng, duration: Duration) {
             sequence.push(round.describe());
 
             let broken = catch_unwind(AssertUnwindSafe(|| round.play(&mut release)));
-            let broken = broken.unwrap_or_else(|_| vec!["a check has failed: see its message above".to_owned()]);
+            let broken = broken
+                .unwrap_or_else(|_| vec!["a check has failed: see its message above".to_owned()]);
             if !broken.is_empty() {
                 let failure = format!("after\n  {}\n{}", sequence.join("\n  "), broken.join("\n"));
                 println!("FAILED {name} {failure}\n{}", release.transcript());
@@ -88,7 +94,9 @@ impl Round {
         let command = |random: &mut Rng| random.choice(COMMANDS).expect("a command");
         match random.u8(0..5) {
             0 | 1 => {
-                let fits = |fault: &Fault| fault.setup == setup && fault.leaves_whole && fault.remedy.is_none();
+                let fits = |fault: &Fault| {
+                    fault.setup == setup && fault.leaves_whole && fault.remedy.is_none()
+                };
                 let faults: Vec<Fault> = faults::all().into_iter().filter(fits).collect();
                 Self::Fault(random.choice(faults).expect("the drill has rows for this setup"))
             }
@@ -106,7 +114,10 @@ impl Round {
             Self::Fault(fault) => format!("fault: {}", fault.name),
             Self::Command(command) => (*command).to_owned(),
             Self::Killed { command, seconds, next } => {
-                format!("{command}, killed after {seconds} s, then {}", next.unwrap_or("the advice of doctor"))
+                format!(
+                    "{command}, killed after {seconds} s, then {}",
+                    next.unwrap_or("the advice of doctor")
+                )
             }
         }
     }
@@ -116,9 +127,10 @@ impl Round {
         let commands = match *self {
             Self::Fault(ref fault) => return release.drill(fault),
             Self::Command(command) => vec![(command, STEP)],
-            Self::Killed { command, seconds, next } => {
-                [(command, Duration::from_secs(seconds))].into_iter().chain(next.map(|next| (next, STEP))).collect()
-            }
+            Self::Killed { command, seconds, next } => [(command, Duration::from_secs(seconds))]
+                .into_iter()
+                .chain(next.map(|next| (next, STEP)))
+                .collect(),
         };
 
         release.under_traffic(&Loss::default(), |release| {
@@ -135,7 +147,8 @@ fn type_command(release: &mut Release, command: &str, limit: Duration) {
     let world = &mut release.world;
     if command.starts_with("mqctl upgrade") {
         // A new annotation restarts all brokers.
-        let last = world.profile["values"]["podAnnotations"]["soak/upgrade"].as_str().unwrap_or_default();
+        let last =
+            world.profile["values"]["podAnnotations"]["soak/upgrade"].as_str().unwrap_or_default();
         world.set_field("/values/podAnnotations", json!({"soak/upgrade": format!("{last}x")}));
     }
 

@@ -14,7 +14,9 @@ use crate::harness::world::{NAME, World};
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::family(Family::Stable, Helm::Four, 2).test("down before the take-over: stable", down).long(),
+        Setup::family(Family::Stable, Helm::Four, 2)
+            .test("down before the take-over: stable", down)
+            .long(),
         Setup::family(Family::Stable, Helm::Three, 2)
             .test("down during a rotation: stable", |world| down_during_rotation(world))
             .long(),
@@ -46,10 +48,13 @@ fn down(world: &mut World) {
     }
 
     // The chart gets the values of the release, and not yet those of the profile.
-    world.mqctl(&["force-boot", NAME, "--node", "mq-1", "--via", "chart", "--confirm", NAME]).expect(0);
+    world
+        .mqctl(&["force-boot", NAME, "--node", "mq-1", "--via", "chart", "--confirm", NAME])
+        .expect(0);
     drain(world, PASSWORD);
 
-    // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock` has applied.
+    // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock`
+    // has applied.
     world.mqctl(&["plan", NAME]).assert_stderr(&["hint: values: {podManagementPolicy: Parallel}"]);
     world.read_profile();
     world.set_field("/values/podManagementPolicy", json!("Parallel"));
@@ -57,7 +62,8 @@ fn down(world: &mut World) {
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
 }
 
-/// The pods come back with the new password, which their probes use, while the volumes have the old one.
+/// The pods come back with the new password, which their probes use, while the volumes have the old
+/// one.
 fn down_during_rotation(world: &World) {
     let rotate = ["credentials", "rotate", NAME, "--yes"];
     with_messages(world);

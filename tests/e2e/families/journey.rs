@@ -1,5 +1,5 @@
-//! One journey for each family: plain Helm, the take-over, an upgrade, a new password, a new Erlang cookie, delete,
-//! install. All messages exist at its end.
+//! One journey for each family: plain Helm, the take-over, an upgrade, a new password, a new Erlang
+//! cookie, delete, install. All messages exist at its end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,8 @@ const PROBED: Duration = Duration::from_secs(60);
 
 pub(super) fn tests() -> Vec<Test> {
     let test = |name: &str, family, helm, brokers| {
-        Setup::family(family, helm, brokers).test(&format!("journey: {name}"), move |world| journey(world, family))
+        Setup::family(family, helm, brokers)
+            .test(&format!("journey: {name}"), move |world| journey(world, family))
     };
     // The drill has clusters of the other families.
     vec![
@@ -51,11 +52,14 @@ fn journey(world: &mut World, family: Family) {
 fn take_over(world: &World, family: Family) {
     let pods = world.namespace.pods();
     if family == Family::Custom {
-        // mqctl cannot write the profile for an unknown chart. The suite has described the chart in its own.
+        // mqctl cannot write the profile for an unknown chart. The suite has described the chart in
+        // its own.
         plain_helm::init(world, "other")
             .expect(78)
             .assert_stderr(&["dialect: custom", "mqctl credentials adopt other"]);
-        assert_hidden(&world.mqctl(&["credentials", "adopt", NAME, "--yes", "-vv"]).expect(0).everything());
+        assert_hidden(
+            &world.mqctl(&["credentials", "adopt", NAME, "--yes", "-vv"]).expect(0).everything(),
+        );
     } else {
         plain_helm::take_over(world);
         let again = plain_helm::init(world, NAME).expect(0);
@@ -85,25 +89,36 @@ fn first_plan(family: Family) -> &'static [&'static str] {
             "env[ERLANG_COOKIE].valueFrom",
             "startupProbe.failureThreshold: 75",
         ],
-        Family::Custom => &["keep Secret mq-login", "the pods restart to read", "delete Secret mq-login"],
+        Family::Custom => {
+            &["keep Secret mq-login", "the pods restart to read", "delete Secret mq-login"]
+        }
     }
 }
 
-/// In a cluster, the container of an old pod restarts meanwhile, although its Secret has left the release.
+/// In a cluster, the container of an old pod restarts meanwhile, although its Secret has left the
+/// release.
 fn first_upgrade(world: &World, family: Family) {
     let before = world.namespace.pods();
-    // mqctl cannot tell what else the Secret of an unknown chart holds, so its removal needs the name.
+    // mqctl cannot tell what else the Secret of an unknown chart holds, so its removal needs the
+    // name.
     let consent = if family == Family::Custom { "--confirm=mq" } else { "--yes" };
     let run = world.start(&["upgrade", NAME, consent, "-v"]);
     if let [_, .., last] = &before[..] {
-        world.namespace.until("the last pod is replaced", BOOT, |namespace| !namespace.pods().contains(last));
+        world
+            .namespace
+            .until("the last pod is replaced", BOOT, |namespace| !namespace.pods().contains(last));
         // The command ends with the container.
-        world.namespace.command(&["exec", "mq-0", "--", "sh", "-c", "kill 1"]).output().expect("kubectl starts");
+        world
+            .namespace
+            .command(&["exec", "mq-0", "--", "sh", "-c", "kill 1"])
+            .output()
+            .expect("kubectl starts");
     }
     assert_hidden(&run.wait(STEP).expect(0).everything());
 
     assert_all_replaced(&before, &world.namespace.pods());
-    let own_secret = world.namespace.object("secret", if family == Family::Custom { "mq-login" } else { NAME });
+    let own_secret =
+        world.namespace.object("secret", if family == Family::Custom { "mq-login" } else { NAME });
     // The chart of CloudPirates tells Helm to keep its Secret.
     assert_eq!(own_secret.is_null(), family != Family::CloudPirates, "{own_secret:#}");
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
@@ -114,7 +129,11 @@ fn first_upgrade(world: &World, family: Family) {
 fn assert_all_replaced(before: &[(String, String, u64)], after: &[(String, String, u64)]) {
     assert_eq!(before.len(), after.len(), "{before:?} {after:?}");
     for (old, new) in before.iter().zip(after) {
-        assert!(old.0 == new.0 && old.1 != new.1, "{} was not replaced: {before:?} {after:?}", old.0);
+        assert!(
+            old.0 == new.0 && old.1 != new.1,
+            "{} was not replaced: {before:?} {after:?}",
+            old.0
+        );
     }
 }
 
@@ -124,21 +143,28 @@ fn rotate_password(world: &World, family: Family) -> String {
     let watched = Watched::start(world);
     let rotated = world.mqctl(&["credentials", "rotate", NAME, "--yes"]).expect(0);
 
-    let is_unready = polled(PROBED, Duration::from_secs(5), &mut || !world.namespace.list("pods").iter().all(ready));
+    let is_unready = polled(PROBED, Duration::from_secs(5), &mut || {
+        !world.namespace.list("pods").iter().all(ready)
+    });
     assert!(!is_unready, "a probe has failed: {:?}", world.namespace.pods());
     watched.assert_one_at_a_time();
 
     let after = world.namespace.pods();
     if family.restarts_for_a_password() {
         assert_all_replaced(&before, &after);
-        assert!(after.iter().all(|(_, _, restarts)| *restarts == 0), "a probe has killed a container: {after:?}");
+        assert!(
+            after.iter().all(|(_, _, restarts)| *restarts == 0),
+            "a probe has killed a container: {after:?}"
+        );
         rotated.assert_stderr(&["restarted"]);
     } else {
         assert_eq!(after, before, "no pod was changed");
     }
 
     let password = world.credentials().agree().password().to_owned();
-    let can_log_in = |password| Broker::of(&world.namespace, "mq-0", password).try_session(async |_| Ok(())).is_ok();
+    let can_log_in = |password| {
+        Broker::of(&world.namespace, "mq-0", password).try_session(async |_| Ok(())).is_ok()
+    };
     assert_eq!([can_log_in(PASSWORD), can_log_in(&password)], [false, true]);
     password
 }
@@ -147,7 +173,10 @@ fn rotate_cookie(world: &World, family: Family) {
     let before = world.credentials();
     let rotated = world.mqctl(&["credentials", "rotate", NAME, "--cookie", "--yes"]);
     if family == Family::Groundhog2k {
-        rotated.expect(64).assert_stderr(&["write the Erlang cookie to a volume only once", "nothing was changed"]);
+        rotated.expect(64).assert_stderr(&[
+            "write the Erlang cookie to a volume only once",
+            "nothing was changed",
+        ]);
         return;
     }
 
@@ -167,10 +196,13 @@ const LINE: &str = concat!(
 
 impl Watched {
     fn start(world: &World) -> Self {
-        Self(Running::start(&mut world.namespace.command(&["get", "pods", "--watch", "--output", LINE])))
+        Self(Running::start(
+            &mut world.namespace.command(&["get", "pods", "--watch", "--output", LINE]),
+        ))
     }
 
-    /// Checks that at most one of three brokers is down at any time, and that at least one serves clients.
+    /// Checks that at most one of three brokers is down at any time, and that at least one serves
+    /// clients.
     #[track_caller]
     fn assert_one_at_a_time(self) {
         self.0.signal("TERM");

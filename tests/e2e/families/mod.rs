@@ -1,4 +1,5 @@
-//! The charts of others. With `MQCTL_E2E_CHARTS`, each test that has a family in its name runs the public chart.
+//! The charts of others. With `MQCTL_E2E_CHARTS`, each test that has a family in its name runs the
+//! public chart.
 
 mod down;
 mod journey;

@@ -22,7 +22,8 @@ pub(crate) fn image_values(repository: &str, tag: &str) -> Value {
     json!({"registry": registry, "repository": repository, "tag": tag})
 }
 
-/// Returns the values of a person who knows the cluster settings of the chart, for the image and size in the profile.
+/// Returns the values of a person who knows the cluster settings of the chart, for the image and
+/// size in the profile.
 pub(super) fn values(world: &World, family: Family) -> Value {
     let (repository, tag) = family.image(family.tag());
     let (size, brokers) = ("1Gi", &world.profile["replicas"]);
@@ -30,7 +31,9 @@ pub(super) fn values(world: &World, family: Family) -> Value {
 
     let mut values = family.values();
     let more = match family {
-        Family::Stable => json!({"image": image, "replicas": brokers, "persistence": {"size": size}}),
+        Family::Stable => {
+            json!({"image": image, "replicas": brokers, "persistence": {"size": size}})
+        }
         Family::Bitnami | Family::Bitnami8 => json!({
             "image": image, "replicaCount": brokers, "persistence": {"size": size},
             "global": {"security": {"allowInsecureImages": true}},
@@ -43,7 +46,9 @@ pub(super) fn values(world: &World, family: Family) -> Value {
             "image": image, "replicaCount": brokers, "storage": {"requestedSize": size},
             "k8sPeerDiscoveryPlugin": {"enabled": true},
         }),
-        Family::Custom => json!({"image": format!("{repository}:{tag}"), "nodes": brokers, "disk": {"size": size}}),
+        Family::Custom => {
+            json!({"image": format!("{repository}:{tag}"), "nodes": brokers, "disk": {"size": size}})
+        }
     };
     merge(&mut values, more);
     values
@@ -56,23 +61,40 @@ fn secrets(family: Family) -> String {
         Family::Bitnami | Family::Bitnami8 | Family::CloudPirates => {
             format!("auth.username=user,auth.password={PASSWORD},auth.erlangCookie={COOKIE}")
         }
-        Family::Groundhog2k => {
-            ["user.value=user", &format!("password.value={PASSWORD}"), &format!("erlangCookie.value={COOKIE}")]
-                .map(|set| format!("authentication.{set}"))
-                .join(",")
+        Family::Groundhog2k => [
+            "user.value=user",
+            &format!("password.value={PASSWORD}"),
+            &format!("erlangCookie.value={COOKIE}"),
+        ]
+        .map(|set| format!("authentication.{set}"))
+        .join(","),
+        Family::Custom => {
+            format!("login.name=user,login.password={PASSWORD},login.cookie={COOKIE}")
         }
-        Family::Custom => format!("login.name=user,login.password={PASSWORD},login.cookie={COOKIE}"),
     }
 }
 
 /// Installs the brokers, and publishes messages to both kinds of queues.
 pub(super) fn install(world: &World, family: Family, values: &Value) {
-    let (chart, secrets) = (world.profile["chart"]["ref"].as_str().expect("a chart"), secrets(family));
+    let (chart, secrets) =
+        (world.profile["chart"]["ref"].as_str().expect("a chart"), secrets(family));
     std::fs::write(world.work().join("values.json"), values.to_string()).expect("the values");
-    world.helm(&["install", NAME, chart, "--create-namespace", "--values", "values.json", "--set", &secrets]).expect(0);
+    world
+        .helm(&[
+            "install",
+            NAME,
+            chart,
+            "--create-namespace",
+            "--values",
+            "values.json",
+            "--set",
+            &secrets,
+        ])
+        .expect(0);
 
     world.namespace.until("the brokers are ready", 2 * BOOT, |namespace| {
-        namespace.object("statefulset", NAME)["status"]["readyReplicas"] == world.profile["replicas"]
+        namespace.object("statefulset", NAME)["status"]["readyReplicas"]
+            == world.profile["replicas"]
     });
     let broker = Broker::of(&world.namespace, "mq-0", PASSWORD);
     for kind in Kind::BOTH {
@@ -82,9 +104,20 @@ pub(super) fn install(world: &World, family: Family, values: &Value) {
 
 /// Runs `init --from-release` for a profile of this name.
 pub(super) fn init(world: &World, profile: &str) -> RunResult {
-    let (chart, namespace) = (world.profile["chart"]["ref"].as_str().expect("a chart"), &world.namespace.0);
-    let ran =
-        world.mqctl(&["init", profile, "--from-release", NAME, "-n", namespace, "--chart", chart, "--yes", "-vv"]);
+    let (chart, namespace) =
+        (world.profile["chart"]["ref"].as_str().expect("a chart"), &world.namespace.0);
+    let ran = world.mqctl(&[
+        "init",
+        profile,
+        "--from-release",
+        NAME,
+        "-n",
+        namespace,
+        "--chart",
+        chart,
+        "--yes",
+        "-vv",
+    ]);
     assert_hidden(&ran.everything());
     ran
 }

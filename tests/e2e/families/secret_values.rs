@@ -1,5 +1,5 @@
-//! A release of plain Helm has its users in its values, and the broker imports them at each boot. They can log in after
-//! the take-over, a rotation and a new installation.
+//! A release of plain Helm has its users in its values, and the broker imports them at each boot.
+//! They can log in after the take-over, a rotation and a new installation.
 
 use serde_json::{Value, json};
 
@@ -65,16 +65,30 @@ fn with_users(world: &World, family: Family) -> Value {
 }
 
 fn rotate_and_update_the_copy(world: &World) {
-    world.mqctl(&["credentials", "rotate", NAME, "--yes"]).expect(0).assert_stderr(&["Secret `apps`"]);
+    world
+        .mqctl(&["credentials", "rotate", NAME, "--yes"])
+        .expect(0)
+        .assert_stderr(&["Secret `apps`"]);
 
     let verified = world.mqctl(&["credentials", "verify", NAME]).expect(78);
-    let hint = verified.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    let hint =
+        verified.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
     world.link_mqctl();
     World::run(world.command("sh").args(["-c", hint])).expect(0);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
 }
 
 fn can_log_in(world: &World, user: &str, password: &str) -> bool {
-    let check = ["exec", "mq-0", "--container", "rabbitmq", "--", "rabbitmqctl", "authenticate_user", user, password];
+    let check = [
+        "exec",
+        "mq-0",
+        "--container",
+        "rabbitmq",
+        "--",
+        "rabbitmqctl",
+        "authenticate_user",
+        user,
+        password,
+    ];
     world.namespace.command(&check).output().expect("kubectl starts").status.success()
 }

@@ -1,4 +1,5 @@
-//! An AMQP client that connects through `kubectl port-forward`. It publishes with confirms and consumes all messages.
+//! An AMQP client that connects through `kubectl port-forward`. It publishes with confirms and
+//! consumes all messages.
 
 use std::process::Command;
 use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
@@ -6,8 +7,8 @@ use std::time::Duration;
 
 use futures_lite::StreamExt as _;
 use lapin::options::{
-    BasicAckOptions, BasicConsumeOptions, BasicGetOptions, BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions,
-    ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
+    BasicAckOptions, BasicConsumeOptions, BasicGetOptions, BasicPublishOptions, BasicQosOptions,
+    ConfirmSelectOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
 };
 use lapin::types::{AMQPValue, FieldTable, LongString};
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties, ExchangeKind};
@@ -51,10 +52,20 @@ impl Broker {
     /// Returns the error of kubectl if the pod does not run.
     pub(crate) fn forward(namespace: &str, pod: &str, password: &str) -> Result<Self, String> {
         let mut command = Command::new("kubectl");
-        command.args(["--namespace", namespace, "port-forward", "--address", "127.0.0.1", pod, ":5672"]);
+        command.args([
+            "--namespace",
+            namespace,
+            "port-forward",
+            "--address",
+            "127.0.0.1",
+            pod,
+            ":5672",
+        ]);
         let mut forward = Running::start(&mut command);
 
-        becomes(Duration::from_secs(30), || port_in(&forward.stdout()).is_some() || forward.status().is_some());
+        becomes(Duration::from_secs(30), || {
+            port_in(&forward.stdout()).is_some() || forward.status().is_some()
+        });
         let port = port_in(&forward.stdout()).ok_or_else(|| forward.stderr())?;
         Ok(Self::from_url(format!("amqp://user:{password}@127.0.0.1:{port}"), forward))
     }
@@ -73,13 +84,20 @@ impl Broker {
         Self { url: format!("{}/{vhost}", self.url), ..self }
     }
 
-    /// Declares the queue of a kind and publishes persistent messages; each is confirmed by the broker.
+    /// Declares the queue of a kind and publishes persistent messages; each is confirmed by the
+    /// broker.
     pub(crate) fn publish(&self, kind: Kind, count: usize) {
         self.fill(&queue(kind), kind, count, None);
     }
 
     /// Publishes like `publish` to a queue of any name, and selects the location of its leader.
-    pub(crate) fn fill(&self, queue: &str, kind: Kind, count: usize, locator: Option<&'static str>) {
+    pub(crate) fn fill(
+        &self,
+        queue: &str,
+        kind: Kind,
+        count: usize,
+        locator: Option<&'static str>,
+    ) {
         self.session(async |channel| fill(channel, queue, kind, count, locator).await);
     }
 
@@ -93,14 +111,16 @@ impl Broker {
         });
     }
 
-    /// Reads the first messages of a stream. The session runs into its time limit if the stream has fewer.
+    /// Reads the first messages of a stream. The session runs into its time limit if the stream has
+    /// fewer.
     pub(crate) fn read_stream(&self, stream: &str, count: usize) -> Vec<String> {
         self.session(async |channel| {
             let mut arguments = FieldTable::default();
             arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
             channel.basic_qos(u16::MAX, BasicQosOptions::default()).await?;
-            let mut consumer =
-                channel.basic_consume(stream.into(), "".into(), BasicConsumeOptions::default(), arguments).await?;
+            let mut consumer = channel
+                .basic_consume(stream.into(), "".into(), BasicConsumeOptions::default(), arguments)
+                .await?;
 
             let mut read = Vec::new();
             while read.len() < count
@@ -160,9 +180,11 @@ impl Broker {
     }
 
     fn hold(&self, connected: &Sender<()>, ended: &Receiver<()>) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
-            let connection = Connection::connect(&self.url, ConnectionProperties::default()).await?;
+            let connection =
+                Connection::connect(&self.url, ConnectionProperties::default()).await?;
             connected.send(()).expect("somebody waits for it");
             while ended.try_recv() == Err(TryRecvError::Empty) {
                 tokio::time::sleep(Duration::from_millis(200)).await;
@@ -177,9 +199,13 @@ impl Broker {
     }
 
     /// Returns the error if the broker refuses the login or the work, or does not answer.
-    pub(crate) fn try_session<T>(&self, work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>) -> Result<T, String> {
+    pub(crate) fn try_session<T>(
+        &self,
+        work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
+    ) -> Result<T, String> {
         let address = self.url.clone();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
             let connection = Connection::connect(&address, ConnectionProperties::default()).await?;
             let channel = connection.create_channel().await?;
@@ -231,7 +257,8 @@ async fn send(channel: &Channel, queue: &str, kind: Kind, count: usize) -> lapin
     let mut confirms = Vec::with_capacity(count);
     for message in messages(kind, count) {
         let (options, properties) = (BasicPublishOptions::default(), persistent.clone());
-        let sent = channel.basic_publish("".into(), queue.into(), options, message.as_bytes(), properties);
+        let sent =
+            channel.basic_publish("".into(), queue.into(), options, message.as_bytes(), properties);
         confirms.push(sent.await?);
     }
     for confirm in confirms {
@@ -243,13 +270,17 @@ async fn send(channel: &Channel, queue: &str, kind: Kind, count: usize) -> lapin
 
 async fn bind(channel: &Channel, exchange: &str, queue: &str, key: &str) -> lapin::Result<()> {
     let durable = ExchangeDeclareOptions { durable: true, ..ExchangeDeclareOptions::default() };
-    channel.exchange_declare(exchange.into(), ExchangeKind::Topic, durable, FieldTable::default()).await?;
+    channel
+        .exchange_declare(exchange.into(), ExchangeKind::Topic, durable, FieldTable::default())
+        .await?;
     let options = QueueBindOptions::default();
-    channel.queue_bind(queue.into(), exchange.into(), key.into(), options, FieldTable::default()).await
+    channel
+        .queue_bind(queue.into(), exchange.into(), key.into(), options, FieldTable::default())
+        .await
 }
 
-/// Consumes messages. A quorum queue answers a `get` after all earlier entries of its log. So the last `get`, which
-/// finds no message, proves that all acknowledgements have arrived.
+/// Consumes messages. A quorum queue answers a `get` after all earlier entries of its log. So the
+/// last `get`, which finds no message, proves that all acknowledgements have arrived.
 async fn take(channel: &Channel, queue: &str, most: usize) -> lapin::Result<Vec<String>> {
     let mut taken = Vec::new();
     while taken.len() < most

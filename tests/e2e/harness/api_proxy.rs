@@ -1,4 +1,5 @@
-//! A proxy between the mqctl of one test and the API server. The test can close it without an effect on other tests.
+//! A proxy between the mqctl of one test and the API server. The test can close it without an
+//! effect on other tests.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -29,11 +30,13 @@ impl ApiProxy {
         let text = namespace.kubectl(&["config", "view", "--raw", "--minify", "--output", "json"]);
         let mut config: Value = serde_json::from_str(&text).expect("kubectl prints JSON");
         let cluster = &mut config["clusters"][0]["cluster"];
-        let url = cluster["server"].as_str().expect("a server").trim_start_matches("https://").to_owned();
+        let url =
+            cluster["server"].as_str().expect("a server").trim_start_matches("https://").to_owned();
         let (server, path) = url.split_once('/').unwrap_or((&url, ""));
         if cluster["tls-server-name"].is_null() {
             // The certificate is that of the server, whatever the port that leads to it.
-            cluster["tls-server-name"] = server.rsplit_once(':').map_or(server, |(host, _)| host).into();
+            cluster["tls-server-name"] =
+                server.rsplit_once(':').map_or(server, |(host, _)| host).into();
         }
         cluster["server"] = format!("https://{own}/{path}").trim_end_matches('/').into();
         let kubeconfig = folder.join("kubeconfig-through-a-proxy");
@@ -59,7 +62,13 @@ impl Drop for ApiProxy {
     }
 }
 
-fn keep(mut listener: TcpListener, own: SocketAddr, server: &str, shut: &AtomicBool, over: &AtomicBool) {
+fn keep(
+    mut listener: TcpListener,
+    own: SocketAddr,
+    server: &str,
+    shut: &AtomicBool,
+    over: &AtomicBool,
+) {
     let mut passing: Vec<TcpStream> = Vec::new();
     while !over.load(Ordering::SeqCst) {
         if shut.load(Ordering::SeqCst) {
@@ -80,7 +89,8 @@ fn keep(mut listener: TcpListener, own: SocketAddr, server: &str, shut: &AtomicB
     }
 }
 
-/// Copies data in both directions until one side closes. Returns both streams, so that the caller can close them.
+/// Copies data in both directions until one side closes. Returns both streams, so that the caller
+/// can close them.
 fn pass(client: &TcpStream, server: &str) -> Vec<TcpStream> {
     let Ok(server) = TcpStream::connect(server) else { return Vec::new() };
     client.set_nonblocking(false).expect("a stream that waits");

@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::harness::running::{Running, becomes};
 use crate::harness::world::{NAME, World};
 
-/// Watches the addresses of the Service with `kubectl get --watch`, which prints a line for each change.
+/// Watches the addresses of the Service with `kubectl get --watch`, which prints a line for each
+/// change.
 pub(crate) struct Served(Running);
 
 type Pods = BTreeSet<String>;
@@ -15,8 +16,7 @@ impl Served {
     pub(crate) fn watch(world: &World) -> Self {
         let service = format!("kubernetes.io/service-name={NAME}");
         // A range in a jsonpath ends kubectl at the second object.
-        let line =
-            r#"go-template={{range .endpoints}}{{if .conditions.ready}}{{.targetRef.name}} {{end}}{{end}}{{"\n"}}"#;
+        let line = r#"go-template={{range .endpoints}}{{if .conditions.ready}}{{.targetRef.name}} {{end}}{{end}}{{"\n"}}"#;
         let args = ["get", "endpointslices", "--selector", &service, "--watch", "--output", line];
         Self(Running::start(&mut world.namespace.command(&args)))
     }

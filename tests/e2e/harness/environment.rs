@@ -39,9 +39,11 @@ impl Helm {
 
     pub(crate) fn program(self) -> PathBuf {
         let name = self.variable();
-        let path = std::env::var_os(name)
-            .unwrap_or_else(|| panic!("{name} is not set: it is the path of a helm {}x", self.major()));
-        std::fs::canonicalize(&path).unwrap_or_else(|e| panic!("{name}={}: {e}", Path::new(&path).display()))
+        let path = std::env::var_os(name).unwrap_or_else(|| {
+            panic!("{name} is not set: it is the path of a helm {}x", self.major())
+        });
+        std::fs::canonicalize(&path)
+            .unwrap_or_else(|e| panic!("{name}={}: {e}", Path::new(&path).display()))
     }
 }
 
@@ -59,19 +61,24 @@ pub(crate) fn image() -> String {
     std::env::var("MQCTL_E2E_IMAGE").unwrap_or_else(|_| "rabbitmq".to_owned())
 }
 
-/// Returns whether the cluster has an image of this version of RabbitMQ. Other clusters than the suite's can pull it.
+/// Returns whether the cluster has an image of this version of RabbitMQ. Other clusters than the
+/// suite's can pull it.
 pub(crate) fn has_version(version: &str) -> bool {
-    std::env::var("MQCTL_E2E_RABBITMQ").ok().is_none_or(|all| all.split(' ').any(|one| one == version))
+    std::env::var("MQCTL_E2E_RABBITMQ")
+        .ok()
+        .is_none_or(|all| all.split(' ').any(|one| one == version))
 }
 
-/// Returns the folder that has the public charts as `stable`, `bitnami`, `cloudpirates` and `groundhog2k`.
+/// Returns the folder that has the public charts as `stable`, `bitnami`, `cloudpirates` and
+/// `groundhog2k`.
 pub(crate) fn public_charts() -> Option<String> {
     let folder = std::env::var("MQCTL_E2E_CHARTS").ok().filter(|folder| !folder.is_empty())?;
     assert!(folder.starts_with('/'), "MQCTL_E2E_CHARTS={folder} is no absolute path");
     Some(folder)
 }
 
-/// Imports these versions of RabbitMQ, or the part `chart-images`, into the nodes of the suite's cluster. Other clusters can pull them.
+/// Imports these versions of RabbitMQ, or the part `chart-images`, into the nodes of the suite's
+/// cluster. Other clusters can pull them.
 pub(crate) fn add_images(versions: &[&str]) {
     if let (Some(_), Ok(name)) = (ip_family(), std::env::var("MQCTL_E2E_NAME")) {
         output(cluster_script("add-images").arg(name).args(versions));
@@ -93,7 +100,8 @@ pub(crate) fn has_helmfile() -> bool {
     std::env::split_paths(&path).any(|folder| folder.join("helmfile").is_file())
 }
 
-/// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other clusters.
+/// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other
+/// clusters.
 pub(crate) fn ip_family() -> Option<String> {
     std::env::var("MQCTL_E2E_IP_FAMILY").ok()
 }
@@ -101,12 +109,27 @@ pub(crate) fn ip_family() -> Option<String> {
 /// Checks everything that the suite needs before the first test.
 pub(crate) fn check() {
     let kubeconfig = std::env::var("KUBECONFIG").unwrap_or_default();
-    assert!(!kubeconfig.is_empty(), "KUBECONFIG is not set: the end-to-end suite needs a cluster (tests/cluster/up)");
+    assert!(
+        !kubeconfig.is_empty(),
+        "KUBECONFIG is not set: the end-to-end suite needs a cluster (tests/cluster/up)"
+    );
     for helm in [Helm::Three, Helm::Four] {
         let said = output(Command::new(helm.program()).args(["version", "--short"]));
-        assert!(said.starts_with(helm.major()), "{} is no helm {}x: it says {said}", helm.variable(), helm.major());
+        assert!(
+            said.starts_with(helm.major()),
+            "{} is no helm {}x: it says {said}",
+            helm.variable(),
+            helm.major()
+        );
     }
-    let nodes = output(Command::new("kubectl").args(["get", "nodes", "--output", "name", "--request-timeout", "10s"]));
+    let nodes = output(Command::new("kubectl").args([
+        "get",
+        "nodes",
+        "--output",
+        "name",
+        "--request-timeout",
+        "10s",
+    ]));
     assert!(!nodes.trim().is_empty(), "the cluster of KUBECONFIG={kubeconfig} has no node");
 
     if public_charts().is_some() {
@@ -115,8 +138,12 @@ pub(crate) fn check() {
 }
 
 fn output(command: &mut Command) -> String {
-    let output = command.stdin(Stdio::null()).output().unwrap_or_else(|e| panic!("cannot start {command:?}: {e}"));
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .unwrap_or_else(|e| panic!("cannot start {command:?}: {e}"));
+    let (stdout, stderr) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{command:?} failed: {stderr}");
     stdout.into_owned()
 }

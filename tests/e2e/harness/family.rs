@@ -1,4 +1,5 @@
-//! The charts of the families: small look-alikes, or the public charts themselves if `MQCTL_E2E_CHARTS` has them.
+//! The charts of the families: small look-alikes, or the public charts themselves if
+//! `MQCTL_E2E_CHARTS` has them.
 
 use serde_json::{Value, json};
 
@@ -36,7 +37,8 @@ impl Family {
         }
     }
 
-    /// Returns the tag that the tests of this family run. The probes of the stable chart work only with RabbitMQ 3.
+    /// Returns the tag that the tests of this family run. The probes of the stable chart work only
+    /// with RabbitMQ 3.
     pub(crate) const fn tag(self) -> &'static str {
         if matches!(self, Self::Stable) { OLD } else { MNESIA }
     }
@@ -51,7 +53,8 @@ impl Family {
         public_charts().filter(|_| has_one).map(|folder| format!("{folder}/{}", self.word()))
     }
 
-    /// Returns repository and tag of an image that the chart can run. Two of the public charts need Bitnami's layout.
+    /// Returns repository and tag of an image that the chart can run. Two of the public charts need
+    /// Bitnami's layout.
     pub(crate) fn image(self, tag: &str) -> (String, String) {
         if matches!(self, Self::Stable | Self::Bitnami) && self.public_chart().is_some() {
             ("bitnamilegacy/rabbitmq".to_owned(), version(tag).to_owned())
@@ -81,10 +84,14 @@ impl Family {
         }
 
         let older = world.root().join("bitnami-8").display().to_string();
-        let copied = std::process::Command::new("cp").args(["-r", &newest, &older]).status().expect("cp starts");
+        let copied = std::process::Command::new("cp")
+            .args(["-r", &newest, &older])
+            .status()
+            .expect("cp starts");
         assert!(copied.success(), "{newest} is copied");
         let about = format!("{older}/Chart.yaml");
-        let text = std::fs::read_to_string(&about).expect("its Chart.yaml").replace("16.0.16", "8.32.2");
+        let text =
+            std::fs::read_to_string(&about).expect("its Chart.yaml").replace("16.0.16", "8.32.2");
         std::fs::write(about, text).expect("another version");
         older
     }
@@ -105,8 +112,10 @@ impl Family {
         match self {
             Self::Stable => {
                 let env: std::collections::BTreeMap<_, _> = env.into_iter().collect();
-                // With schedulers, the chart sets the arguments of the Erlang VM a second time, which Helm 4 rejects.
-                values["rabbitmq"] = json!({"env": env, "extraConfiguration": limit, "maxAvailableSchedulers": 0});
+                // With schedulers, the chart sets the arguments of the Erlang VM a second time,
+                // which Helm 4 rejects.
+                values["rabbitmq"] =
+                    json!({"env": env, "extraConfiguration": limit, "maxAvailableSchedulers": 0});
             }
             Self::Bitnami | Self::Bitnami8 | Self::CloudPirates => {
                 values["extraEnvVars"] = listed(env);
@@ -116,7 +125,8 @@ impl Family {
             }
             Self::Groundhog2k => {
                 values["env"] = listed(env);
-                values["startupProbe"] = json!({"initialDelaySeconds": 15, "periodSeconds": 10, "timeoutSeconds": 20});
+                values["startupProbe"] =
+                    json!({"initialDelaySeconds": 15, "periodSeconds": 10, "timeoutSeconds": 20});
                 values["terminationGracePeriodSeconds"] = json!(40);
             }
             Self::Custom => return custom_values(),
@@ -128,10 +138,12 @@ impl Family {
         values
     }
 
-    /// Makes a public chart use the images that the nodes have, and gives its probes time on a busy machine.
+    /// Makes a public chart use the images that the nodes have, and gives its probes time on a busy
+    /// machine.
     fn fit_test_cluster(self, values: &mut Value) {
         values["readinessProbe"]["timeoutSeconds"] = json!(30);
-        values["livenessProbe"] = json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
+        values["livenessProbe"] =
+            json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
 
         match self {
             Self::Stable => {
@@ -153,8 +165,10 @@ fn listed<const N: usize>(variables: [(&str, &str); N]) -> Value {
 }
 
 /// The values that pass the secrets to the chart of no known family.
-pub(crate) const BY_SECRET: [(&str, &str); 2] = [("passwordSecret", "login.secret"), ("cookieSecret", "login.secret")];
-pub(crate) const BY_VALUE: [(&str, &str); 2] = [("password", "login.password"), ("erlangCookie", "login.cookie")];
+pub(crate) const BY_SECRET: [(&str, &str); 2] =
+    [("passwordSecret", "login.secret"), ("cookieSecret", "login.secret")];
+pub(crate) const BY_VALUE: [(&str, &str); 2] =
+    [("password", "login.password"), ("erlangCookie", "login.cookie")];
 
 /// The chart of no family, with the values that the profile names.
 pub(crate) fn custom_chart(secrets: &[(&str, &str)]) -> Value {

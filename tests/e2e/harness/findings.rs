@@ -19,7 +19,8 @@ fn serious(report: &Value) -> impl Iterator<Item = &Value> {
     findings.iter().filter(|finding| finding["severity"] != "information")
 }
 
-/// Returns the errors and warnings without the forecasts, which the defaults of some charts always cause.
+/// Returns the errors and warnings without the forecasts, which the defaults of some charts always
+/// cause.
 pub(crate) fn problems(report: &Value) -> Vec<&Value> {
     serious(report).filter(|finding| finding["forecast"] != true).collect()
 }

@@ -1,4 +1,5 @@
-//! What the tests of all subjects use: the cluster, the programs, the clients, and the ways to stop brokers.
+//! What the tests of all subjects use: the cluster, the programs, the clients, and the ways to stop
+//! brokers.
 
 pub(crate) mod amqp;
 pub(crate) mod api_proxy;

@@ -54,7 +54,11 @@ impl Namespace {
     /// Returns the object, or null.
     pub(crate) fn object(&self, kind: &str, name: &str) -> Value {
         let text = self.kubectl(&["get", kind, name, "--ignore-not-found", "--output", "json"]);
-        if text.trim().is_empty() { Value::Null } else { serde_json::from_str(&text).expect("kubectl prints JSON") }
+        if text.trim().is_empty() {
+            Value::Null
+        } else {
+            serde_json::from_str(&text).expect("kubectl prints JSON")
+        }
     }
 
     /// Returns all objects of these kinds.
@@ -73,14 +77,23 @@ impl Namespace {
     }
 
     pub(crate) fn exists(&self) -> bool {
-        !self.kubectl(&["get", "namespace", &self.0, "--ignore-not-found", "--output", "name"]).trim().is_empty()
+        !self
+            .kubectl(&["get", "namespace", &self.0, "--ignore-not-found", "--output", "name"])
+            .trim()
+            .is_empty()
     }
 
     /// Returns name, UID and restarts of each pod. If they are unchanged, no pod was touched.
     pub(crate) fn pods(&self) -> Vec<(String, String, u64)> {
-        let text = |pod: &Value, path: &str| pod.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let restarts = |pod: &Value| pod.pointer("/status/containerStatuses/0/restartCount").and_then(Value::as_u64);
-        let one = |p: &Value| (text(p, "/metadata/name"), text(p, "/metadata/uid"), restarts(p).unwrap_or(0));
+        let text = |pod: &Value, path: &str| {
+            pod.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned()
+        };
+        let restarts = |pod: &Value| {
+            pod.pointer("/status/containerStatuses/0/restartCount").and_then(Value::as_u64)
+        };
+        let one = |p: &Value| {
+            (text(p, "/metadata/name"), text(p, "/metadata/uid"), restarts(p).unwrap_or(0))
+        };
         let mut pods: Vec<_> = self.list("pods").iter().map(one).collect();
         pods.sort();
         pods
@@ -106,7 +119,12 @@ impl Namespace {
 
     /// Waits for a condition of the cluster, and returns how long it took.
     #[track_caller]
-    pub(crate) fn until(&self, what: &str, limit: Duration, mut condition: impl FnMut(&Self) -> bool) -> Duration {
+    pub(crate) fn until(
+        &self,
+        what: &str,
+        limit: Duration,
+        mut condition: impl FnMut(&Self) -> bool,
+    ) -> Duration {
         let begun = Instant::now();
         let came = polled(limit, PAUSE, &mut || condition(self));
         assert!(came, "not within {} s: {what}\n{}", limit.as_secs(), self.describe());
@@ -126,19 +144,25 @@ impl Drop for Namespace {
         if std::thread::panicking() {
             println!("--- {} when the test failed\n{}", self.0, self.describe());
         }
-        let quietly = |args: &[&str]| self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-        // First the namespace, so that no controller makes new pods; then the pods without their long grace.
+        let quietly = |args: &[&str]| {
+            self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
+        };
+        // First the namespace, so that no controller makes new pods; then the pods without their
+        // long grace.
         quietly(&["delete", "namespace", &self.0, "--ignore-not-found", "--wait=false"]);
         quietly(&["delete", "pods", "--all", "--grace-period", "1", "--wait=false"]);
     }
 }
 
-/// Waits until all namespaces of this run are deleted. Tests do not wait for it themselves, to save time.
+/// Waits until all namespaces of this run are deleted. Tests do not wait for it themselves, to save
+/// time.
 pub(crate) fn until_all_are_gone() {
     let mine = format!("-{}-", std::process::id());
     let left = || {
-        let output = Command::new("kubectl").args(["get", "namespaces", "--output", "name"]).output();
-        let names = output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default();
+        let output =
+            Command::new("kubectl").args(["get", "namespaces", "--output", "name"]).output();
+        let names =
+            output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default();
         let names = names.lines().filter(|n| n.starts_with("namespace/e2e-") && n.contains(&mine));
         names.map(str::to_owned).collect::<Vec<_>>()
     };

@@ -23,7 +23,11 @@ pub(super) fn set_chart(world: &mut World) {
 fn install_operator(world: &World) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-    if !world.namespace.object("customresourcedefinition", "rabbitmqclusters.rabbitmq.com").is_null() {
+    if !world
+        .namespace
+        .object("customresourcedefinition", "rabbitmqclusters.rabbitmq.com")
+        .is_null()
+    {
         return;
     }
     let variable = |name| std::env::var(name).expect(name);
@@ -31,19 +35,34 @@ fn install_operator(world: &World) {
     for node in 1..=world.namespace.list("nodes").len() {
         let mut import = Command::new(variable("MQCTL_E2E_NODE"));
         import.args([variable("MQCTL_E2E_NAME"), node.to_string()]);
-        World::run(import.args(["ctr", "-n", "k8s.io", "images", "import", &format!("{folder}/image.tar")])).expect(0);
+        World::run(import.args([
+            "ctr",
+            "-n",
+            "k8s.io",
+            "images",
+            "import",
+            &format!("{folder}/image.tar"),
+        ]))
+        .expect(0);
     }
-    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl install mq --install-operator"]);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&["mqctl install mq --install-operator"]);
     let flag = format!("--install-operator={folder}/cluster-operator.yml");
     world.mqctl(&["install", NAME, &flag]).expect(64);
     world.assert_nothing_changed();
     // Without the chart, the test still begins with an empty namespace once that is deleted.
-    world.mqctl(&["install", NAME, &flag, "--yes", "--without-chart"]).expect(0).assert_stderr(&["operator started"]);
+    world
+        .mqctl(&["install", NAME, &flag, "--yes", "--without-chart"])
+        .expect(0)
+        .assert_stderr(&["operator started"]);
     world.namespace.kubectl(&["delete", "namespace", &world.namespace.0]);
     std::fs::remove_file(world.secrets_file()).expect("the secrets file");
 }
 
-/// Checks that the operator is not paused and that it owns no volume. Does nothing for other charts.
+/// Checks that the operator is not paused and that it owns no volume. Does nothing for other
+/// charts.
 #[track_caller]
 pub(crate) fn assert_in_charge(world: &World) {
     if world.profile["chart"] != "operator" {

@@ -21,7 +21,19 @@ pub(crate) fn ready(pod: &Value) -> bool {
 /// Evaluates Erlang in a broker.
 #[track_caller]
 pub(crate) fn eval(world: &World, pod: &str, code: &str) -> String {
-    world.namespace.kubectl(&["exec", pod, "--", "timeout", "-k", "2", "60", "rabbitmqctl", "-q", "eval", code])
+    world.namespace.kubectl(&[
+        "exec",
+        pod,
+        "--",
+        "timeout",
+        "-k",
+        "2",
+        "60",
+        "rabbitmqctl",
+        "-q",
+        "eval",
+        code,
+    ])
 }
 
 /// Turns a module whose only function is `run` into an expression that calls it.
@@ -38,10 +50,13 @@ pub(crate) fn halt(world: &World, pods: &[&str]) {
     // The CLI fails with the broker that it asked.
     exec.stdout(Stdio::null()).stderr(Stdio::null()).status().expect("kubectl starts");
 
-    world.namespace.kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], pods].concat());
+    world
+        .namespace
+        .kubectl(&[&["delete", "pods", "--force", "--grace-period", "0"], pods].concat());
 }
 
-/// Makes new pods wait at the start gate of the built-in chart, so that their volumes do not change.
+/// Makes new pods wait at the start gate of the built-in chart, so that their volumes do not
+/// change.
 pub(crate) fn hold(world: &World) {
     let pods = format!("--from-literal=pods={}\n", world.pods().join("\n"));
     world.namespace.kubectl(&["create", "configmap", "mq-hold", &pods]);
@@ -52,9 +67,9 @@ pub(crate) fn cut(world: &World, ordinals: &[u32]) {
     let pods: Vec<&str> = ordinals.iter().map(|ordinal| world.pod(*ordinal)).collect();
     halt(world, &pods);
 
-    world
-        .namespace
-        .until("the pods are held", BOOT, |namespace| pods.iter().all(|pod| is_held(&namespace.object("pod", pod))));
+    world.namespace.until("the pods are held", BOOT, |namespace| {
+        pods.iter().all(|pod| is_held(&namespace.object("pod", pod)))
+    });
 }
 
 pub(crate) fn is_held(pod: &Value) -> bool {
@@ -81,7 +96,8 @@ impl Removed {
         world.namespace.apply(&[self.0]);
     }
 
-    /// Creates the StatefulSet again with ordered pods. The first one waits for peers that exist only after it is ready.
+    /// Creates the StatefulSet again with ordered pods. The first one waits for peers that exist
+    /// only after it is ready.
     pub(crate) fn deadlock(self, world: &World) {
         let first = format!("{}-0", self.0["metadata"]["name"].as_str().expect("a name"));
         self.restore(world, "OrderedReady");
@@ -89,13 +105,15 @@ impl Removed {
         world.namespace.until("the first broker waits", BOOT, |namespace| {
             let log = namespace.log(&first);
             // Khepri waits without a word, after the second start of its Raft system.
-            let khepri_waits = world.is_on_khepri() && log.matches("starting Ra system: coordination").count() > 1;
+            let khepri_waits =
+                world.is_on_khepri() && log.matches("starting Ra system: coordination").count() > 1;
             khepri_waits || log.contains("Waiting for Mnesia tables")
         });
     }
 }
 
-/// Halts these groups of brokers one after the other, and lets ordered pods run into their deadlock.
+/// Halts these groups of brokers one after the other, and lets ordered pods run into their
+/// deadlock.
 pub(crate) fn deadlock(world: &World, groups: &[&[&str]]) {
     let set = Removed::new(world, NAME);
     for pods in groups {

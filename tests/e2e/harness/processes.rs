@@ -70,7 +70,8 @@ fn look(group: u32, needles: &[String], seen: &mut Seen) {
     }
 }
 
-/// Reads field 5 of `stat`, counted from the end of the program name, which may contain spaces (proc(5)).
+/// Reads field 5 of `stat`, counted from the end of the program name, which may contain spaces
+/// (proc(5)).
 fn group_of(process: &Path) -> Option<u32> {
     let stat = std::fs::read_to_string(process.join("stat")).ok()?;
     stat.rsplit_once(')')?.1.split_whitespace().nth(2)?.parse().ok()

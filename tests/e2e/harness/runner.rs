@@ -26,7 +26,13 @@ pub(crate) struct Test {
 
 impl Test {
     pub(crate) fn new(name: impl Into<String>, body: impl FnOnce() + Send + 'static) -> Self {
-        Self { name: name.into(), is_long: false, runs_alone: false, lacks: None, body: Box::new(body) }
+        Self {
+            name: name.into(),
+            is_long: false,
+            runs_alone: false,
+            lacks: None,
+            body: Box::new(body),
+        }
     }
 
     /// Runs the test only with `--include-ignored`, as `tests/run --all` does.
@@ -64,8 +70,10 @@ impl Test {
                 return Ok(Completion::ignored_with(format!("needs {what}")));
             }
 
-            let _alone = self.runs_alone.then(|| CLUSTER.write().unwrap_or_else(PoisonError::into_inner));
-            let _shared = (!self.runs_alone).then(|| CLUSTER.read().unwrap_or_else(PoisonError::into_inner));
+            let _alone =
+                self.runs_alone.then(|| CLUSTER.write().unwrap_or_else(PoisonError::into_inner));
+            let _shared =
+                (!self.runs_alone).then(|| CLUSTER.read().unwrap_or_else(PoisonError::into_inner));
             let begun = Instant::now();
             (self.body)();
             println!("{:>6} s {name}", begun.elapsed().as_secs());
@@ -75,7 +83,8 @@ impl Test {
     }
 }
 
-/// Runs the tests that the command line selects. Each subject is a folder, and the first part of its tests' names.
+/// Runs the tests that the command line selects. Each subject is a folder, and the first part of
+/// its tests' names.
 pub(crate) fn run(subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
@@ -89,8 +98,8 @@ pub(crate) fn run(subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
     conclusion.exit_code()
 }
 
-/// Spreads the tests of each subject evenly over the run, so that those which share a release rarely need it at the same
-/// time. Tests that run alone come first, where they wait for nobody.
+/// Spreads the tests of each subject evenly over the run, so that those which share a release
+/// rarely need it at the same time. Tests that run alone come first, where they wait for nobody.
 fn interleave(subjects: Vec<(&str, Vec<Test>)>) -> Vec<Trial> {
     let mut placed = Vec::new();
     for (subject, tests) in subjects {

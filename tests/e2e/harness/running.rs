@@ -16,7 +16,11 @@ pub(crate) fn becomes(limit: Duration, mut condition: impl FnMut() -> bool) -> b
 }
 
 /// Repeats the check until it succeeds or the time limit is reached.
-pub(crate) fn polled(limit: Duration, pause: Duration, condition: &mut dyn FnMut() -> bool) -> bool {
+pub(crate) fn polled(
+    limit: Duration,
+    pause: Duration,
+    condition: &mut dyn FnMut() -> bool,
+) -> bool {
     let end = Instant::now() + limit;
     loop {
         let begun = Instant::now();
@@ -52,7 +56,10 @@ impl RunResult {
     pub(crate) fn summary(&self) -> String {
         let end = self.ending();
         let (stdout, stderr) = (excerpt(&self.stdout), excerpt(&self.stderr));
-        format!("{end} after {:.1} s\n--- stdout\n{stdout}--- stderr\n{stderr}", self.took.as_secs_f64())
+        format!(
+            "{end} after {:.1} s\n--- stdout\n{stdout}--- stderr\n{stderr}",
+            self.took.as_secs_f64()
+        )
     }
 
     /// Returns both outputs completely.
@@ -70,14 +77,19 @@ impl RunResult {
     #[track_caller]
     pub(crate) fn assert_stderr(self, words: &[&str]) -> Self {
         for word in words {
-            assert!(self.stderr.contains(word), "`{word}` is not in what it said: {}", self.summary());
+            assert!(
+                self.stderr.contains(word),
+                "`{word}` is not in what it said: {}",
+                self.summary()
+            );
         }
         self
     }
 
     #[track_caller]
     pub(crate) fn json(&self) -> serde_json::Value {
-        serde_json::from_str(&self.stdout).unwrap_or_else(|e| panic!("the answer is no JSON ({e}): {}", self.summary()))
+        serde_json::from_str(&self.stdout)
+            .unwrap_or_else(|e| panic!("the answer is no JSON ({e}): {}", self.summary()))
     }
 }
 
@@ -159,11 +171,22 @@ impl Running {
         });
         if !ended {
             self.signal("KILL");
-            panic!("it did not end within {} s:\n{}{}", limit.as_secs(), self.stdout(), self.stderr());
+            panic!(
+                "it did not end within {} s:\n{}{}",
+                limit.as_secs(),
+                self.stdout(),
+                self.stderr()
+            );
         }
         let (took, status) = (self.begun.elapsed(), status.expect("it ended"));
         self.readers.drain(..).for_each(|reader| reader.join().expect("readers do not die"));
-        RunResult { code: status.code(), signal: status.signal(), stdout: self.stdout(), stderr: self.stderr(), took }
+        RunResult {
+            code: status.code(),
+            signal: status.signal(),
+            stdout: self.stdout(),
+            stderr: self.stderr(),
+            took,
+        }
     }
 }
 

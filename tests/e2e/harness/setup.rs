@@ -54,6 +54,9 @@ impl Setup {
 
     /// Leaves the test out if the cluster cannot run this chart.
     pub(crate) fn if_possible(self, test: Test) -> Test {
-        test.needs("the image of the operator", self.chart != Chart::Operator || operator::is_available())
+        test.needs(
+            "the image of the operator",
+            self.chart != Chart::Operator || operator::is_available(),
+        )
     }
 }

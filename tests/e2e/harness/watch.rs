@@ -6,12 +6,14 @@ use crate::harness::processes;
 use crate::harness::running::{Running, becomes};
 use crate::harness::world::World;
 
-/// Watches the Secrets of a namespace with `kubectl get --watch`, which prints a line for each change.
+/// Watches the Secrets of a namespace with `kubectl get --watch`, which prints a line for each
+/// change.
 pub(crate) struct Watch(Running);
 
 impl Watch {
     pub(crate) fn start(world: &World) -> Self {
-        let mut command = world.namespace.command(&["get", "secrets", "--watch", "--output", "name"]);
+        let mut command =
+            world.namespace.command(&["get", "secrets", "--watch", "--output", "name"]);
         Self(Running::start(&mut command))
     }
 
@@ -28,7 +30,8 @@ impl Watch {
     }
 }
 
-/// A point in an operation of Helm: its subcommand, and how often it has written the record of a revision.
+/// A point in an operation of Helm: its subcommand, and how often it has written the record of a
+/// revision.
 pub(crate) struct Point {
     pub(crate) verb: &'static str,
     pub(crate) revision: u32,
@@ -37,7 +40,8 @@ pub(crate) struct Point {
     pub(crate) status: &'static str,
 }
 
-/// Runs mqctl, and kills it together with Helm after Helm has created its record, but not completed it.
+/// Runs mqctl, and kills it together with Helm after Helm has created its record, but not completed
+/// it.
 #[track_caller]
 pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
     let watch = Watch::start(world);
@@ -49,7 +53,11 @@ pub(crate) fn kill_in_helm(world: &World, args: &[&str], point: &Point) {
     run.signal("KILL");
     let ran = run.wait(Duration::from_secs(20));
     let left = world.releases();
-    assert!(left.iter().any(|(status, _)| status == point.status), "helm left {left:?}: {}", ran.summary());
+    assert!(
+        left.iter().any(|(status, _)| status == point.status),
+        "helm left {left:?}: {}",
+        ran.summary()
+    );
 }
 
 /// Pauses Helm most of the time, because events arrive later than Helm continues.

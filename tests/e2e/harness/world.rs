@@ -1,4 +1,5 @@
-//! The environment of one test: a namespace, a home folder, a working folder with a profile, and one Helm version.
+//! The environment of one test: a namespace, a home folder, a working folder with a profile, and
+//! one Helm version.
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -67,8 +68,8 @@ impl World {
         self.profile = serde_yaml::from_slice(&text).expect("the profile is YAML");
     }
 
-    /// Lets a preStop hook that waits for a quorum wait longer than any test does. A test then fails by a hang, and needs
-    /// no stopwatch.
+    /// Lets a preStop hook that waits for a quorum wait longer than any test does. A test then
+    /// fails by a hang, and needs no stopwatch.
     pub(crate) fn with_patient_pre_stop_hook(mut self) -> Self {
         self.set_field("/values/preStop", json!({"limitSeconds": 540}));
         self
@@ -76,7 +77,8 @@ impl World {
 
     fn write_profile(&self) {
         // JSON is YAML.
-        std::fs::write(self.work().join("profiles/mq.yaml"), self.profile.to_string()).expect("the profile");
+        std::fs::write(self.work().join("profiles/mq.yaml"), self.profile.to_string())
+            .expect("the profile");
     }
 
     pub(crate) fn root(&self) -> PathBuf {
@@ -94,8 +96,10 @@ impl World {
     /// Returns the folder with the extracted built-in chart.
     pub(crate) fn chart(&self) -> PathBuf {
         let folder = self.folder.path().join("home/.cache/mqctl/charts");
-        let charts: Vec<PathBuf> =
-            std::fs::read_dir(&folder).expect("the cache").map(|e| e.expect("an entry").path()).collect();
+        let charts: Vec<PathBuf> = std::fs::read_dir(&folder)
+            .expect("the cache")
+            .map(|e| e.expect("an entry").path())
+            .collect();
         assert_eq!(charts.len(), 1, "one chart, and nothing half done beside it: {charts:?}");
         charts[0].clone()
     }
@@ -104,8 +108,11 @@ impl World {
     pub(crate) fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new(program);
         let root = self.folder.path();
-        let path = format!("{}:{}", root.join("bin").display(), std::env::var("PATH").unwrap_or_default());
-        let foreign = |name: &String| name.starts_with("MQCTL_") || name.starts_with("XDG_") || name == "NO_COLOR";
+        let path =
+            format!("{}:{}", root.join("bin").display(), std::env::var("PATH").unwrap_or_default());
+        let foreign = |name: &String| {
+            name.starts_with("MQCTL_") || name.starts_with("XDG_") || name == "NO_COLOR"
+        };
         std::env::vars().map(|(name, _)| name).filter(foreign).for_each(|name| {
             command.env_remove(name);
         });
@@ -117,7 +124,8 @@ impl World {
 
     /// Adds mqctl to `PATH` for scripts.
     pub(crate) fn link_mqctl(&self) {
-        std::os::unix::fs::symlink(program::mqctl(), self.folder.path().join("bin/mqctl")).expect("a link");
+        std::os::unix::fs::symlink(program::mqctl(), self.folder.path().join("bin/mqctl"))
+            .expect("a link");
     }
 
     /// Runs a program until it ends.
@@ -182,7 +190,8 @@ impl World {
         self.has_version(KHEPRI)
     }
 
-    /// Returns whether the profile has the version of RabbitMQ that this tag has, in any variant of the image.
+    /// Returns whether the profile has the version of RabbitMQ that this tag has, in any variant of
+    /// the image.
     pub(crate) fn has_version(&self, tag: &str) -> bool {
         self.profile["image"]["tag"].as_str().is_some_and(|own| version(own) == version(tag))
     }
@@ -205,7 +214,8 @@ impl World {
     /// Runs Helm in the namespace. It may fail.
     pub(crate) fn helm(&self, args: &[&str]) -> RunResult {
         let program = self.folder.path().join("bin/helm");
-        Running::start(self.command(program).args(args).args(["--namespace", &self.namespace.0])).wait(LIMIT)
+        Running::start(self.command(program).args(args).args(["--namespace", &self.namespace.0]))
+            .wait(LIMIT)
     }
 
     pub(crate) fn helm_word(&self) -> &'static str {
@@ -214,16 +224,34 @@ impl World {
 
     /// Returns status and revision of all releases in the namespace.
     pub(crate) fn releases(&self) -> Vec<(String, String)> {
-        let states = ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
-        let listed = self.helm(&[&["list", "--output", "json"], &states[..]].concat()).expect(0).json();
-        let text = |release: &Value, key: &str| release[key].as_str().expect("helm prints texts").to_owned();
-        listed.as_array().expect("a list").iter().map(|r| (text(r, "status"), text(r, "revision"))).collect()
+        let states = [
+            "--deployed",
+            "--failed",
+            "--pending",
+            "--uninstalling",
+            "--uninstalled",
+            "--superseded",
+        ];
+        let listed =
+            self.helm(&[&["list", "--output", "json"], &states[..]].concat()).expect(0).json();
+        let text = |release: &Value, key: &str| {
+            release[key].as_str().expect("helm prints texts").to_owned()
+        };
+        listed
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|r| (text(r, "status"), text(r, "revision")))
+            .collect()
     }
 
     /// Returns the credentials of the profile and of the Secret, with their fingerprints.
     #[track_caller]
     pub(crate) fn credentials(&self) -> Credentials {
-        let shown = self.mqctl(&["credentials", "show", NAME, "--reveal", "--force", "-o", "json"]).expect(0).json();
+        let shown = self
+            .mqctl(&["credentials", "show", NAME, "--reveal", "--force", "-o", "json"])
+            .expect(0)
+            .json();
         Credentials { profile: shown["profile"].clone(), cluster: shown["cluster"].clone() }
     }
 
@@ -240,7 +268,8 @@ impl World {
         all.sort_by_key(|name| name.as_str());
         for node in nodes {
             for list in ["members", "up"] {
-                let seen: Vec<&Value> = node["broker"][list].as_array().into_iter().flatten().collect();
+                let seen: Vec<&Value> =
+                    node["broker"][list].as_array().into_iter().flatten().collect();
                 assert_eq!(seen, all, "`{list}` of {}: {status:#}", node["pod"]);
             }
             assert_eq!(node["broker"]["login"], true, "{status:#}");
@@ -265,7 +294,8 @@ impl Drop for World {
     }
 }
 
-/// The output of `credentials show --reveal`. Only a failed test prints it, and its cluster is temporary.
+/// The output of `credentials show --reveal`. Only a failed test prints it, and its cluster is
+/// temporary.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Credentials {
     pub(crate) profile: Value,
@@ -281,8 +311,14 @@ impl Credentials {
     #[track_caller]
     pub(crate) fn agree(self) -> Self {
         for key in ["erlangCookie", "password"] {
-            assert!(self.profile[key]["value"].as_str().is_some_and(|text| text.len() == 32), "{self:?}");
-            assert!(self.profile[key]["fingerprint"].as_str().is_some_and(|print| print.len() == 19), "{self:?}");
+            assert!(
+                self.profile[key]["value"].as_str().is_some_and(|text| text.len() == 32),
+                "{self:?}"
+            );
+            assert!(
+                self.profile[key]["fingerprint"].as_str().is_some_and(|print| print.len() == 19),
+                "{self:?}"
+            );
         }
         assert_eq!(self.profile, self.cluster);
         self
@@ -292,7 +328,9 @@ impl Credentials {
 /// Adds the fields of one document to another, at any depth.
 pub(crate) fn merge(target: &mut Value, addition: Value) {
     match addition {
-        Value::Object(fields) => fields.into_iter().for_each(|(key, value)| merge(&mut target[key], value)),
+        Value::Object(fields) => {
+            fields.into_iter().for_each(|(key, value)| merge(&mut target[key], value));
+        }
         other => *target = other,
     }
 }

@@ -16,7 +16,11 @@ const ADDRESS: &str = "192.0.2.39";
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("expose: node port and load balancer", expose).long()]
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("expose: node port and load balancer", expose)
+            .long(),
+    ]
 }
 
 fn expose(world: &mut World) {
@@ -35,7 +39,10 @@ fn node_port(world: &World) {
     world.mqctl(&["expose", NAME, "--yes"]).expect(78).assert_stderr(&["is not installed"]);
     world.assert_nothing_changed();
     world.install();
-    let exposed = world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"]).expect(0).json();
+    let exposed = world
+        .mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"])
+        .expect(0)
+        .json();
     let port = service(world)["spec"]["ports"][0]["nodePort"].as_u64().expect("a node port");
     assert_eq!(exposed["exposed"]["ports"], json!([{"name": "amqp", "port": port}]));
     assert_eq!(exposed["exposed"]["type"], "NodePort");
@@ -48,12 +55,21 @@ fn what_is_changed_by_hand_is_taken_back(world: &World) {
     let again = ["expose", NAME, "--type", "NodePort"];
     let nothing = world.mqctl(&again).expect(0);
     assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
-    let (before, port) = (service(world), json!({"name": "management", "port": 15672, "targetPort": 15672}));
+    let (before, port) =
+        (service(world), json!({"name": "management", "port": 15672, "targetPort": 15672}));
     let patch = json!([
         {"op": "add", "path": "/spec/ports/-", "value": port},
         {"op": "add", "path": "/spec/publishNotReadyAddresses", "value": true},
     ]);
-    world.namespace.kubectl(&["patch", "service", SERVICE, "--type", "json", "--patch", &patch.to_string()]);
+    world.namespace.kubectl(&[
+        "patch",
+        "service",
+        SERVICE,
+        "--type",
+        "json",
+        "--patch",
+        &patch.to_string(),
+    ]);
     world.mqctl(&[&again[..], &["--yes"]].concat()).expect(0);
     let after = service(world);
     for field in ["/spec/ports", "/spec/selector", "/spec/type"] {
@@ -70,7 +86,10 @@ fn it_outlives_the_release(world: &World, port: u64) {
     assert!(deleted.stdout.contains(", Service mq-external, profile"), "{}", deleted.summary());
     world.install();
     let after = service(world);
-    assert_eq!((&after["metadata"]["uid"], &after["spec"]["ports"][0]["nodePort"]), (&uid, &json!(port)));
+    assert_eq!(
+        (&after["metadata"]["uid"], &after["spec"]["ports"][0]["nodePort"]),
+        (&uid, &json!(port))
+    );
     let page = world.mqctl(&["status", NAME]).expect(0).stdout;
     assert!(page.contains("exposed       NodePort "), "{page}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
@@ -79,28 +98,57 @@ fn it_outlives_the_release(world: &World, port: u64) {
 
 /// If the cluster has no load balancer controller, the test sets the address.
 fn load_balancer(world: &mut World) {
-    world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"], "annotations": {"e2e/kept": "yes"}}));
+    world.set_field(
+        "/expose",
+        json!({"sourceRanges": ["10.0.0.0/8"], "annotations": {"e2e/kept": "yes"}}),
+    );
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
     let mut running = world.start(&["install", NAME, "--yes", "--timeout", "60s"]);
     running.wait_for_stderr("Service mq-external written", LIMIT);
     let mut given = || !service(world)["status"]["loadBalancer"]["ingress"].is_null();
     if !polled(Duration::from_secs(30), Duration::from_millis(200), &mut given) {
-        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}).to_string();
-        let patch = ["patch", "service", SERVICE, "--subresource", "status", "--type", "merge", "--patch", &status];
+        let status =
+            json!({"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}}).to_string();
+        let patch = [
+            "patch",
+            "service",
+            SERVICE,
+            "--subresource",
+            "status",
+            "--type",
+            "merge",
+            "--patch",
+            &status,
+        ];
         world.namespace.kubectl(&patch);
     }
     let ran = running.wait(Duration::from_secs(120)).expect(0);
-    let address = service(world)["status"]["loadBalancer"]["ingress"][0]["ip"].as_str().expect("an address").to_owned();
-    assert!(ran.stdout.contains(&format!("external address: amqp://user@{address}:5672")), "{}", ran.summary());
+    let address = service(world)["status"]["loadBalancer"]["ingress"][0]["ip"]
+        .as_str()
+        .expect("an address")
+        .to_owned();
+    assert!(
+        ran.stdout.contains(&format!("external address: amqp://user@{address}:5672")),
+        "{}",
+        ran.summary()
+    );
     let page = world.mqctl(&["status", NAME]).expect(0).stdout;
-    assert!(page.contains(&format!("exposed       LoadBalancer {address}:5672  (10.0.0.0/8)")), "{page}");
+    assert!(
+        page.contains(&format!("exposed       LoadBalancer {address}:5672  (10.0.0.0/8)")),
+        "{page}"
+    );
     let nothing = world.mqctl(&["install", NAME]).expect(0);
     assert!(nothing.stdout.contains("nothing to change"), "{}", nothing.summary());
     // An annotation that is no longer wished goes.
     world.set_field("/expose", json!({"sourceRanges": ["10.0.0.0/8"]}));
     world.mqctl(&["expose", NAME, "--yes"]).expect(0);
-    assert!(service(world).pointer("/metadata/annotations/e2e~1kept").is_none(), "{:#}", service(world));
+    assert!(
+        service(world).pointer("/metadata/annotations/e2e~1kept").is_none(),
+        "{:#}",
+        service(world)
+    );
     // No load balancer has this address to give.
-    let refused = world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
+    let refused =
+        world.mqctl(&["expose", NAME, "--ip", "192.0.2.77", "--yes", "--timeout", "2s"]).expect(78);
     refused.assert_stderr(&[&format!("has the address {address} instead of 192.0.2.77")]);
 }

@@ -1,5 +1,5 @@
-//! The first tasks of a new user, each with the number of commands that it may take. `upgrade.rs` has the upgrade
-//! from RabbitMQ 4.0 to 4.3.
+//! The first tasks of a new user, each with the number of commands that it may take. `upgrade.rs`
+//! has the upgrade from RabbitMQ 4.0 to 4.3.
 
 use std::time::Duration;
 
@@ -18,7 +18,9 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::builtin(Helm::Four, KHEPRI, 1)
             .test("first use: install, connect, change, restore", |world| everyday_tasks(world)),
-        Setup::builtin(Helm::Four, KHEPRI, 1).test("first use: example clients", |world| example_clients(world)).long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("first use: example clients", |world| example_clients(world))
+            .long(),
     ]
 }
 
@@ -58,8 +60,23 @@ fn add_to_profile(world: &World, lines: &str) {
 fn install(world: &World) {
     std::fs::remove_dir_all(world.work().join("profiles")).expect("the profile of the suite");
     let (namespace, image) = (&world.namespace.0, image());
-    world.mqctl(&["init", NAME, "-n", namespace, "--replicas", "1", "--image-repository", &image, "--yes"]).expect(0);
-    add_to_profile(world, &format!("values: {{erlangArguments: {}}}", world.profile["values"]["erlangArguments"]));
+    world
+        .mqctl(&[
+            "init",
+            NAME,
+            "-n",
+            namespace,
+            "--replicas",
+            "1",
+            "--image-repository",
+            &image,
+            "--yes",
+        ])
+        .expect(0);
+    add_to_profile(
+        world,
+        &format!("values: {{erlangArguments: {}}}", world.profile["values"]["erlangArguments"]),
+    );
     let installed = world.mqctl(&["install", "--yes"]).expect(0);
     assert!(installed.stdout.contains("mqctl connect mq"), "{}", installed.summary());
 }
@@ -68,7 +85,8 @@ fn connect(world: &World) -> Broker {
     let forward = world.start(&["connect", NAME, "--reveal", "--force", "-o", "json"]);
     let printed = || serde_json::from_str::<Value>(&forward.stdout());
     assert!(becomes(BOOT, || printed().is_ok()), "connect printed no URL: {}", forward.stderr());
-    let url = printed().expect("JSON")["endpoints"]["amqp"]["url"].as_str().expect("a URL").to_owned();
+    let url =
+        printed().expect("JSON")["endpoints"]["amqp"]["url"].as_str().expect("a URL").to_owned();
     Broker::from_url(url, forward)
 }
 
@@ -84,11 +102,16 @@ fn connect_across_a_restart(world: &World) {
 }
 
 fn open_management_page(world: &World) {
-    let mut forward = Running::start(world.mqctl_command(&["connect", NAME, "--ui"]).env("BROWSER", "true"));
+    let mut forward =
+        Running::start(world.mqctl_command(&["connect", NAME, "--ui"]).env("BROWSER", "true"));
     forward.wait_for_stderr("opened http://", BOOT);
     let messages = forward.stderr();
-    let url = messages.split([' ', '\n', ';', ',']).find(|word| word.starts_with("http://")).expect("the address");
-    let page = World::run(world.command("curl").args(["--silent", "--noproxy", "*", url])).expect(0);
+    let url = messages
+        .split([' ', '\n', ';', ','])
+        .find(|word| word.starts_with("http://"))
+        .expect("the address");
+    let page =
+        World::run(world.command("curl").args(["--silent", "--noproxy", "*", url])).expect(0);
     assert!(page.stdout.contains("RabbitMQ Management"), "{}", page.summary());
     forward.signal("INT");
     // This waits for every child process that still has the output open.
@@ -99,7 +122,10 @@ fn change_settings(world: &World) {
     let certificate = "openssl req -x509 -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt -subj /CN=localhost \
         -addext subjectAltName=DNS:localhost && kubectl -n $0 create secret tls mq-tls --cert tls.crt --key tls.key";
     World::run(world.command("sh").args(["-c", certificate, &world.namespace.0])).expect(0);
-    add_to_profile(world, "resources: {limits: {memory: 2Gi}}\nplugins: [rabbitmq_mqtt]\ntls: {secret: mq-tls}");
+    add_to_profile(
+        world,
+        "resources: {limits: {memory: 2Gi}}\nplugins: [rabbitmq_mqtt]\ntls: {secret: mq-tls}",
+    );
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     let pod = world.namespace.object("pod", "mq-0");
     assert_eq!(pod["spec"]["containers"][0]["resources"]["limits"]["memory"], "2Gi");
@@ -113,7 +139,11 @@ fn use_mqtt_and_tls(world: &World) {
         get "$MQTT_URL/greetings" --data hello
         openssl s_client -brief -verify_return_error -CAfile tls.crt -connect "${AMQPS_URL##*@}""#;
     let ran = world.mqctl(&["connect", NAME, "--exec", "--", "sh", "-c", clients]).expect(0);
-    assert!(ran.stdout.contains("administrator") && ran.stderr.contains("Verification: OK"), "{}", ran.summary());
+    assert!(
+        ran.stdout.contains("administrator") && ran.stderr.contains("Verification: OK"),
+        "{}",
+        ran.summary()
+    );
 }
 
 fn restore_definitions(world: &World) {
@@ -130,6 +160,8 @@ fn example_clients(world: &World) {
     // The package managers need the user's own configuration.
     let home = format!("HOME={}", std::env::var("HOME").expect("HOME"));
     let clients = format!("{}/tests/examples/clients", program::REPOSITORY);
-    let ran = world.mqctl(&["connect", NAME, "--exec", "--", "env", &home, &clients, "python", "go", "java"]).expect(0);
+    let ran = world
+        .mqctl(&["connect", NAME, "--exec", "--", "env", &home, &clients, "python", "go", "java"])
+        .expect(0);
     assert_eq!(ran.stdout.matches("received: hello from").count(), 3, "{}", ran.summary());
 }

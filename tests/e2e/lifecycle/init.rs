@@ -10,7 +10,11 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("init and inspect", |world| init_and_inspect(world)).long()]
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("init and inspect", |world| init_and_inspect(world))
+            .long(),
+    ]
 }
 
 fn init_and_inspect(world: &World) {
@@ -32,7 +36,18 @@ fn profile(world: &World) -> std::path::PathBuf {
 }
 
 fn arguments(world: &World) -> Vec<String> {
-    let flags = ["init", NAME, "--yes", "--replicas", "1", "--size", "1Gi", "--image-tag", KHEPRI, "--namespace"];
+    let flags = [
+        "init",
+        NAME,
+        "--yes",
+        "--replicas",
+        "1",
+        "--size",
+        "1Gi",
+        "--image-tag",
+        KHEPRI,
+        "--namespace",
+    ];
     let mut arguments: Vec<String> = flags.map(str::to_owned).to_vec();
     arguments.extend([world.namespace.0.clone(), "--image-repository".to_owned(), image()]);
     arguments
@@ -49,13 +64,17 @@ fn init(world: &World) {
     let ran = world.mqctl(&words).expect(0);
     assert!(!ran.stderr.contains("warning: "), "this cluster lacks nothing: {}", ran.summary());
     assert!(world.namespace.exists(), "{}", ran.summary());
-    let mode = std::fs::metadata(world.secrets_file()).expect("the secrets file").permissions().mode();
+    let mode =
+        std::fs::metadata(world.secrets_file()).expect("the secrets file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 }
 
 /// The same flags change nothing, before and after the install.
 fn again(world: &World) {
-    let files = || [profile(world), world.secrets_file()].map(|file| std::fs::read(file).expect("a file of init's"));
+    let files = || {
+        [profile(world), world.secrets_file()]
+            .map(|file| std::fs::read(file).expect("a file of init's"))
+    };
     let before = files();
     let arguments = arguments(world);
     let ran = world.mqctl(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).expect(0);
@@ -63,14 +82,16 @@ fn again(world: &World) {
     assert!(files() == before, "the same answers changed a file");
 }
 
-/// Returns kind and name of each object that Helm renders. The table of names must match without Helm.
+/// Returns kind and name of each object that Helm renders. The table of names must match without
+/// Helm.
 fn inspected(world: &World) -> Vec<(String, String)> {
     let page = world.mqctl(&["inspect", NAME, "-o", "json"]).expect(0).json();
     assert_eq!(page["rendered"], true, "{page:#}");
     let text = |object: &Value, key: &str| object[key].as_str().expect("a text").to_owned();
     let all = page["objects"].as_array().expect("objects");
     let helms = all.iter().filter(|object| object["madeBy"] == "helm");
-    let mut rendered: Vec<_> = helms.map(|object| (text(object, "kind"), text(object, "name"))).collect();
+    let mut rendered: Vec<_> =
+        helms.map(|object| (text(object, "kind"), text(object, "name"))).collect();
     let checked = mqctl::profile::load(&profile(world)).expect("what init wrote");
     let mut tabled = checked.chart_objects();
     rendered.sort();

@@ -1,4 +1,5 @@
-//! Interrupted commands followed by the opposite command. A partial change must not block the next command.
+//! Interrupted commands followed by the opposite command. A partial change must not block the next
+//! command.
 
 use std::time::Duration;
 
@@ -17,7 +18,11 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Three, MNESIA, 1)
             .test("only mqctl is killed", |world| mqctl_alone_is_killed(world))
             .long(),
-        Test::new("Ctrl-C, delete before the brokers start, an outage of the API server", first_start).long(),
+        Test::new(
+            "Ctrl-C, delete before the brokers start, an outage of the API server",
+            first_start,
+        )
+        .long(),
     ]
 }
 
@@ -35,7 +40,8 @@ fn first_start() {
     let mut world = World::new("interrupted", Helm::Four, KHEPRI, 3).with_patient_pre_stop_hook();
     ctrl_c(&world);
 
-    // The containers run, but the brokers have not started, so mqctl must not wait for a quorum or a login.
+    // The containers run, but the brokers have not started, so mqctl must not wait for a quorum or
+    // a login.
     world.delete();
     assert_stopped(&world);
 

@@ -1,4 +1,5 @@
-//! The main use case: install, publish, delete, and install again on another computer. All messages exist. Then purge.
+//! The main use case: install, publish, delete, and install again on another computer. All messages
+//! exist. Then purge.
 
 use serde_json::json;
 
@@ -11,10 +12,13 @@ use crate::harness::world::{NAME, World};
 const MESSAGES: usize = 1000;
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Three, MNESIA, 3).test("install, delete, and install on another computer", |world| {
-        with_definitions(world);
-        journey(world);
-    })]
+    vec![Setup::builtin(Helm::Three, MNESIA, 3).test(
+        "install, delete, and install on another computer",
+        |world| {
+            with_definitions(world);
+            journey(world);
+        },
+    )]
 }
 
 fn journey(world: &World) {
@@ -40,7 +44,8 @@ fn journey(world: &World) {
     assert_nothing_is_kept(world);
 }
 
-/// Definitions as RabbitMQ exports them. They contain the user of the profile with another password.
+/// Definitions as RabbitMQ exports them. They contain the user of the profile with another
+/// password.
 fn with_definitions(world: &mut World) {
     let hash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
     let user = |name: &str| json!({"name": name, "password_hash": hash, "hashing_algorithm": "rabbit_password_hashing_sha256", "tags": ""});
@@ -60,17 +65,28 @@ fn with_definitions(world: &mut World) {
         "bindings": [{"source": "sales", "vhost": "shop", "destination": "orders", "destination_type": "queue",
             "routing_key": "eu.#", "arguments": {}}],
     });
-    std::fs::write(world.root().join("work/profiles/shop.json"), definitions.to_string()).expect("a file");
+    std::fs::write(world.root().join("work/profiles/shop.json"), definitions.to_string())
+        .expect("a file");
     world.set_field("/definitions", json!("shop.json"));
 }
 
-/// Checks the definitions. The user has the password of the profile, because the install logged in with it.
+/// Checks the definitions. The user has the password of the profile, because the install logged in
+/// with it.
 fn the_definitions_are_there(world: &World) {
     let said = |command: &str| world.namespace.shell("mq-1", &format!("rabbitmqctl -q {command}"));
-    assert!(said("list_queues -p shop name").contains("mails") && said("list_users").contains("shop"));
-    assert!(said("list_bindings -p shop").contains("eu.#") && said("list_policies -p shop").contains("max-length"));
-    let status = world.namespace.shell("mq-1", "rabbitmq-queues -q quorum_status --vhost shop orders");
-    assert!((0..3).all(|n| status.contains(&format!("rabbit@mq-{n}."))), "a member on each node: {status}");
+    assert!(
+        said("list_queues -p shop name").contains("mails") && said("list_users").contains("shop")
+    );
+    assert!(
+        said("list_bindings -p shop").contains("eu.#")
+            && said("list_policies -p shop").contains("max-length")
+    );
+    let status =
+        world.namespace.shell("mq-1", "rabbitmq-queues -q quorum_status --vhost shop orders");
+    assert!(
+        (0..3).all(|n| status.contains(&format!("rabbit@mq-{n}."))),
+        "a member on each node: {status}"
+    );
 }
 
 fn publish(world: &World, password: &str) {
@@ -105,27 +121,41 @@ fn the_chart_lints_and_renders(world: &World) {
     let (chart, file) = (world.chart().display().to_string(), file.display().to_string());
     world.helm(&["lint", &chart, "--strict", "--values", &file]).expect(0);
     let rendered = world.helm(&["template", NAME, &chart, "--values", &file]).expect(0).stdout;
-    let kinds: Vec<&str> = rendered.lines().filter_map(|line| line.strip_prefix("kind: ")).collect();
+    let kinds: Vec<&str> =
+        rendered.lines().filter_map(|line| line.strip_prefix("kind: ")).collect();
     for kind in ["StatefulSet", "Service", "ConfigMap", "PodDisruptionBudget", "ServiceAccount"] {
         assert!(kinds.contains(&kind), "{} renders {kinds:?}", world.helm_word());
     }
-    assert!(!kinds.contains(&"Secret"), "the release owns no Secret, so that no uninstall takes one");
+    assert!(
+        !kinds.contains(&"Secret"),
+        "the release owns no Secret, so that no uninstall takes one"
+    );
 }
 
 fn assert_data_alone_is_kept(world: &World) {
     let there = world.namespace.names("pods,statefulsets,services,persistentvolumeclaims");
     let kept = [0, 1, 2].map(|n| format!("persistentvolumeclaim/data-mq-{n}"));
     assert_eq!(there, kept, "after delete");
-    assert!(!world.namespace.object("secret", "mq-mqctl-credentials").is_null(), "mqctl's own Secret is kept");
+    assert!(
+        !world.namespace.object("secret", "mq-mqctl-credentials").is_null(),
+        "mqctl's own Secret is kept"
+    );
     assert_eq!(world.releases(), [], "helm has no release");
     assert!(world.secrets_file().exists() && world.work().join("profiles/mq.yaml").exists());
     let status = world.mqctl(&["status", NAME]).expect(1);
-    assert!(status.stdout.contains("not installed") && status.stdout.contains("data-mq-2"), "{}", status.summary());
+    assert!(
+        status.stdout.contains("not installed") && status.stdout.contains("data-mq-2"),
+        "{}",
+        status.summary()
+    );
 }
 
 fn assert_nothing_is_kept(world: &World) {
     let there = world.namespace.names("pods,statefulsets,services,persistentvolumeclaims");
     assert_eq!(there, [""; 0], "after delete --purge");
-    assert!(world.namespace.object("secret", "mq-mqctl-credentials").is_null(), "purge takes mqctl's Secret");
+    assert!(
+        world.namespace.object("secret", "mq-mqctl-credentials").is_null(),
+        "purge takes mqctl's Secret"
+    );
     assert!(world.secrets_file().exists(), "the secrets file is the person's");
 }

@@ -1,4 +1,5 @@
-//! Kills mqctl while Helm writes its record, and repeats the command. The result is the same as without a kill.
+//! Kills mqctl while Helm writes its record, and repeats the command. The result is the same as
+//! without a kill.
 
 use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::messages::drain;
@@ -62,7 +63,8 @@ pub(crate) fn assert_back(world: &World, password: &str) {
 #[track_caller]
 pub(crate) fn assert_stopped(world: &World) {
     let replicas = world.profile["replicas"].as_u64().expect("replicas");
-    let claims: Vec<String> = (0..replicas).map(|n| format!("persistentvolumeclaim/data-mq-{n}")).collect();
+    let claims: Vec<String> =
+        (0..replicas).map(|n| format!("persistentvolumeclaim/data-mq-{n}")).collect();
     assert_eq!(world.namespace.names("statefulsets,pods,services,persistentvolumeclaims"), claims);
     assert!(!world.namespace.object("secret", "mq-mqctl-credentials").is_null());
     assert_eq!(world.releases(), [], "helm has no release");
@@ -70,17 +72,33 @@ pub(crate) fn assert_stopped(world: &World) {
 
 /// Kills Helm during install, upgrade and uninstall, after it has begun its record.
 fn in_helm(world: &mut World) {
-    kill_in_helm(world, &INSTALL, &Point { verb: "upgrade", revision: 1, times: 1, status: "pending-install" });
+    kill_in_helm(
+        world,
+        &INSTALL,
+        &Point { verb: "upgrade", revision: 1, times: 1, status: "pending-install" },
+    );
     finish_install(world);
 
     world.set_field("/values/podAnnotations", serde_json::json!({"e2e/changed": "yes"}));
-    kill_in_helm(world, &INSTALL, &Point { verb: "upgrade", revision: 2, times: 1, status: "pending-upgrade" });
+    kill_in_helm(
+        world,
+        &INSTALL,
+        &Point { verb: "upgrade", revision: 2, times: 1, status: "pending-upgrade" },
+    );
     finish_install(world);
-    let annotation = world.namespace.object("pod", world.pod(0)).pointer("/metadata/annotations/e2e~1changed").cloned();
+    let annotation = world
+        .namespace
+        .object("pod", world.pod(0))
+        .pointer("/metadata/annotations/e2e~1changed")
+        .cloned();
     assert_eq!(annotation, Some("yes".into()), "what the upgrade was for");
 
     let revision = world.releases().remove(0).1.parse().expect("a number");
-    kill_in_helm(world, &DELETE, &Point { verb: "uninstall", revision, times: 2, status: "uninstalling" });
+    kill_in_helm(
+        world,
+        &DELETE,
+        &Point { verb: "uninstall", revision, times: 2, status: "uninstalling" },
+    );
     world.delete();
     assert_stopped(world);
     finish_install(world);

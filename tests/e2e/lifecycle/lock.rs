@@ -1,4 +1,5 @@
-//! Only one mqctl process changes a release: two parallel runs, one that loses the lock, and an outdated plan.
+//! Only one mqctl process changes a release: two parallel runs, one that loses the lock, and an
+//! outdated plan.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,13 +25,17 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// One install completes. The other one stops or finds nothing to do, and both have the same secrets.
+/// One install completes. The other one stops or finds nothing to do, and both have the same
+/// secrets.
 fn two_at_once() {
     let world = World::new("lock: two parallel installs", Helm::Four, KHEPRI, 1);
     let elsewhere = world.root().join("elsewhere");
     std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
-    std::fs::copy(world.work().join("profiles/mq.yaml"), elsewhere.join("profiles/mq.yaml")).expect("the profile");
-    let start = |folder: &Path| Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(folder));
+    std::fs::copy(world.work().join("profiles/mq.yaml"), elsewhere.join("profiles/mq.yaml"))
+        .expect("the profile");
+    let start = |folder: &Path| {
+        Running::start(world.command(program::mqctl()).args(INSTALL).current_dir(folder))
+    };
     let both = [start(&world.work()), start(&elsewhere)];
     let ended = both.map(|running| running.wait(LIMIT));
     let said: Vec<String> = ended.iter().map(RunResult::summary).collect();
@@ -48,19 +53,22 @@ fn two_at_once() {
     assert!(world.namespace.object("lease", LEASE).is_null(), "it is given back");
 }
 
-/// The old plan would cut the cluster back to one broker. The other checkout also protects the release.
+/// The old plan would cut the cluster back to one broker. The other checkout also protects the
+/// release.
 fn outdated_plan() {
     let mut world = World::new("lock: outdated plan", Helm::Three, KHEPRI, 1);
     world.install();
     let elsewhere = world.root().join("elsewhere");
     std::fs::create_dir_all(elsewhere.join("profiles")).expect("a folder");
-    let profile = format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
+    let profile =
+        format!("protected: true\n{}", serde_yaml::to_string(&world.profile).expect("YAML"));
     std::fs::write(elsewhere.join("profiles/mq.yaml"), profile).expect("the profile");
 
     world.set_field("/values/podLabels", json!({"team": "shop"}));
     let mut upgrade = open_terminal(&world, &["upgrade", NAME]);
     upgrade.exp_string("Continue?").expect("a prompt");
-    World::run(world.mqctl_command(&["scale", NAME, "3", "--yes"]).current_dir(&elsewhere)).expect(0);
+    World::run(world.mqctl_command(&["scale", NAME, "3", "--yes"]).current_dir(&elsewhere))
+        .expect(0);
     let pods = world.namespace.pods();
 
     upgrade.send_line("y").expect("a terminal takes keys");
@@ -71,7 +79,10 @@ fn outdated_plan() {
     assert_eq!(world.namespace.pods(), pods);
     assert!(world.namespace.object("lease", LEASE).is_null());
 
-    world.mqctl(&["delete", NAME, "--purge", "--confirm", NAME]).expect(64).assert_stderr(&["`mq` is protected"]);
+    world
+        .mqctl(&["delete", NAME, "--purge", "--confirm", NAME])
+        .expect(64)
+        .assert_stderr(&["`mq` is protected"]);
 }
 
 /// The start gate holds the pods until the lock holder notices the loss. It starts no further step.
@@ -91,6 +102,8 @@ fn unlock() {
     // The holder renews it every 15 s.
     std::thread::sleep(Duration::from_secs(20));
     world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
-    run.wait(LIMIT).expect(75).assert_stderr(&["lost the lock on `mq`", "steps not run: login as user"]);
+    run.wait(LIMIT)
+        .expect(75)
+        .assert_stderr(&["lost the lock on `mq`", "steps not run: login as user"]);
     finish_install(&world);
 }

@@ -35,7 +35,9 @@ impl Objects {
         let import = format!("file=$(mktemp)\ncat >\"$file\" <<'END'\n{}\nEND\n{import}\n", some());
         let all = exported(world, world.pod(0), &import);
 
-        for kind in ["users", "vhosts", "permissions", "policies", "exchanges", "queues", "bindings"] {
+        for kind in
+            ["users", "vhosts", "permissions", "policies", "exchanges", "queues", "bindings"]
+        {
             assert!(all.iter().any(|object| object.starts_with(kind)), "none of {kind}: {all:#?}");
         }
         Self(all)
@@ -64,7 +66,8 @@ fn some() -> Value {
 fn exported(world: &World, pod: &str, before: &str) -> BTreeSet<String> {
     let said = world.namespace.shell(pod, &format!("{before}rabbitmqctl -q export_definitions -"));
     let text = said.find('{').map_or("", |begin| &said[begin..]);
-    let all: Value = serde_json::from_str(text).unwrap_or_else(|e| panic!("no definitions ({e}): {said}"));
+    let all: Value =
+        serde_json::from_str(text).unwrap_or_else(|e| panic!("no definitions ({e}): {said}"));
     let of = |kind: &str| {
         let list = all[kind].as_array().into_iter().flatten();
         list.map(|object| format!("{kind} {object}")).collect::<Vec<_>>()

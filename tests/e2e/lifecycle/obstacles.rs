@@ -1,4 +1,5 @@
-//! What keeps an install from its end. The error has the original reason and a hint, and the next install completes it.
+//! What keeps an install from its end. The error has the original reason and a hint, and the next
+//! install completes it.
 
 use std::time::Duration;
 
@@ -32,7 +33,8 @@ fn one_after_the_other(world: &mut World) {
 fn terminating_namespace(world: &World) {
     let namespace = &world.namespace;
     namespace.kubectl(&["create", "namespace", &namespace.0]);
-    let held = json!({"name": "held", "namespace": namespace.0, "finalizers": ["mqctl.example/hold"]});
+    let held =
+        json!({"name": "held", "namespace": namespace.0, "finalizers": ["mqctl.example/hold"]});
     namespace.apply(&[json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": held})]);
     namespace.kubectl(&["delete", "namespace", &namespace.0, "--wait=false"]);
     namespace.until("the namespace says what holds it", Duration::from_secs(60), |namespace| {
@@ -57,7 +59,8 @@ fn terminating_namespace(world: &World) {
         " wait --for=delete namespace/",
     ]);
     assert!(!written, "the secrets file was written");
-    namespace.until("the namespace is gone", Duration::from_secs(60), |namespace| !namespace.exists());
+    namespace
+        .until("the namespace is gone", Duration::from_secs(60), |namespace| !namespace.exists());
 }
 
 fn other_volume_size(world: &mut World) {
@@ -67,7 +70,10 @@ fn other_volume_size(world: &mut World) {
         world.set_field("/storage/size", size.into());
         let said = ["has 1Gi, the profile wants ", "nothing was changed", words];
         world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&said);
-        assert!(world.releases().is_empty() && world.namespace.names("statefulsets,pods").is_empty(), "{size}");
+        assert!(
+            world.releases().is_empty() && world.namespace.names("statefulsets,pods").is_empty(),
+            "{size}"
+        );
     }
     world.set_field("/storage/size", "1024Mi".into());
     world.install();
@@ -83,7 +89,8 @@ fn install_in_vain(world: &World, seconds: &str) -> RunResult {
 }
 
 fn missing_image(world: &mut World) {
-    // A version that nobody made, of another series: it never ran, so that the way back is no step to another version.
+    // A version that nobody made, of another series: it never ran, so that the way back is no step
+    // to another version.
     world.set_field("/image/tag", "4.0.999-management".into());
     install_in_vain(world, "20s").assert_stderr(&["mq-0", "image: ", "4.0.999-management"]);
     assert_cause(world, "IMG");
@@ -92,7 +99,10 @@ fn missing_image(world: &mut World) {
     // Now that one has run, another series is refused, whatever the pods look like.
     world.set_field("/image/tag", MNESIA.into());
     let before = world.namespace.pods();
-    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["the volumes of `mq` were written by", KHEPRI]);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&["the volumes of `mq` were written by", KHEPRI]);
     assert_eq!(world.namespace.pods(), before, "nothing was changed");
     world.set_field("/image/tag", KHEPRI.into());
 }
@@ -102,7 +112,10 @@ fn exceeded_quota(world: &mut World) {
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     let quota = json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "small"}, "spec": {"hard": {"pods": "0"}}});
     world.namespace.apply(&[quota]);
-    world.mqctl(&["install", NAME, "--yes"]).expect(65).assert_stderr(&["quota: small", "nothing was changed"]);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(65)
+        .assert_stderr(&["quota: small", "nothing was changed"]);
     // Without values, mqctl makes no dry run before the installation.
     let values = world.profile["values"].clone();
     world.set_field("/values", json!({}));

@@ -17,14 +17,17 @@ const REBUILD: [&str; 4] = ["rebuild", NAME, "--confirm", NAME];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::operator(Helm::Four, KHEPRI, 1).test("rebuild: operator", |world| running(world)).long(),
+        Setup::operator(Helm::Four, KHEPRI, 1)
+            .test("rebuild: operator", |world| running(world))
+            .long(),
         Setup::family(Family::Stable, Helm::Three, 1)
             .test("rebuild: no broker runs, stable", |world| broken(world))
             .long(),
     ]
 }
 
-/// Installs a release with messages and definitions of each kind, and returns its password and these definitions.
+/// Installs a release with messages and definitions of each kind, and returns its password and
+/// these definitions.
 fn fill(world: &World) -> (String, Objects) {
     let password = with_messages(world);
     let objects = Objects::declare(world, &password);
@@ -37,19 +40,29 @@ fn volumes(world: &World) -> Vec<String> {
 }
 
 fn backups(world: &World) -> usize {
-    std::fs::read_dir(world.root().join("home/.local/state/mqctl/mq")).expect("a folder of backups").count()
+    std::fs::read_dir(world.root().join("home/.local/state/mqctl/mq"))
+        .expect("a folder of backups")
+        .count()
 }
 
-/// Checks that the release has new volumes, the old definitions and the old password, but no messages.
+/// Checks that the release has new volumes, the old definitions and the old password, but no
+/// messages.
 #[track_caller]
 fn assert_rebuilt(world: &World, password: &str, objects: &Objects, old_volumes: &[String]) {
     assert!(volumes(world).iter().all(|volume| !old_volumes.contains(volume)));
     assert_eq!(world.credentials().agree().password(), password);
     // The profile's user is created anew, so its hash has another salt.
-    let is_own = |object: &String| object.starts_with("users ") && object.contains(r#""name":"user""#);
-    assert_eq!(objects.gone(world).into_iter().filter(|object| !is_own(object)).collect::<Vec<_>>(), [""; 0]);
+    let is_own =
+        |object: &String| object.starts_with("users ") && object.contains(r#""name":"user""#);
+    assert_eq!(
+        objects.gone(world).into_iter().filter(|object| !is_own(object)).collect::<Vec<_>>(),
+        [""; 0]
+    );
     let status = world.assert_healthy();
-    assert!(status["lastBackup"]["ageSeconds"].is_u64() && status["rebuildInterrupted"] == false, "{status:#}");
+    assert!(
+        status["lastBackup"]["ageSeconds"].is_u64() && status["rebuildInterrupted"] == false,
+        "{status:#}"
+    );
     let broker = Broker::of(&world.namespace, world.pod(0), password);
     for kind in Kind::BOTH {
         assert_eq!(broker.drain(kind), [""; 0], "{kind:?}");
@@ -88,7 +101,10 @@ fn broken(world: &World) {
     });
 
     let elsewhere = [&REBUILD[..], &["--backup-dir", "empty"]].concat();
-    world.mqctl(&elsewhere).expect(78).assert_stderr(&["contains no backup", "nothing was changed"]);
+    world
+        .mqctl(&elsewhere)
+        .expect(78)
+        .assert_stderr(&["contains no backup", "nothing was changed"]);
     let plan = world.mqctl(&["rebuild", NAME, "--dry-run", "-o", "json"]).expect(0).json();
     assert_eq!(plan["lostMessages"]["queues"], json!(null), "{plan:#}");
     world.mqctl(&REBUILD).expect(0).assert_stderr(&["their number is unknown", "s ago, "]);

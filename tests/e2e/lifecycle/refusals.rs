@@ -1,4 +1,5 @@
-//! Errors before any change: they name the object, suggest a fix, and have the documented exit code.
+//! Errors before any change: they name the object, suggest a fix, and have the documented exit
+//! code.
 
 use serde_json::json;
 
@@ -18,12 +19,23 @@ fn refusals(helm: Helm) {
 
 fn storage_class(helm: Helm) {
     let mut world = World::new("refused: class", helm, KHEPRI, 1);
-    let listed = world.namespace.kubectl(&["get", "storageclasses", "--output", "jsonpath={.items[*].metadata.name}"]);
+    let listed = world.namespace.kubectl(&[
+        "get",
+        "storageclasses",
+        "--output",
+        "jsonpath={.items[*].metadata.name}",
+    ]);
     world.set_field("/storage/class", "no-such-class".into());
-    let ran =
-        world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["`no-such-class`", "nothing was changed"]);
+    let ran = world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&["`no-such-class`", "nothing was changed"]);
     for class in listed.split_whitespace() {
-        assert!(ran.stderr.contains(class), "StorageClass {class} is not listed: {}", ran.summary());
+        assert!(
+            ran.stderr.contains(class),
+            "StorageClass {class} is not listed: {}",
+            ran.summary()
+        );
     }
     world.assert_nothing_changed();
 }

@@ -1,5 +1,5 @@
-//! `mqctl scale`, `replicas` in the profile and `mqctl restart`, with queues of every type. Each run is killed one step
-//! later than the previous one.
+//! `mqctl scale`, `replicas` in the profile and `mqctl restart`, with queues of every type. Each
+//! run is killed one step later than the previous one.
 
 use std::time::Duration;
 
@@ -40,7 +40,8 @@ pub(super) fn tests() -> Vec<Test> {
     ]
 }
 
-/// Queues from the time of a single broker get members on all brokers, and keep their messages when brokers leave.
+/// Queues from the time of a single broker get members on all brokers, and keep their messages when
+/// brokers leave.
 fn replicas_in_the_profile(world: &mut World) {
     const QUEUES: [&str; 2] = ["orders", "events"];
     world.install();
@@ -52,11 +53,15 @@ fn replicas_in_the_profile(world: &mut World) {
     world.set_field("/replicas", 3.into());
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["queue members are on 3 brokers"]);
     assert_members(world, &QUEUES, 3);
-    let coordinator = "rabbitmqctl -q eval '{ok, All, _} = ra:members(rabbit_stream_coordinator), length(All).'";
+    let coordinator =
+        "rabbitmqctl -q eval '{ok, All, _} = ra:members(rabbit_stream_coordinator), length(All).'";
     assert_eq!(world.namespace.shell(world.pod(0), coordinator).trim(), "3");
 
     world.set_field("/replicas", 1.into());
-    world.mqctl(&["install", NAME, "--yes"]).expect(0).assert_stderr(&["mq-2 forgotten", "mq-1 forgotten"]);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(0)
+        .assert_stderr(&["mq-2 forgotten", "mq-1 forgotten"]);
     assert_members(world, &QUEUES, 1);
 
     // Without its last step, the upgrade leaves all messages on the first volume.
@@ -67,17 +72,19 @@ fn replicas_in_the_profile(world: &mut World) {
         status["verdict"] == "healthy" && status["warnings"][0].is_object()
     });
     let warning = world.mqctl(&["status", NAME, "-o", "json"]).json()["warnings"][0].clone();
-    let loss =
-        "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of mq-0";
+    let loss = "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of mq-0";
     assert_eq!(warning["message"], loss);
     assert!(world.mqctl(&["doctor", NAME, "--fail-on", "warning"]).expect(4).stdout.contains(loss));
 
-    let fix: Vec<&str> = warning["fix"].as_str().expect("a fix").split(' ').skip(1).chain(["--yes"]).collect();
+    let fix: Vec<&str> =
+        warning["fix"].as_str().expect("a fix").split(' ').skip(1).chain(["--yes"]).collect();
     world.mqctl(&fix).expect(0);
     assert_members(world, &QUEUES, 3);
 
     // An upgrade adds missing members too.
-    world.namespace.shell(world.pod(2), "rabbitmq-queues delete_member orders \"$RABBITMQ_NODENAME\"");
+    world
+        .namespace
+        .shell(world.pod(2), "rabbitmq-queues delete_member orders \"$RABBITMQ_NODENAME\"");
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["no queue has too few members"]);
     assert_members(world, &QUEUES, 3);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
@@ -92,24 +99,40 @@ fn down_up_and_restart(world: &mut World) {
     let password = with_queues(world);
     let pods = world.namespace.pods();
     world.mqctl(&RESTART).expect(78).assert_stderr(&["-2`: `quorum-of-1`, `stream-of-1`"]);
-    world.mqctl(&["scale", NAME, "1", "--yes"]).expect(64).assert_stderr(&["`classic-on-2` (20 messages)"]);
+    world
+        .mqctl(&["scale", NAME, "1", "--yes"])
+        .expect(64)
+        .assert_stderr(&["`classic-on-2` (20 messages)"]);
     assert_eq!(world.namespace.pods(), pods, "a refusal stops no broker");
 
     let volumes = world.namespace.list("persistentvolumeclaims");
-    let down = ["definitions saved", "members are on", "-2 forgotten", "-2 stopped", "-1 forgotten", "-1 stopped"];
+    let down = [
+        "definitions saved",
+        "members are on",
+        "-2 forgotten",
+        "-2 stopped",
+        "-1 forgotten",
+        "-1 stopped",
+    ];
     scale(world, 1, &[&["mq.yaml written"], &down[..], &["helm release upgraded"]].concat());
     scale(world, 3, &["mq.yaml written", "helm release upgraded", "3 brokers ready"]);
-    let uids = |claims: &[Value]| claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>();
+    let uids = |claims: &[Value]| {
+        claims.iter().map(|claim| claim["metadata"]["uid"].clone()).collect::<Vec<_>>()
+    };
     assert_eq!(uids(&world.namespace.list("persistentvolumeclaims")), uids(&volumes));
-    world
-        .namespace
-        .shell(world.pod(2), "find /var/lib/rabbitmq /opt/bitnami -path '*/mqctl-removed-*/msg_stores' | grep .");
+    world.namespace.shell(
+        world.pod(2),
+        "find /var/lib/rabbitmq /opt/bitnami -path '*/mqctl-removed-*/msg_stores' | grep .",
+    );
 
     restart(world);
     stop_and_start(world);
     let broker = Broker::of(&world.namespace, world.pod(2), &password);
-    for (queue, kind) in [("quorum-of-1", Kind::Quorum), ("quorum-of-3", Kind::Quorum), ("classic-on-0", Kind::Classic)]
-    {
+    for (queue, kind) in [
+        ("quorum-of-1", Kind::Quorum),
+        ("quorum-of-3", Kind::Quorum),
+        ("classic-on-0", Kind::Classic),
+    ] {
         assert_eq!(broker.empty(queue), messages(kind, MESSAGES), "{queue}");
     }
     // The lost queue has left nothing behind that blocks its name.
@@ -123,10 +146,12 @@ fn with_queues(world: &World) -> String {
     let password = world.credentials().agree().password().to_owned();
     let broker = Broker::of(&world.namespace, world.pod(2), &password);
     for (queue, kind, members) in REPLICATED {
-        let size = if kind == "quorum" { "x-quorum-initial-group-size" } else { "x-initial-cluster-size" };
+        let size =
+            if kind == "quorum" { "x-quorum-initial-group-size" } else { "x-initial-cluster-size" };
         let mut arguments = FieldTable::default();
         arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
-        arguments.insert("x-queue-leader-locator".into(), AMQPValue::LongString("client-local".into()));
+        arguments
+            .insert("x-queue-leader-locator".into(), AMQPValue::LongString("client-local".into()));
         arguments.insert(size.into(), AMQPValue::LongInt(members));
         broker.session(async |channel| {
             channel.queue_declare(queue.into(), QueueDeclareOptions::durable(), arguments).await
@@ -135,11 +160,17 @@ fn with_queues(world: &World) -> String {
     }
     let locator = Some("client-local");
     broker.fill("classic-on-2", Kind::Classic, MESSAGES, locator);
-    Broker::of(&world.namespace, world.pod(0), &password).fill("classic-on-0", Kind::Classic, MESSAGES, locator);
+    Broker::of(&world.namespace, world.pod(0), &password).fill(
+        "classic-on-0",
+        Kind::Classic,
+        MESSAGES,
+        locator,
+    );
     password
 }
 
-/// Kills the command after each of these steps, completes it, and checks cluster, profile and queues.
+/// Kills the command after each of these steps, completes it, and checks cluster, profile and
+/// queues.
 fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
     let args = ["scale", NAME, &brokers.to_string(), "--confirm", NAME];
     for words in steps {
@@ -147,7 +178,8 @@ fn scale(world: &mut World, brokers: usize, steps: &[&str]) {
     }
     world.mqctl(&args).expect(0);
     world.profile["replicas"] = brokers.into();
-    let written = std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
+    let written =
+        std::fs::read_to_string(world.work().join("profiles/mq.yaml")).expect("the profile");
     assert_eq!(written, world.profile.to_string());
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
@@ -163,7 +195,8 @@ fn assert_queues(world: &World, members: usize) {
 /// Waits until each of these queues has all its messages, and this number of members.
 fn assert_members(world: &World, queues: &[&str], members: usize) {
     world.namespace.until("all members and messages", Duration::from_secs(120), |namespace| {
-        let listed = namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages members");
+        let listed =
+            namespace.shell(world.pod(0), "rabbitmqctl -q list_queues name messages members");
         queues.iter().all(|queue| {
             let row = listed.lines().find(|row| row.starts_with(&format!("{queue}\t{MESSAGES}\t")));
             row.is_some_and(|row| row.matches("rabbit@").count() == members)

@@ -24,7 +24,10 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn ordered_pods(world: &World) {
     let password = with_messages(world);
-    assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], "OrderedReady");
+    assert_eq!(
+        world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"],
+        "OrderedReady"
+    );
     stop_and_start(world);
     drain(world, &password);
 }
@@ -57,6 +60,10 @@ pub(super) fn stop_and_start(world: &World) {
 fn shows(world: &World, args: &[&str], code: i32, words: &[&str]) {
     let ran = world.mqctl(args).expect(code);
     for word in words {
-        assert!(ran.everything().contains(word), "`{word}` is not in what it said: {}", ran.summary());
+        assert!(
+            ran.everything().contains(word),
+            "`{word}` is not in what it said: {}",
+            ran.summary()
+        );
     }
 }

@@ -28,7 +28,15 @@ fn become_limited(world: &mut World, rules: &Value) {
         }),
     ]);
     let token = world.namespace.kubectl(&["create", "token", "limited"]);
-    let text = world.namespace.kubectl(&["config", "view", "--raw", "--minify", "--flatten", "--output", "json"]);
+    let text = world.namespace.kubectl(&[
+        "config",
+        "view",
+        "--raw",
+        "--minify",
+        "--flatten",
+        "--output",
+        "json",
+    ]);
     let mut config: Value = serde_json::from_str(&text).expect("a kubeconfig");
     config["users"][0]["user"] = json!({"token": token.trim()});
     let file = world.root().join("kubeconfig");
@@ -44,10 +52,19 @@ const READ: [&str; 3] = ["get", "list", "watch"];
 
 fn refused(helm: Helm) {
     let everything = rule(&["", "apps", "policy"], &["*"], &READ);
-    let write = rule(&[""], &["secrets", "configmaps", "services", "serviceaccounts"], &["create", "patch"]);
-    refused_with(helm, &json!([everything, write]), &["create statefulsets", "patch statefulsets", "create pods/exec"]);
+    let write = rule(
+        &[""],
+        &["secrets", "configmaps", "services", "serviceaccounts"],
+        &["create", "patch"],
+    );
+    refused_with(
+        helm,
+        &json!([everything, write]),
+        &["create statefulsets", "patch statefulsets", "create pods/exec"],
+    );
     // Without the right to read helm's records nothing can be decided at all.
-    let others = ["pods", "statefulsets", "services", "persistentvolumeclaims", "configmaps", "events"];
+    let others =
+        ["pods", "statefulsets", "services", "persistentvolumeclaims", "configmaps", "events"];
     let pods = rule(&["", "apps"], &others, &READ);
     refused_with(helm, &json!([pods]), &["cannot ", "resource \"secrets\""]);
 }
@@ -55,10 +72,16 @@ fn refused(helm: Helm) {
 fn refused_with(helm: Helm, rules: &Value, words: &[&str]) {
     let mut world = World::new("not permitted", helm, KHEPRI, 1);
     become_limited(&mut world, rules);
-    let before = world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
-    world.mqctl(&["install", NAME, "--yes"]).expect(77).assert_stderr(words).assert_stderr(&["hint: "]);
+    let before =
+        world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(77)
+        .assert_stderr(words)
+        .assert_stderr(&["hint: "]);
     world.mqctl(&["delete", NAME, "--yes"]).expect(77).assert_stderr(&["hint: "]);
-    let after = world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
+    let after =
+        world.namespace.names("all,secrets,configmaps,persistentvolumeclaims,serviceaccounts");
     assert_eq!(before, after);
     assert!(!world.secrets_file().exists(), "the secrets file was written");
 }

@@ -1,5 +1,5 @@
-//! A complete release cycle: init, inspect, plan, install, expose, two upgrades, delete, install, purge.
-//! A person answers each question at a terminal. Counts messages after each step.
+//! A complete release cycle: init, inspect, plan, install, expose, two upgrades, delete, install,
+//! purge. A person answers each question at a terminal. Counts messages after each step.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,11 @@ use crate::harness::world::{NAME, World};
 const MESSAGES: usize = 1000;
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("whole life at a terminal", |world| Life { world }.whole()).long()]
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("whole life at a terminal", |world| Life { world }.whole())
+            .long(),
+    ]
 }
 
 struct Life<'a> {
@@ -44,7 +48,11 @@ impl Life<'_> {
         assert_eq!(self.world.credentials().agree(), before, "no credential changed on the way");
         let broker = Broker::of(&self.world.namespace, "mq-0", before.password());
         for kind in Kind::BOTH {
-            assert_eq!(broker.drain(kind), messages(kind, MESSAGES), "{kind:?}: each once, in order");
+            assert_eq!(
+                broker.drain(kind),
+                messages(kind, MESSAGES),
+                "{kind:?}: each once, in order"
+            );
         }
         self.purge();
     }
@@ -57,7 +65,10 @@ impl Life<'_> {
         self.answers_init(&namespace, &["--image-repository", &image()]);
 
         let written = mqctl::profile::load(&profile).expect("what init wrote");
-        assert_eq!((written.namespace.as_str(), written.image.tag.as_str()), (namespace.as_str(), KHEPRI));
+        assert_eq!(
+            (written.namespace.as_str(), written.image.tag.as_str()),
+            (namespace.as_str(), KHEPRI)
+        );
     }
 
     fn answers_init(&self, namespace: &str, image: &[&str]) {
@@ -89,7 +100,11 @@ impl Life<'_> {
 
     fn purge(&self) {
         let name = format!("{NAME}\r");
-        at_terminal(self.world, &["delete", NAME, "--purge"], &[("Type the name of the release to continue", &name)]);
+        at_terminal(
+            self.world,
+            &["delete", NAME, "--purge"],
+            &[("Type the name of the release to continue", &name)],
+        );
 
         let left = self.world.namespace.names("pods,statefulsets,services,persistentvolumeclaims");
         assert_eq!(left, [""; 0], "after delete --purge");
@@ -107,7 +122,11 @@ impl Life<'_> {
         if verb != "delete" {
             self.world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
         }
-        assert_eq!((self.world.namespace.pods(), self.world.releases()), (pods, releases), "pods and revision");
+        assert_eq!(
+            (self.world.namespace.pods(), self.world.releases()),
+            (pods, releases),
+            "pods and revision"
+        );
     }
 
     #[track_caller]
@@ -138,7 +157,11 @@ impl Life<'_> {
         self.world.set_field(pointer, value);
         let plan = self.world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
         for words in planned {
-            assert!(plan.stdout.contains(words), "`{words}` is not in the plan: {}", plan.summary());
+            assert!(
+                plan.stdout.contains(words),
+                "`{words}` is not in the plan: {}",
+                plan.summary()
+            );
         }
         self.changes(&["upgrade", NAME]);
         self.all_messages_are_counted();

@@ -1,9 +1,12 @@
-//! Parts of the migration tests: clients that work during a migration, and settings that must arrive.
+//! Parts of the migration tests: clients that work during a migration, and settings that must
+//! arrive.
 
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::Duration;
 
-use lapin::options::{BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions};
+use lapin::options::{
+    BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions,
+};
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel};
 
@@ -33,8 +36,8 @@ struct Traffic {
     consumed: Vec<String>,
 }
 
-/// Migrates while a client publishes and consumes. Each confirmed message must be delivered exactly once, and the
-/// client must be able to declare its queue in the new release.
+/// Migrates while a client publishes and consumes. Each confirmed message must be delivered exactly
+/// once, and the client must be able to declare its queue in the new release.
 pub(crate) fn under_load(world: &World, password: &str, migration: &Move<'_>) {
     let old = Broker::of(&world.namespace, migration.old_pod, password);
     old.session(declare);
@@ -42,12 +45,15 @@ pub(crate) fn under_load(world: &World, password: &str, migration: &Move<'_>) {
     let traffic = std::thread::scope(|scope| {
         let old = &old;
         let client = scope.spawn(move || work_until(old, &ended));
-        old.held_while(|| world.mqctl(migration.command)).expect(75).assert_stderr(&["still connected"]);
+        old.held_while(|| world.mqctl(migration.command))
+            .expect(75)
+            .assert_stderr(&["still connected"]);
         drop(working);
         client.join().expect("the client had no error")
     });
     world.namespace.until("the clients are gone", Duration::from_secs(60), |namespace| {
-        let users = namespace.shell(migration.old_pod, "rabbitmqctl -q list_connections user --no-table-headers");
+        let users = namespace
+            .shell(migration.old_pod, "rabbitmqctl -q list_connections user --no-table-headers");
         users.lines().all(|user| user == "mqctl-migrate")
     });
     world.mqctl(&["migrate", migration.command[1], "--yes"]).expect(0);
@@ -60,14 +66,18 @@ pub(crate) fn under_load(world: &World, password: &str, migration: &Move<'_>) {
         assert!(types.contains(&format!("{queue}\t{}", migration.kind.word())), "{types}");
     }
     let moved = new.empty(QUEUE);
-    assert!(!moved.is_empty() && !traffic.consumed.is_empty(), "both releases have delivered messages");
+    assert!(
+        !moved.is_empty() && !traffic.consumed.is_empty(),
+        "both releases have delivered messages"
+    );
     let mut delivered: Vec<usize> =
         moved.iter().chain(&traffic.consumed).map(|n| n.parse().expect("a number")).collect();
     delivered.sort_unstable();
     assert_eq!(delivered, (0..traffic.confirmed).collect::<Vec<_>>());
 }
 
-/// Declares the queue as old clients do: without a type, and with an argument that only classic queues take.
+/// Declares the queue as old clients do: without a type, and with an argument that only classic
+/// queues take.
 async fn declare(channel: &Channel) -> lapin::Result<()> {
     let mut arguments = FieldTable::default();
     arguments.insert("x-max-priority".into(), AMQPValue::LongInt(5));
@@ -86,13 +96,17 @@ fn work_until(broker: &Broker, ended: &Receiver<()>) -> Traffic {
 async fn work(channel: &Channel, traffic: &mut Traffic) -> lapin::Result<()> {
     channel.confirm_select(ConfirmSelectOptions::default()).await?;
     for n in 0..BATCH {
-        let (body, persistent) = (traffic.confirmed.to_string(), BasicProperties::default().with_delivery_mode(2));
+        let (body, persistent) =
+            (traffic.confirmed.to_string(), BasicProperties::default().with_delivery_mode(2));
         let options = BasicPublishOptions::default();
-        let sent = channel.basic_publish("".into(), QUEUE.into(), options, body.as_bytes(), persistent).await?;
+        let sent = channel
+            .basic_publish("".into(), QUEUE.into(), options, body.as_bytes(), persistent)
+            .await?;
         assert!(sent.await?.is_ack(), "the broker confirms message {body}");
         traffic.confirmed += 1;
         if n % 2 == 0
-            && let Some(message) = channel.basic_get(QUEUE.into(), BasicGetOptions { no_ack: true }).await?
+            && let Some(message) =
+                channel.basic_get(QUEUE.into(), BasicGetOptions { no_ack: true }).await?
         {
             traffic.consumed.push(String::from_utf8_lossy(&message.delivery.data).into_owned());
         }
@@ -101,7 +115,8 @@ async fn work(channel: &Channel, traffic: &mut Traffic) -> lapin::Result<()> {
     Ok(())
 }
 
-/// Creates the Secret `mq-tls` with a certificate for the Service of this release. Clients can use it too.
+/// Creates the Secret `mq-tls` with a certificate for the Service of this release. Clients can use
+/// it too.
 pub(crate) fn create_certificate(world: &World, release: &str) {
     let script = "set -e; new='openssl req -x509 -newkey rsa:2048 -nodes -days 365'
         $new -keyout ca.key -out ca.crt -subj /CN=authority
@@ -112,7 +127,8 @@ pub(crate) fn create_certificate(world: &World, release: &str) {
     World::run(world.command("sh").args(["-c", script, &world.namespace.0, release])).expect(0);
 }
 
-/// Returns whether the Service of this release completes a TLS handshake with these options of `openssl s_client`.
+/// Returns whether the Service of this release completes a TLS handshake with these options of
+/// `openssl s_client`.
 pub(crate) fn accepts_tls(world: &World, release: &str, options: &str) -> bool {
     let service = world.namespace.object("service", release);
     let address = service["spec"]["clusterIP"].as_str().expect("an address");
@@ -125,5 +141,8 @@ pub(crate) fn accepts_tls(world: &World, release: &str, options: &str) -> bool {
 #[track_caller]
 pub(crate) fn assert_configured(world: &World, pod: &str) {
     let code = "{application:get_env(rabbit, consumer_timeout), erlang:system_info(schedulers)}.";
-    assert_eq!(world.namespace.shell(pod, &format!("rabbitmqctl eval '{code}'")).trim(), "{{ok,7654321},1}");
+    assert_eq!(
+        world.namespace.shell(pod, &format!("rabbitmqctl eval '{code}'")).trim(),
+        "{{ok,7654321},1}"
+    );
 }

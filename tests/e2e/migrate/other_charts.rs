@@ -1,4 +1,5 @@
-//! Migrates from the other public charts, and changes the chart in place if it can use the existing data.
+//! Migrates from the other public charts, and changes the chart in place if it can use the existing
+//! data.
 
 use std::time::Duration;
 
@@ -13,7 +14,9 @@ use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 use crate::migrate::load::{SETTING, accepts_tls, assert_configured, create_certificate};
-use crate::migrate::to_builtin::{NEW, RETIRE, assert_empty, assert_nothing_of_a_move, drained, install_and_fill};
+use crate::migrate::to_builtin::{
+    NEW, RETIRE, assert_empty, assert_nothing_of_a_move, drained, install_and_fill,
+};
 
 /// The number of messages in each of two queues.
 const COUNT: usize = 500;
@@ -30,25 +33,41 @@ pub(super) fn tests() -> Vec<Test> {
 #[track_caller]
 fn assert_settled(world: &World, name: &str) {
     let status = world.mqctl(&["status", name, "-o", "json"]).expect(0).json();
-    assert_eq!((&status["verdict"], &status["credentialsAgree"]), (&json!("healthy"), &json!(true)), "{status:#}");
+    assert_eq!(
+        (&status["verdict"], &status["credentialsAgree"]),
+        (&json!("healthy"), &json!(true)),
+        "{status:#}"
+    );
     world.mqctl(&["plan", name, "--detailed-exitcode"]).expect(0);
     let listed = world.helm(&["list", "--output", "json"]).expect(0).json();
-    let release = listed.as_array().and_then(|all| all.iter().find(|release| release["name"] == name)).cloned();
-    let made_of = release.as_ref().and_then(|release| release["chart"].as_str()).unwrap_or_default();
+    let release = listed
+        .as_array()
+        .and_then(|all| all.iter().find(|release| release["name"] == name))
+        .cloned();
+    let made_of =
+        release.as_ref().and_then(|release| release["chart"].as_str()).unwrap_or_default();
     assert!(made_of.starts_with("mqctl-rabbitmq-"), "{listed:#}");
 }
 
 /// Declares a queue in a virtual host that the user of the profile cannot access.
 fn foreign(world: &World, password: &str) {
-    let vhost = "rabbitmqctl add_vhost shop && rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'";
+    let vhost =
+        "rabbitmqctl add_vhost shop && rabbitmqctl set_permissions -p shop user '.*' '.*' '.*'";
     world.namespace.shell("mq-0", vhost);
-    Broker::of(&world.namespace, "mq-0", password).at("shop").fill("e2e.foreign", Kind::Quorum, COUNT, None);
+    Broker::of(&world.namespace, "mq-0", password).at("shop").fill(
+        "e2e.foreign",
+        Kind::Quorum,
+        COUNT,
+        None,
+    );
     world.namespace.shell("mq-0", "rabbitmqctl clear_permissions -p shop user");
 }
 
 fn add_settings(world: &mut World) {
     create_certificate(world, NEW);
-    let configuration = format!("{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key");
+    let configuration = format!(
+        "{SETTING}\nssl_options.certfile = /ssl/tls.crt\nssl_options.keyfile = /ssl/tls.key"
+    );
     world.set_field("/values/plugins", json!(["rabbitmq_stomp"]));
     world.set_field("/values/options", json!({"ssl": {"enabled": true}}));
     world.set_field("/values/extraSecrets", json!([{"name": "mq-tls", "mountPath": "/ssl"}]));
@@ -56,15 +75,21 @@ fn add_settings(world: &mut World) {
 }
 
 fn from_groundhog2k() {
-    let mut world = Setup::family(Family::Groundhog2k, Helm::Four, 1).world("migrate: from groundhog2k");
+    let mut world =
+        Setup::family(Family::Groundhog2k, Helm::Four, 1).world("migrate: from groundhog2k");
     add_settings(&mut world);
     let password = install_and_fill(&world, COUNT);
     foreign(&world, &password);
 
-    let migrate = ["migrate", NAME, "--to-chart", "builtin", "--queues", "quorum", "--yes", "-o", "json"];
+    let migrate =
+        ["migrate", NAME, "--to-chart", "builtin", "--queues", "quorum", "--yes", "-o", "json"];
     let report = world.mqctl(&migrate).expect(0).json();
     let side = |messages: usize| json!({"queues": 3, "messages": messages});
-    assert_eq!(report["moved"]["after"], json!({"old": side(0), "new": side(3 * COUNT)}), "{report:#}");
+    assert_eq!(
+        report["moved"]["after"],
+        json!({"old": side(0), "new": side(3 * COUNT)}),
+        "{report:#}"
+    );
     assert_nothing_of_a_move(&world, "mq-next-0");
     assert_empty(&world);
     assert_settled(&world, NEW);
@@ -85,14 +110,17 @@ fn from_groundhog2k() {
 fn uncounted(world: &World) {
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "0"]);
     world.namespace.until("the old nodes are gone", BOOT, |namespace| {
-        !namespace.names("pods").iter().any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
+        !namespace
+            .names("pods")
+            .iter()
+            .any(|pod| pod.starts_with("pod/mq-") && !pod.contains("next"))
     });
     world.mqctl(&RETIRE).expect(78).assert_stderr(&["`mq` has zero replicas", "mqctl start mq"]);
     for args in [&["delete", NAME, "--yes"][..], &["delete", NAME, "--purge", "--confirm", NAME]] {
-        world
-            .mqctl(args)
-            .expect(78)
-            .assert_stderr(&["its remaining messages cannot be counted", "mqctl delete mq --confirm mq"]);
+        world.mqctl(args).expect(78).assert_stderr(&[
+            "its remaining messages cannot be counted",
+            "mqctl delete mq --confirm mq",
+        ]);
     }
     world.mqctl(&["delete", NAME, "--confirm", NAME]).expect(0);
     assert!(world.namespace.object("statefulset", NAME).is_null());
@@ -111,7 +139,10 @@ fn in_place() {
 
 fn volumes(world: &World) -> Vec<(Value, Value)> {
     let claims = world.namespace.list("persistentvolumeclaims");
-    claims.iter().map(|claim| (claim["metadata"]["name"].clone(), claim["metadata"]["uid"].clone())).collect()
+    claims
+        .iter()
+        .map(|claim| (claim["metadata"]["name"].clone(), claim["metadata"]["uid"].clone()))
+        .collect()
 }
 
 fn follow_the_steps(world: &mut World) {
@@ -125,9 +156,11 @@ fn follow_the_steps(world: &mut World) {
         line.unwrap_or_else(|| panic!("no `{head}` on the page")).to_owned()
     };
     let (delete, install) = (after("1  mqctl "), after("3  mqctl "));
-    let fields = ["chart: ", "values: "].map(|head| serde_yaml::from_str::<Value>(&after(head)).expect("YAML"));
-    let command =
-        |line: &str| line.split_once('#').expect("a comment").0.split_whitespace().map(str::to_owned).collect();
+    let fields = ["chart: ", "values: "]
+        .map(|head| serde_yaml::from_str::<Value>(&after(head)).expect("YAML"));
+    let command = |line: &str| {
+        line.split_once('#').expect("a comment").0.split_whitespace().map(str::to_owned).collect()
+    };
     for (line, then) in [(delete, Some(fields)), (install, None)] {
         let words: Vec<String> = command(&line);
         let words: Vec<&str> = words.iter().map(String::as_str).chain(["--yes"]).collect();
@@ -138,6 +171,10 @@ fn follow_the_steps(world: &mut World) {
         }
     }
     assert_settled(world, NAME);
-    let counted = world.namespace.shell("mq-0", "rabbitmqctl -q list_queues messages --no-table-headers");
-    assert_eq!(counted.split_whitespace().collect::<Vec<_>>(), [MESSAGES.to_string(), MESSAGES.to_string()]);
+    let counted =
+        world.namespace.shell("mq-0", "rabbitmqctl -q list_queues messages --no-table-headers");
+    assert_eq!(
+        counted.split_whitespace().collect::<Vec<_>>(),
+        [MESSAGES.to_string(), MESSAGES.to_string()]
+    );
 }

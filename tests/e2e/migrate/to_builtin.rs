@@ -1,4 +1,5 @@
-//! Moves a release of an old chart to the built-in chart with all messages, also after a kill at each step.
+//! Moves a release of an old chart to the built-in chart with all messages, also after a kill at
+//! each step.
 
 use std::time::Duration;
 
@@ -11,7 +12,9 @@ use crate::harness::runner::Test;
 use crate::harness::running::becomes;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
-use crate::migrate::load::{Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load};
+use crate::migrate::load::{
+    Move, SETTING, accepts_tls, assert_configured, create_certificate, under_load,
+};
 
 pub(crate) const NEW: &str = "mq-next";
 /// The number of messages in each of two queues.
@@ -20,7 +23,8 @@ const MOVE: [&str; 6] = ["migrate", NAME, "--to-chart", "builtin", "--yes", "-v"
 /// Continues the migration; mqctl knows the chart already.
 const GO_ON: [&str; 4] = ["migrate", NAME, "--yes", "-v"];
 pub(crate) const RETIRE: [&str; 5] = ["migrate", NAME, "--retire", "--yes", "-v"];
-/// A broker removes closed connections at once, but the leaders of the queues count them for some seconds.
+/// A broker removes closed connections at once, but the leaders of the queues count them for some
+/// seconds.
 const FORGOTTEN: Duration = Duration::from_secs(30);
 
 const STEP: Duration = Duration::from_secs(300);
@@ -39,12 +43,14 @@ const STEPS: [&str; 11] = [
     "mq has no messages left",
     "shovels deleted",
 ];
-const RETIRE_STEPS: [&str; 4] = ["mq marked", "shutdown announced", "mq-0 stopped", "release uninstalled"];
+const RETIRE_STEPS: [&str; 4] =
+    ["mq marked", "shutdown announced", "mq-0 stopped", "release uninstalled"];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("bitnami to the built-in chart", moved).long(),
-        Test::new("mirrored queues of stable become quorum queues, killed after each step", killed).long(),
+        Test::new("mirrored queues of stable become quorum queues, killed after each step", killed)
+            .long(),
     ]
 }
 
@@ -84,7 +90,12 @@ pub(crate) fn assert_empty(world: &World) {
 }
 
 pub(crate) fn shovels(world: &World, pod: &str) -> String {
-    world.namespace.shell(pod, "rabbitmqctl -q list_parameters").lines().filter(|l| l.contains("shovel")).collect()
+    world
+        .namespace
+        .shell(pod, "rabbitmqctl -q list_parameters")
+        .lines()
+        .filter(|l| l.contains("shovel"))
+        .collect()
 }
 
 /// Checks that neither cluster has shovels or their user.
@@ -100,7 +111,11 @@ pub(crate) fn assert_nothing_of_a_move(world: &World, pod: &str) {
 #[track_caller]
 pub(crate) fn assert_healthy(world: &World) {
     let status = world.mqctl(&["status", NEW, "-o", "json"]).expect(0).json();
-    assert_eq!((&status["verdict"], &status["credentialsAgree"]), (&json!("healthy"), &json!(true)), "{status:#}");
+    assert_eq!(
+        (&status["verdict"], &status["credentialsAgree"]),
+        (&json!("healthy"), &json!(true)),
+        "{status:#}"
+    );
 }
 
 fn add_settings(world: &mut World) {
@@ -147,25 +162,42 @@ fn moved() {
     assert_healthy(&world);
     let users = world.namespace.shell("mq-next-0", "rabbitmqctl -q list_users");
     assert!(users.contains("shop"), "{users}");
-    let image = world.namespace.object("pod", "mq-next-0").pointer("/spec/containers/0/image").cloned();
-    assert!(image.as_ref().and_then(Value::as_str).is_some_and(|image| image.ends_with(MNESIA)), "{image:?}");
+    let image =
+        world.namespace.object("pod", "mq-next-0").pointer("/spec/containers/0/image").cloned();
+    assert!(
+        image.as_ref().and_then(Value::as_str).is_some_and(|image| image.ends_with(MNESIA)),
+        "{image:?}"
+    );
     assert_settings(&world);
-    under_load(&world, &password, &Move { command: &MOVE, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Classic });
+    under_load(
+        &world,
+        &password,
+        &Move { command: &MOVE, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Classic },
+    );
     held_by_a_client(&world, &password);
     drained(&world, "mq-next-0", &password, HALF);
     retired(&world);
     assert_healthy(&world);
 }
 
-/// Checks that the user of the shovels can only read, and that its password is no secret of the release.
+/// Checks that the user of the shovels can only read, and that its password is no secret of the
+/// release.
 #[track_caller]
 fn assert_harmless(world: &World, password: &str) {
     let shovels = shovels(world, "mq-next-0");
-    assert!(shovels.contains("mqctl-migrate-e2e.quorum") && shovels.contains("amqp://mqctl-migrate:"), "{shovels}");
+    assert!(
+        shovels.contains("mqctl-migrate-e2e.quorum") && shovels.contains("amqp://mqctl-migrate:"),
+        "{shovels}"
+    );
     let encoded = password.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
-    assert!(![password, &encoded].iter().any(|secret| shovels.contains(*secret)), "the password is in the parameters");
-    let may =
-        world.namespace.shell(world.pod(0), "rabbitmqctl -q list_user_permissions mqctl-migrate --no-table-headers");
+    assert!(
+        ![password, &encoded].iter().any(|secret| shovels.contains(*secret)),
+        "the password is in the parameters"
+    );
+    let may = world.namespace.shell(
+        world.pod(0),
+        "rabbitmqctl -q list_user_permissions mqctl-migrate --no-table-headers",
+    );
     assert_eq!(may.split_whitespace().collect::<Vec<_>>(), ["/", ".*"], "{may}");
     let users = world.namespace.shell("mq-next-0", "rabbitmqctl -q list_users");
     assert!(!users.contains("mqctl-migrate"), "it is not moved: {users}");
@@ -181,7 +213,10 @@ fn held_by_a_client(world: &World, password: &str) {
             "mq-next",
             "mqctl explain MIGRATION",
         ]);
-        world.mqctl(&RETIRE).expect(78).assert_stderr(&["1 client is still connected", "nothing was changed"]);
+        world
+            .mqctl(&RETIRE)
+            .expect(78)
+            .assert_stderr(&["1 client is still connected", "nothing was changed"]);
     });
     assert_harmless(world, password);
     broker.fill("e2e.late", Kind::Quorum, 7, None);
@@ -189,7 +224,10 @@ fn held_by_a_client(world: &World, password: &str) {
     drop(broker);
     world.namespace.until("the client is forgotten", FORGOTTEN, |namespace| {
         namespace
-            .shell(world.pod(0), "rabbitmqctl -q list_connections client_properties --no-table-headers")
+            .shell(
+                world.pod(0),
+                "rabbitmqctl -q list_connections client_properties --no-table-headers",
+            )
             .lines()
             .all(|l| l.contains("mqctl-migrate"))
     });
@@ -217,7 +255,8 @@ pub(crate) fn retired(world: &World) {
     assert!(again.stdout.contains("nothing to delete"), "{}", again.summary());
 }
 
-/// Kills mqctl at the first of these texts. A run may complete one more step before the signal arrives.
+/// Kills mqctl at the first of these texts. A run may complete one more step before the signal
+/// arrives.
 #[track_caller]
 fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     let mut run = world.start(args);
@@ -228,25 +267,34 @@ fn kill_after_next(world: &World, args: &[&str], words: &[&str]) {
     });
     run.signal("KILL");
     let ran = run.wait(Duration::from_secs(20));
-    assert!(ran.code == Some(0) || (said && ran.signal == Some(9)), "none of {words:?}: {}", ran.summary());
+    assert!(
+        ran.code == Some(0) || (said && ran.signal == Some(9)),
+        "none of {words:?}: {}",
+        ran.summary()
+    );
 }
 
-/// Turns mirrored queues of RabbitMQ 3.10 into quorum queues. Each run gets at least one step further than the previous
-/// one.
+/// Turns mirrored queues of RabbitMQ 3.10 into quorum queues. Each run gets at least one step
+/// further than the previous one.
 fn killed() {
     let mut world = Setup::family(Family::Stable, Helm::Three, 1).world("migrate: killed");
     world.set_field("/values/rabbitmq/extraConfiguration", json!(SETTING));
     let password = install_and_fill(&world, HALF);
-    world
-        .namespace
-        .shell(world.pod(0), r#"rabbitmqctl set_policy mirror ^e2e '{"ha-mode":"all","ha-sync-mode":"automatic"}'"#);
+    world.namespace.shell(
+        world.pod(0),
+        r#"rabbitmqctl set_policy mirror ^e2e '{"ha-mode":"all","ha-sync-mode":"automatic"}'"#,
+    );
     let convert = [&MOVE[..], &["--queues", "quorum", "--image-tag", MNESIA]].concat();
     for n in 0..STEPS.len() {
         kill_after_next(&world, &convert, &STEPS[n..]);
     }
     world.mqctl(&convert).expect(0);
     assert_configured(&world, "mq-next-0");
-    under_load(&world, &password, &Move { command: &GO_ON, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Quorum });
+    under_load(
+        &world,
+        &password,
+        &Move { command: &GO_ON, old_pod: "mq-0", new_pod: "mq-next-0", kind: Kind::Quorum },
+    );
     let done = world.mqctl(&MOVE).expect(0);
     assert!(done.stdout.contains("nothing to move"), "{}", done.summary());
     assert_nothing_of_a_move(&world, "mq-next-0");

@@ -23,11 +23,22 @@ const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::operator(Helm::Three, MNESIA, 1).test("install, upgrade, delete, install", life).long(),
-        Setup::operator(Helm::Four, KHEPRI, 1).test("adopts an existing RabbitmqCluster", adopted).long(),
-        Setup::operator(Helm::Four, MNESIA, 1).test("definitions, users, volume, version", changed).long(),
-        Setup::operator(Helm::Four, KHEPRI, 1).test("paused, and not running", absent).long().alone(),
-        Setup::operator(Helm::Four, KHEPRI, 1).test("migrate from the built-in chart and back", there_and_back).long(),
+        Setup::operator(Helm::Three, MNESIA, 1)
+            .test("install, upgrade, delete, install", life)
+            .long(),
+        Setup::operator(Helm::Four, KHEPRI, 1)
+            .test("adopts an existing RabbitmqCluster", adopted)
+            .long(),
+        Setup::operator(Helm::Four, MNESIA, 1)
+            .test("definitions, users, volume, version", changed)
+            .long(),
+        Setup::operator(Helm::Four, KHEPRI, 1)
+            .test("paused, and not running", absent)
+            .long()
+            .alone(),
+        Setup::operator(Helm::Four, KHEPRI, 1)
+            .test("migrate from the built-in chart and back", there_and_back)
+            .long(),
     ]
 }
 
@@ -42,7 +53,11 @@ fn assert_settled(world: &World) {
 /// Returns the codes of the doctor's findings about the operator and the volumes.
 fn codes(world: &World) -> Vec<String> {
     let page = world.mqctl(&["doctor", NAME, "-o", "json"]).json();
-    let codes = page["findings"].as_array().expect("findings").iter().filter_map(|finding| finding["code"].as_str());
+    let codes = page["findings"]
+        .as_array()
+        .expect("findings")
+        .iter()
+        .filter_map(|finding| finding["code"].as_str());
     codes.filter(|code| ["OPERATOR", "RETENTION"].contains(code)).map(str::to_owned).collect()
 }
 
@@ -55,12 +70,18 @@ fn refuses_a_misspelt_field(world: &mut World, command: &str, error: &str) {
 fn life(world: &mut World) {
     refuses_a_misspelt_field(world, "install", r#"unknown field "skipPostDeployStep""#);
     // The operator rewrites both numbers, which must not count as a change.
-    world.set_field("/values/resources", json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}));
+    world.set_field(
+        "/values/resources",
+        json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}}),
+    );
     kill_after(world, &["install", NAME, "--yes"], "helm release installed");
     let password = with_messages(world);
     let credentials = world.credentials().agree();
     assert_settled(world);
-    let exposed = world.mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"]).expect(0).json();
+    let exposed = world
+        .mqctl(&["expose", NAME, "--type", "NodePort", "--yes", "-o", "json"])
+        .expect(0)
+        .json();
     assert_eq!(exposed["exposed"]["answers"], true, "{exposed:#}");
     world.mqctl(&["expose", NAME, "--remove", "--yes"]).expect(0);
 
@@ -68,8 +89,9 @@ fn life(world: &mut World) {
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["definitions saved"]);
     for pod in world.namespace.pods() {
-        let timeout =
-            world.namespace.shell(&pod.0, "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
+        let timeout = world
+            .namespace
+            .shell(&pod.0, "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
         assert_eq!(timeout.trim(), "{ok,123456}", "{} has restarted when the upgrade ends", pod.0);
     }
 
@@ -87,29 +109,46 @@ fn life(world: &mut World) {
 
 fn refuse_with_builtin_chart(world: &mut World, command: &str, words: &str) {
     world.set_field("/chart", json!("builtin"));
-    world.mqctl(&[command, NAME, "--yes"]).expect(78).assert_stderr(&[words, "nothing was changed"]);
+    world
+        .mqctl(&[command, NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&[words, "nothing was changed"]);
     world.set_field("/chart", json!("operator"));
 }
 
 fn changed(world: &mut World) {
     for (fields, words) in [
         (json!({"metadata": {"namespace": "other"}}), "namespace"),
-        (json!({"metadata": {"labels": {"rabbitmq.com/pauseReconciliation": "true"}}}), "pauses and resumes"),
-        (json!({"spec": {"rabbitmq": {"additionalConfig": "heartbeat = 5"}}}), "spec.rabbitmq.additionalConfig"),
-        (json!({"spec": {"override": {"statefulSet": {"spec": {"replicas": 0}}}}}), "statefulSet.spec.replicas"),
+        (
+            json!({"metadata": {"labels": {"rabbitmq.com/pauseReconciliation": "true"}}}),
+            "pauses and resumes",
+        ),
+        (
+            json!({"spec": {"rabbitmq": {"additionalConfig": "heartbeat = 5"}}}),
+            "spec.rabbitmq.additionalConfig",
+        ),
+        (
+            json!({"spec": {"override": {"statefulSet": {"spec": {"replicas": 0}}}}}),
+            "statefulSet.spec.replicas",
+        ),
     ] {
         world.set_field("/values/rabbitmqCluster", fields);
         world.mqctl(&["install", NAME, "--yes"]).expect(65).assert_stderr(&[words]);
     }
     world.set_field("/values/rabbitmqCluster", json!({"spec": {"skipPostDeploySteps": true}}));
     let queue = json!({"vhost": "/", "name": "declared", "durable": true, "auto_delete": false, "arguments": {}});
-    std::fs::write(world.work().join("profiles/d.json"), json!({"queues": [queue]}).to_string()).expect("a file");
+    std::fs::write(world.work().join("profiles/d.json"), json!({"queues": [queue]}).to_string())
+        .expect("a file");
     world.set_field("/definitions", json!("d.json"));
     let password = with_messages(world);
     add_user(world);
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["users written: app"]);
     world.mqctl(&["definitions", "export", NAME, "--file", "saved.json"]).expect(0);
-    assert!(std::fs::read_to_string(world.work().join("saved.json")).expect("a file").contains("declared"));
+    assert!(
+        std::fs::read_to_string(world.work().join("saved.json"))
+            .expect("a file")
+            .contains("declared")
+    );
 
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
@@ -129,7 +168,8 @@ fn changed(world: &mut World) {
     drain(world, &password);
 }
 
-/// The operator has generated the user, the password and the cookie, and would delete them with the cluster.
+/// The operator has generated the user, the password and the cookie, and would delete them with the
+/// cluster.
 fn adopted(world: &mut World) {
     let image = format!("{}:{KHEPRI}", crate::harness::environment::image());
     let spec = json!({
@@ -147,11 +187,15 @@ fn adopted(world: &mut World) {
         let template = format!("go-template={{{{.data.{key} | base64decode}}}}");
         world.namespace.kubectl(&["get", "secret", "mq-default-user", "--output", &template])
     });
-    let broker = |world: &World| Broker::of(&world.namespace, world.pod(0), &password).with_user(&user);
+    let broker =
+        |world: &World| Broker::of(&world.namespace, world.pod(0), &password).with_user(&user);
     broker(world).publish(Kind::Classic, MESSAGES);
 
     world.set_field("/credentials", json!({"username": user}));
-    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl credentials adopt mq"]);
+    world
+        .mqctl(&["install", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&["mqctl credentials adopt mq"]);
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
     world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["--adopt-objects"]);
@@ -165,7 +209,9 @@ fn adopted(world: &mut World) {
     assert_settled(world);
     // Not by mqctl: the volumes and the credentials survive anyone's deletion.
     world.helm(&["uninstall", NAME, "--wait"]).expect(0);
-    world.namespace.until("the pod is gone", BOOT, |namespace| namespace.names("pods,rabbitmqclusters").is_empty());
+    world.namespace.until("the pod is gone", BOOT, |namespace| {
+        namespace.names("pods,rabbitmqclusters").is_empty()
+    });
     world.install();
     assert_eq!(broker(world).drain(Kind::Classic).len(), MESSAGES);
 }
@@ -174,7 +220,14 @@ fn adopted(world: &mut World) {
 fn absent(world: &mut World) {
     struct Stopped;
     fn scale(replicas: &str) {
-        let scale = ["-n", "rabbitmq-system", "scale", "deployment/rabbitmq-cluster-operator", "--replicas", replicas];
+        let scale = [
+            "-n",
+            "rabbitmq-system",
+            "scale",
+            "deployment/rabbitmq-cluster-operator",
+            "--replicas",
+            replicas,
+        ];
         World::run(Command::new("kubectl").args(scale)).expect(0);
     }
     impl Drop for Stopped {
@@ -183,12 +236,25 @@ fn absent(world: &mut World) {
         }
     }
     world.install();
-    world.namespace.kubectl(&["label", "rabbitmqcluster", NAME, "rabbitmq.com/pauseReconciliation=true"]);
+    world.namespace.kubectl(&[
+        "label",
+        "rabbitmqcluster",
+        NAME,
+        "rabbitmq.com/pauseReconciliation=true",
+    ]);
     assert_eq!(codes(world), ["OPERATOR"]);
     world.mqctl(&UPGRADE).expect(0).assert_stderr(&["operator resumed"]);
     assert_settled(world);
 
-    world.namespace.kubectl(&["patch", "rabbitmqcluster", NAME, "--type", "merge", "-p", r#"{"spec":{"replicas":0}}"#]);
+    world.namespace.kubectl(&[
+        "patch",
+        "rabbitmqcluster",
+        NAME,
+        "--type",
+        "merge",
+        "-p",
+        r#"{"spec":{"replicas":0}}"#,
+    ]);
     world.namespace.until("the pod is gone", BOOT, |namespace| namespace.names("pods").is_empty());
     world.mqctl(&["start", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl upgrade mq"]);
     world.mqctl(&UPGRADE).expect(0);
@@ -197,7 +263,9 @@ fn absent(world: &mut World) {
     let stopped = Stopped;
     let is_gone = |pod: &Value| pod["metadata"]["namespace"] != "rabbitmq-system";
     world.namespace.until("the operator is gone", BOOT, |namespace| {
-        let pods: Value = serde_json::from_str(&namespace.kubectl(&["get", "pods", "-A", "-o", "json"])).expect("JSON");
+        let pods: Value =
+            serde_json::from_str(&namespace.kubectl(&["get", "pods", "-A", "-o", "json"]))
+                .expect("JSON");
         pods["items"].as_array().expect("a list").iter().all(is_gone)
     });
     world.mqctl(&["stop", NAME, "--yes"]).expect(0);
@@ -224,11 +292,20 @@ fn there_and_back(world: &mut World) {
     under_load(
         world,
         &password,
-        &Move { command: &command, old_pod: "mq-next-server-0", new_pod: "last-0", kind: Kind::Classic },
+        &Move {
+            command: &command,
+            old_pod: "mq-next-server-0",
+            new_pod: "last-0",
+            kind: Kind::Classic,
+        },
     );
-    let timeout = world.namespace.shell("last-0", "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
+    let timeout = world
+        .namespace
+        .shell("last-0", "rabbitmqctl eval 'application:get_env(rabbit, consumer_timeout).'");
     assert_eq!(timeout.trim(), "{ok,123456}", "the setting has come along twice");
     world.mqctl(&["migrate", NEW, "--retire", "--yes"]).expect(0);
     assert_eq!(world.namespace.names("rabbitmqclusters"), [""; 0]);
-    assert!(!world.namespace.object("persistentvolumeclaim", "persistence-mq-next-server-0").is_null());
+    assert!(
+        !world.namespace.object("persistentvolumeclaim", "persistence-mq-next-server-0").is_null()
+    );
 }

@@ -1,4 +1,5 @@
-//! The comments of one pull request, served on a loopback address by the paths of GitHub's and GitLab's APIs.
+//! The comments of one pull request, served on a loopback address by the paths of GitHub's and
+//! GitLab's APIs.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -9,9 +10,12 @@ use serde_json::{Value, json};
 pub(crate) const TOKEN: &str = "a-token-for-comments";
 const BOT: u64 = 1;
 const PAGE: usize = 100;
-const LISTS: [&str; 2] = ["/repos/ops/brokers/issues/7/comments", "/projects/5/merge_requests/7/notes"];
-const CHANGES: [(&str, &str); 2] =
-    [("PATCH", "/repos/ops/brokers/issues/comments/"), ("PUT", "/projects/5/merge_requests/7/notes/")];
+const LISTS: [&str; 2] =
+    ["/repos/ops/brokers/issues/7/comments", "/projects/5/merge_requests/7/notes"];
+const CHANGES: [(&str, &str); 2] = [
+    ("PATCH", "/repos/ops/brokers/issues/comments/"),
+    ("PUT", "/projects/5/merge_requests/7/notes/"),
+];
 
 pub(crate) struct CommentApi {
     pub(crate) url: String,
@@ -23,11 +27,15 @@ impl CommentApi {
     pub(crate) fn start(foreign_text: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
-        let comments: Vec<Value> = (0..PAGE).map(|id| comment(id, BOT + 1, &foreign_text.into())).collect();
+        let comments: Vec<Value> =
+            (0..PAGE).map(|id| comment(id, BOT + 1, &foreign_text.into())).collect();
         let comments = Arc::new(Mutex::new(comments));
         let shared = Arc::clone(&comments);
         std::thread::spawn(move || {
-            listener.incoming().flatten().for_each(|stream| serve(&stream, &mut shared.lock().expect("the comments")));
+            listener
+                .incoming()
+                .flatten()
+                .for_each(|stream| serve(&stream, &mut shared.lock().expect("the comments")));
         });
         Self { url, comments }
     }
@@ -48,7 +56,8 @@ fn comment(id: usize, author: u64, body: &Value) -> Value {
 
 fn serve(mut stream: &TcpStream, comments: &mut Vec<Value>) {
     let mut reader = BufReader::new(stream);
-    let head: Vec<String> = (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let head: Vec<String> =
+        (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     reader.read_exact(&mut body).expect("the body");
@@ -56,8 +65,10 @@ fn serve(mut stream: &TcpStream, comments: &mut Vec<Value>) {
     let is_authorized = head.contains(&format!("Authorization: Bearer {TOKEN}"));
     let body = serde_json::from_slice(&body).unwrap_or_default();
     let answer = is_authorized.then(|| answer(request[0], request[1], &body, comments)).flatten();
-    let (status, text) = answer.map_or(("403 Forbidden", String::new()), |answer| ("200 OK", format!("{answer:#}")));
-    write!(stream, "HTTP/1.0 {status}\r\nContent-Length: {}\r\n\r\n{text}", text.len()).expect("curl reads");
+    let (status, text) =
+        answer.map_or(("403 Forbidden", String::new()), |answer| ("200 OK", format!("{answer:#}")));
+    write!(stream, "HTTP/1.0 {status}\r\nContent-Length: {}\r\n\r\n{text}", text.len())
+        .expect("curl reads");
 }
 
 fn answer(method: &str, url: &str, body: &Value, comments: &mut Vec<Value>) -> Option<Value> {

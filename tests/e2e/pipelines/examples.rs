@@ -8,8 +8,10 @@ use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
 use crate::scripts::{TEMPLATES, example, script};
 
-pub(crate) const SECRETS: [(&str, &str); 2] =
-    [("RABBITMQ_PASSWORD", "a-password-of-the-pipeline"), ("RABBITMQ_COOKIE", "ACOOKIEOFTHEPIPELINE")];
+pub(crate) const SECRETS: [(&str, &str); 2] = [
+    ("RABBITMQ_PASSWORD", "a-password-of-the-pipeline"),
+    ("RABBITMQ_COOKIE", "ACOOKIEOFTHEPIPELINE"),
+];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![Test::new("all examples in a shell", all).long()]
@@ -32,7 +34,9 @@ fn all() {
     let mut world = World::new("pipelines", Helm::Four, KHEPRI, 1);
     use_variables(&mut world);
     let shell_script = example("pipeline.sh");
-    for script in TEMPLATES.map(|template| script(template, "upgrade")).iter().chain([&shell_script]) {
+    for script in
+        TEMPLATES.map(|template| script(template, "upgrade")).iter().chain([&shell_script])
+    {
         let ran = run(&world, script).expect(0);
         assert!(ran.stdout.contains("healthy"), "{script}: {}", ran.summary());
         assert_eq!(world.releases(), [("deployed".to_owned(), "1".to_owned())], "{script}");

@@ -1,4 +1,5 @@
-//! `mqctl export`: kubectl, Helm and Helmfile deploy the export, and `install --without-chart` does the rest.
+//! `mqctl export`: kubectl, Helm and Helmfile deploy the export, and `install --without-chart` does
+//! the rest.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +16,14 @@ const WITHOUT_CHART: [&str; 4] = ["install", NAME, "--without-chart", "--yes"];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::builtin(Helm::Four, KHEPRI, 1).test("export: manifests are the objects of install", manifests).long(),
-        Setup::builtin(Helm::Three, MNESIA, 1).test("export: values of bitnami with plain Helm", values).long(),
-        Setup::builtin(Helm::Four, MNESIA, 1).test("export: every family, and a chart that generates", families),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("export: manifests are the objects of install", manifests)
+            .long(),
+        Setup::builtin(Helm::Three, MNESIA, 1)
+            .test("export: values of bitnami with plain Helm", values)
+            .long(),
+        Setup::builtin(Helm::Four, MNESIA, 1)
+            .test("export: every family, and a chart that generates", families),
         Setup::builtin(Helm::Four, OLD, 1)
             .test("export: helmfile", helmfile)
             .long()
@@ -34,9 +40,9 @@ fn export(world: &World, format: &str, flags: &[&str]) -> String {
 }
 
 fn manifests(world: &mut World) {
-    let definitions =
-        json!({"queues": [{"vhost": "/", "name": "untyped", "durable": true, "auto_delete": false, "arguments": {}}]});
-    std::fs::write(world.work().join("profiles/definitions.json"), definitions.to_string()).unwrap();
+    let definitions = json!({"queues": [{"vhost": "/", "name": "untyped", "durable": true, "auto_delete": false, "arguments": {}}]});
+    std::fs::write(world.work().join("profiles/definitions.json"), definitions.to_string())
+        .unwrap();
     world.set_field("/definitions", json!("./definitions.json"));
     world.set_field("/expose", json!({"type": "NodePort"}));
     world.set_field("/tls", json!({"generate": true}));
@@ -53,7 +59,11 @@ fn manifests(world: &mut World) {
     World::run(world.command("kubectl").args(["apply", "--filename", "manifests.yaml"])).expect(0);
     assert_eq!(objects(world), installed);
     add_user(world);
-    world.mqctl(&WITHOUT_CHART).expect(0).assert_stderr(&["definitions imported", "users written: app", "over TLS"]);
+    world.mqctl(&WITHOUT_CHART).expect(0).assert_stderr(&[
+        "definitions imported",
+        "users written: app",
+        "over TLS",
+    ]);
     assert_eq!(world.releases(), []);
     world.mqctl(&["status", NAME]).expect(0);
     let again = world.mqctl(&WITHOUT_CHART).expect(0);
@@ -62,26 +72,38 @@ fn manifests(world: &mut World) {
 }
 
 pub(crate) fn add_user(world: &mut World) {
-    world.namespace.kubectl(&["create", "secret", "generic", "app", "--from-literal=password=of-the-test-app-1"]);
+    world.namespace.kubectl(&[
+        "create",
+        "secret",
+        "generic",
+        "app",
+        "--from-literal=password=of-the-test-app-1",
+    ]);
     world.set_field(
         "/users",
         json!([{"name": "app", "password": {"secret": {"name": "app", "key": "password"}}, "permissions": []}]),
     );
 }
 
-/// Returns the objects of the release without what the API server assigns, and without the marks of Helm and kubectl.
+/// Returns the objects of the release without what the API server assigns, and without the marks of
+/// Helm and kubectl.
 fn objects(world: &World) -> BTreeMap<String, Value> {
-    let kinds = "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
+    let kinds =
+        "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
     let mut objects = BTreeMap::new();
     for mut object in world.namespace.list(kinds) {
         if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME {
             continue;
         }
         let Value::Object(metadata) = object["metadata"].take() else { panic!("{object}") };
-        let mut annotations = metadata.get("annotations").and_then(Value::as_object).cloned().unwrap_or_default();
-        annotations.retain(|key, _| !key.starts_with("meta.helm.sh/") && !key.starts_with("kubectl.kubernetes.io/"));
+        let mut annotations =
+            metadata.get("annotations").and_then(Value::as_object).cloned().unwrap_or_default();
+        annotations.retain(|key, _| {
+            !key.starts_with("meta.helm.sh/") && !key.starts_with("kubectl.kubernetes.io/")
+        });
         object["metadata"] = json!({"labels": metadata["labels"], "annotations": annotations});
-        for assigned in ["/status", "/spec/clusterIP", "/spec/clusterIPs", "/spec/ports/0/nodePort"] {
+        for assigned in ["/status", "/spec/clusterIP", "/spec/clusterIPs", "/spec/ports/0/nodePort"]
+        {
             object.pointer_mut(assigned).map(Value::take);
         }
         objects.insert(format!("{} {}", object["kind"], metadata["name"]), object);
@@ -89,14 +111,18 @@ fn objects(world: &World) -> BTreeMap<String, Value> {
     objects
 }
 
-/// Checks that a client gets its messages back, and that the export has neither the password nor the cookie.
+/// Checks that a client gets its messages back, and that the export has neither the password nor
+/// the cookie.
 #[track_caller]
 fn assert_works(world: &World, export: &str) {
     use base64::Engine as _;
     let credentials = world.credentials().agree();
-    for secret in ["password", "erlangCookie"].map(|key| credentials.profile[key]["value"].as_str().unwrap()) {
+    for secret in
+        ["password", "erlangCookie"].map(|key| credentials.profile[key]["value"].as_str().unwrap())
+    {
         assert!(
-            !export.contains(secret) && !export.contains(&base64::engine::general_purpose::STANDARD.encode(secret))
+            !export.contains(secret)
+                && !export.contains(&base64::engine::general_purpose::STANDARD.encode(secret))
         );
     }
     let broker = Broker::of(&world.namespace, "mq-0", credentials.password());
@@ -104,7 +130,8 @@ fn assert_works(world: &World, export: &str) {
     assert_eq!(broker.drain(Kind::Quorum), messages(Kind::Quorum, 3));
 }
 
-/// Checks that `install` would change nothing in a release that another tool has installed with Helm.
+/// Checks that `install` would change nothing in a release that another tool has installed with
+/// Helm.
 #[track_caller]
 fn assert_as_installed(world: &World, export: &str) {
     world.mqctl(&WITHOUT_CHART).expect(0);
@@ -116,7 +143,9 @@ fn values(world: &mut World) {
     Family::Bitnami.set_chart(world);
     world.mqctl(&WITHOUT_CHART).expect(0);
     let values = export(world, "values", &[]);
-    world.helm(&["install", NAME, &Family::Bitnami.chart(world), "--values", "values.yaml"]).expect(0);
+    world
+        .helm(&["install", NAME, &Family::Bitnami.chart(world), "--values", "values.yaml"])
+        .expect(0);
     assert_as_installed(world, &values);
 }
 
@@ -127,31 +156,50 @@ fn helmfile(world: &mut World) {
     let file = export(world, "helmfile", &["--chart-path", "charts/rabbitmq"]);
     World::run(world.command("helmfile").arg("sync")).expect(0);
     assert_as_installed(world, &file);
-    assert_eq!(world.namespace.object("pod", "mq-0")["metadata"]["annotations"]["no-template"], "{{ .Name }}");
+    assert_eq!(
+        world.namespace.object("pod", "mq-0")["metadata"]["annotations"]["no-template"],
+        "{{ .Name }}"
+    );
 
     // The chart would record the new type on the claims if it could not look up the volumes.
     world.set_field("/defaultQueueType", json!("quorum"));
     world.set_field("/image/tag", json!(MNESIA));
     let argo = ["--helm-repository", "oci://registry.example/charts"];
     assert!(export(world, "argo", &argo).contains("initialQueueType: classic\n"));
-    assert!(export(world, "argo", &[&argo[..], &["--offline"]].concat()).contains("initialQueueType: quorum\n"));
+    assert!(
+        export(world, "argo", &[&argo[..], &["--offline"]].concat())
+            .contains("initialQueueType: quorum\n")
+    );
 }
 
 fn families(world: &mut World) {
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
-    for family in [Family::Stable, Family::Bitnami, Family::CloudPirates, Family::Groundhog2k, Family::Custom] {
+    for family in
+        [Family::Stable, Family::Bitnami, Family::CloudPirates, Family::Groundhog2k, Family::Custom]
+    {
         family.set_chart(world);
-        assert!(export(world, "manifests", &[]).contains("mq-mqctl-credentials"), "{}", family.word());
-        let apply = ["apply", "--dry-run=server", "--filename", "manifests.yaml", "--output", "json"];
+        assert!(
+            export(world, "manifests", &[]).contains("mq-mqctl-credentials"),
+            "{}",
+            family.word()
+        );
+        let apply =
+            ["apply", "--dry-run=server", "--filename", "manifests.yaml", "--output", "json"];
         let applied = World::run(world.command("kubectl").args(apply)).expect(0).json();
         let objects = applied["items"].as_array().unwrap();
-        assert!(objects.iter().all(|object| object["metadata"]["namespace"] == world.namespace.0), "{applied:#}");
+        assert!(
+            objects.iter().all(|object| object["metadata"]["namespace"] == world.namespace.0),
+            "{applied:#}"
+        );
     }
     world.mqctl(&["chart", "export", "profiles/chart"]).expect(0);
     let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: token}\nstringData: {token: {{ randAlpha 20 }} }\n";
     std::fs::write(world.work().join("profiles/chart/templates/token.yaml"), secret).unwrap();
     world.set_field("/chart", json!({"ref": "./chart"}));
     world.set_field("/values", json!({}));
-    let refused = world.mqctl(&["export", "values", NAME]).expect(65).assert_stderr(&["`Secret/token`", "GENERATED"]);
+    let refused = world
+        .mqctl(&["export", "values", NAME])
+        .expect(65)
+        .assert_stderr(&["`Secret/token`", "GENERATED"]);
     assert_eq!(refused.stdout, "");
 }

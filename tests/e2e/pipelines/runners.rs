@@ -1,4 +1,5 @@
-//! Runs the templates for GitHub Actions and GitLab CI with act and gitlab-ci-local, on this computer.
+//! Runs the templates for GitHub Actions and GitLab CI with act and gitlab-ci-local, on this
+//! computer.
 
 use std::process::Command;
 
@@ -28,7 +29,9 @@ enum Event {
 pub(super) fn tests() -> Vec<Test> {
     // The runners come from conda-forge, like this version of RabbitMQ.
     vec![
-        Test::new("GitHub Actions with act", || whole_life(Platform::GitHub, Helm::Four)).long().needs_version("4.2.5"),
+        Test::new("GitHub Actions with act", || whole_life(Platform::GitHub, Helm::Four))
+            .long()
+            .needs_version("4.2.5"),
         Test::new("GitLab CI with gitlab-ci-local", || whole_life(Platform::GitLab, Helm::Three))
             .long()
             .needs_version("4.2.5"),
@@ -72,7 +75,11 @@ impl Pipeline {
         };
         let mut world = World::new(&format!("pipelines: {}", &template[..6]), helm, KHEPRI, 1);
         use_variables(&mut world);
-        let text = example(template).replace("prodmq", NAME).replacen("FLAGS: ''", "FLAGS: --enable-feature-flags", 1);
+        let text = example(template).replace("prodmq", NAME).replacen(
+            "FLAGS: ''",
+            "FLAGS: --enable-feature-flags",
+            1,
+        );
         std::fs::create_dir_all(world.work().join(".github/workflows")).expect("a folder");
         std::fs::write(world.work().join(file), text).expect("the template");
         let git = "git init --initial-branch main && git remote add origin https://git.example/ops/brokers.git &&
@@ -89,38 +96,63 @@ impl Pipeline {
     fn plan(&self, code: i32, words: &[&str]) {
         let ran = self.run(Event::Request).expect(code);
         let comment = self.api.only_comment();
-        assert!(words.iter().all(|word| comment.contains(word)), "{words:?}:\n{comment}\n{}", ran.summary());
-        assert!(comment.lines().skip(4).all(|line| line.starts_with("    ")), "not one code block:\n{comment}");
+        assert!(
+            words.iter().all(|word| comment.contains(word)),
+            "{words:?}:\n{comment}\n{}",
+            ran.summary()
+        );
+        assert!(
+            comment.lines().skip(4).all(|line| line.starts_with("    ")),
+            "not one code block:\n{comment}"
+        );
         assert!(SECRETS.iter().all(|(_, secret)| !comment.contains(secret)), "{comment}");
     }
 
     #[track_caller]
     fn apply(&self, words: &str) {
         let ran = self.run(Event::Push("main")).expect(0);
-        assert!(ran.everything().contains(words) && ran.everything().contains("healthy"), "{}", ran.summary());
+        assert!(
+            ran.everything().contains(words) && ran.everything().contains("healthy"),
+            "{}",
+            ran.summary()
+        );
     }
 
     #[track_caller]
     fn assert_skips(&self, event: Event) {
         let before = self.api.only_comment();
         let ran = self.run(event).expect(0);
-        assert!(!ran.everything().contains("mqctl") && self.api.only_comment() == before, "{}", ran.summary());
+        assert!(
+            !ran.everything().contains("mqctl") && self.api.only_comment() == before,
+            "{}",
+            ran.summary()
+        );
     }
 
     fn run(&self, event: Event) -> RunResult {
-        let ran = World::run(&mut if self.platform == Platform::GitHub { self.act(event) } else { self.gitlab(event) });
-        assert!(SECRETS.iter().all(|(_, secret)| !ran.everything().contains(secret)), "{}", ran.summary());
+        let ran = World::run(&mut if self.platform == Platform::GitHub {
+            self.act(event)
+        } else {
+            self.gitlab(event)
+        });
+        assert!(
+            SECRETS.iter().all(|(_, secret)| !ran.everything().contains(secret)),
+            "{}",
+            ran.summary()
+        );
         ran
     }
 
     fn act(&self, event: Event) -> Command {
-        let request = |from| json!({"pull_request": {"number": 7, "head": {"repo": {"full_name": from}}}});
+        let request =
+            |from| json!({"pull_request": {"number": 7, "head": {"repo": {"full_name": from}}}});
         let (name, payload) = match event {
             Event::Request => ("pull_request", request("ops/brokers")),
             Event::RequestFromFork => ("pull_request", request("stranger/brokers")),
             Event::Push(branch) => ("push", json!({"ref": format!("refs/heads/{branch}")})),
         };
-        let (event_file, secret_file) = (self.world.root().join("event.json"), self.world.root().join("secrets.yaml"));
+        let (event_file, secret_file) =
+            (self.world.root().join("event.json"), self.world.root().join("secrets.yaml"));
         let mut secrets = json!({"GITHUB_TOKEN": TOKEN, "KUBECONFIG_TEXT": kubeconfig_text()});
         for (name, secret) in SECRETS {
             secrets[name] = json!(secret);
@@ -128,8 +160,19 @@ impl Pipeline {
         std::fs::write(&event_file, payload.to_string()).expect("the event");
         std::fs::write(&secret_file, secrets.to_string()).expect("the secrets");
         let mut act = self.world.command("act");
-        act.args([name, "--platform", "self-hosted=-self-hosted", "--no-cache-server", "--insecure-secrets"]);
-        act.args(["--env", "GITHUB_REPOSITORY=ops/brokers", "--env", &format!("GITHUB_API_URL={}", self.api.url)]);
+        act.args([
+            name,
+            "--platform",
+            "self-hosted=-self-hosted",
+            "--no-cache-server",
+            "--insecure-secrets",
+        ]);
+        act.args([
+            "--env",
+            "GITHUB_REPOSITORY=ops/brokers",
+            "--env",
+            &format!("GITHUB_API_URL={}", self.api.url),
+        ]);
         act.arg("--eventpath").arg(event_file).arg("--secret-file").arg(secret_file);
         act.env_remove("KUBECONFIG").env("ACT_DISABLE_VERSION_CHECK", "1");
         act

@@ -23,7 +23,10 @@ pub(super) fn tests() -> Vec<Test> {
 
 /// Returns the reported differences and their kinds, in order.
 fn told(world: &World, verb: &str) -> (Vec<Value>, Vec<String>) {
-    let drift = world.mqctl(&[verb, NAME, "-o", "json"]).expect(0).json()["drift"].as_array().expect("a list").clone();
+    let drift = world.mqctl(&[verb, NAME, "-o", "json"]).expect(0).json()["drift"]
+        .as_array()
+        .expect("a list")
+        .clone();
     let kinds = drift.iter().map(|one| one["kind"].as_str().expect("a kind").to_owned()).collect();
     (drift, kinds)
 }
@@ -54,7 +57,8 @@ fn brokers() {
             "definition": {"max-length": 1000}})
     };
     let definitions = json!({"vhosts": [{"name": "/"}], "policies": [policy("kept"), policy("gone"), policy("other")]});
-    std::fs::write(world.work().join("profiles/d.json"), definitions.to_string()).expect("the definitions");
+    std::fs::write(world.work().join("profiles/d.json"), definitions.to_string())
+        .expect("the definitions");
     world.set_field("/definitions", json!("d.json"));
     world.install();
     assert_told(&world, &[]);
@@ -92,7 +96,10 @@ fn objects(helm: Helm) {
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     assert_told(&world, &[]);
     assert_eq!(world.namespace.pods(), pods, "no pod is made anew");
-    assert_eq!(world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"], json!(true));
+    assert_eq!(
+        world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"],
+        json!(true)
+    );
     assert!(!world.namespace.object("service", NAME).is_null());
     world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
     let (drift, kinds) = told(&world, "status");
@@ -113,12 +120,15 @@ fn feature_flags() {
     assert_told(&world, &[]);
 }
 
-/// The chart restarts no pod for its ConfigMap. mqctl does, also after it was killed, and reads the result back.
+/// The chart restarts no pod for its ConfigMap. mqctl does, also after it was killed, and reads the
+/// result back.
 fn settings() {
     let mut world = Setup::family(Family::Stable, Helm::Four, 1).world("drift: settings");
     world.install();
     assert_told(&world, &[]);
-    let eval = |world: &World, code: &str| world.namespace.shell(POD, &format!("rabbitmqctl eval '{code}'"));
+    let eval = |world: &World, code: &str| {
+        world.namespace.shell(POD, &format!("rabbitmqctl eval '{code}'"))
+    };
     // The number of missing plugins depends on those that the chart enables by itself.
     let kinds = |world: &World| {
         let mut kinds = told(world, "status").1;
@@ -147,7 +157,10 @@ fn settings() {
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(78).assert_stderr(&[difference]);
     assert_eq!(world.namespace.pods(), pods);
 
-    let fix = assert_told(&world, &["setting"])[0]["fix"].as_str().expect("a command").replace("   #", " --yes #");
+    let fix = assert_told(&world, &["setting"])[0]["fix"]
+        .as_str()
+        .expect("a command")
+        .replace("   #", " --yes #");
     world.link_mqctl();
     World::run(world.command("/bin/sh").args(["-c", &fix])).expect(0);
     assert_told(&world, &[]);

@@ -1,4 +1,5 @@
-//! New versions, differences between profile and cluster, and the obstacles that `upgrade` offers to repair.
+//! New versions, differences between profile and cluster, and the obstacles that `upgrade` offers
+//! to repair.
 
 mod drift;
 mod repairs;

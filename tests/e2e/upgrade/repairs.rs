@@ -1,5 +1,5 @@
-//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects, a Helm record with a
-//! removed API, fields of other programs, a killed Helm, and a missing Secret.
+//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects, a Helm
+//! record with a removed API, fields of other programs, a killed Helm, and a missing Secret.
 
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
@@ -30,7 +30,10 @@ const BY_HAND: Duration = Duration::from_secs(120);
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::family(Family::Bitnami, Helm::Three, 1)
-            .test("recreate the StatefulSet as Parallel, Helm is killed, bitnami", policy_and_killed_helm)
+            .test(
+                "recreate the StatefulSet as Parallel, Helm is killed, bitnami",
+                policy_and_killed_helm,
+            )
             .long(),
         Setup::builtin(Helm::Four, KHEPRI, 1)
             .test("volumes: expand, but never shrink", growth)
@@ -39,7 +42,10 @@ pub(super) fn tests() -> Vec<Test> {
         Test::new("adopt an existing object", || taken_over(Helm::Four)).long(),
         Test::new("removed API in a Helm record, bitnami", || record(Helm::Three)).long(),
         Setup::family(Family::Bitnami, Helm::Four, 1)
-            .test("removed custom resource in a Helm record, missing Secret, bitnami", custom_resource_and_secret)
+            .test(
+                "removed custom resource in a Helm record, missing Secret, bitnami",
+                custom_resource_and_secret,
+            )
             .long(),
         Test::new("fields managed by other programs, bitnami", fields_of_others).long(),
     ]
@@ -65,19 +71,29 @@ fn custom_resource_and_secret(world: &mut World) {
     drain(world, &password);
 }
 
-/// mqctl needs the flag, and then restarts no pod. The first run is killed while the StatefulSet is deleted.
+/// mqctl needs the flag, and then restarts no pod. The first run is killed while the StatefulSet is
+/// deleted.
 fn policy(world: &mut World) {
     let pods = world.namespace.pods();
     world.set_field("/values/podManagementPolicy", json!("Parallel"));
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["podManagementPolicy", "mqctl upgrade mq --recreate-statefulset"]);
-    assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"], "OrderedReady");
+    world
+        .mqctl(&UPGRADE)
+        .expect(78)
+        .assert_stderr(&["podManagementPolicy", "mqctl upgrade mq --recreate-statefulset"]);
+    assert_eq!(
+        world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"],
+        "OrderedReady"
+    );
     kill_after(world, &RECREATE, "deleted without its pods");
     world.mqctl(&RECREATE).expect(0);
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "{set:#}");
     assert_eq!(world.namespace.pods(), pods, "the same pods, and none was restarted");
     let evidence = world.namespace.object("configmap", "mq-mqctl-evidence");
-    assert!(evidence["data"]["stateful-set.json"].is_null(), "nothing is kept any more: {evidence:#}");
+    assert!(
+        evidence["data"]["stateful-set.json"].is_null(),
+        "nothing is kept any more: {evidence:#}"
+    );
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
@@ -113,13 +129,17 @@ fn growth(world: &mut World) {
     assert_eq!(template, Some(&json!("2Gi")), "{set:#}");
     world.assert_healthy();
     world.set_field("/storage/size", json!("1Gi"));
-    world.mqctl(&RECREATE).expect(78).assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
+    world
+        .mqctl(&RECREATE)
+        .expect(78)
+        .assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(world, &password);
 }
 
-/// Creates a copy of the default storage class that permits no expansion. It is deleted with the namespace.
+/// Creates a copy of the default storage class that permits no expansion. It is deleted with the
+/// namespace.
 fn create_fixed_class(world: &World) -> String {
     let namespace = &world.namespace;
     namespace.kubectl(&["create", "namespace", &namespace.0]);
@@ -128,7 +148,9 @@ fn create_fixed_class(world: &World) -> String {
 
     let is_default = "/metadata/annotations/storageclass.kubernetes.io~1is-default-class";
     let mut classes = namespace.list("storageclasses").into_iter();
-    let mut class = classes.find(|class| class.pointer(is_default) == Some(&json!("true"))).expect("a default class");
+    let mut class = classes
+        .find(|class| class.pointer(is_default) == Some(&json!("true")))
+        .expect("a default class");
     class["metadata"] = json!({"name": namespace.0, "ownerReferences": [owner]});
     class["allowVolumeExpansion"] = json!(false);
     namespace.apply(&[class]);
@@ -145,7 +167,11 @@ fn taken_over(helm: Helm) {
     })]);
     let before = world.namespace.object("service", NAME);
     let refused = world.mqctl(&["install", NAME, "--yes"]).expect(78);
-    refused.assert_stderr(&["`Service/mq` already exists", "mqctl install mq --adopt-objects", "nothing was changed"]);
+    refused.assert_stderr(&[
+        "`Service/mq` already exists",
+        "mqctl install mq --adopt-objects",
+        "nothing was changed",
+    ]);
     assert_eq!(world.namespace.object("service", NAME), before);
     world.mqctl(&["install", NAME, "--adopt-objects", "--yes"]).expect(0);
     world.assert_healthy();
@@ -190,7 +216,8 @@ fn break_record(world: &World, gone: &str) -> Value {
     revision
 }
 
-/// Helm cannot use the record and makes it worse. mqctl repairs it, upgrades, and later deletes the release.
+/// Helm cannot use the record and makes it worse. mqctl repairs it, upgrades, and later deletes the
+/// release.
 fn record(helm: Helm) {
     let mut world = on_other_chart("record", helm, 1);
     let password = with_messages(&world);
@@ -204,21 +231,27 @@ fn record(helm: Helm) {
     }
     assert_ne!(world.helm(&["uninstall", NAME]).code, Some(0), "helm cannot uninstall");
     assert_eq!(world.releases()[0].0, "uninstalling");
-    for page in [world.mqctl(&["status", NAME]).expect(0), world.mqctl(&["doctor", NAME]).expect(4)] {
+    for page in [world.mqctl(&["status", NAME]).expect(0), world.mqctl(&["doctor", NAME]).expect(4)]
+    {
         assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.summary());
     }
     world.mqctl(&["unlock", NAME, "--yes"]).expect(78).assert_stderr(&["RECORD-API"]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&[&REPAIR[..], &["-vv"]].concat()).expect(0);
     // The same but for the version; an upgrade has superseded it since.
-    let manifest = broken["manifest"].as_str().expect("a manifest").replace("policy/v1beta1", "policy/v1");
+    let manifest =
+        broken["manifest"].as_str().expect("a manifest").replace("policy/v1beta1", "policy/v1");
     broken["manifest"] = manifest.into();
     let mut repaired = unpacked(&world.namespace.object("secret", RECORD));
     for revision in [&mut broken, &mut repaired] {
         revision["info"] = Value::Null;
     }
     assert_eq!(repaired, broken);
-    let copies = world.namespace.names("secrets").into_iter().filter(|name| name.contains("mq-mqctl-record-v1-"));
+    let copies = world
+        .namespace
+        .names("secrets")
+        .into_iter()
+        .filter(|name| name.contains("mq-mqctl-record-v1-"));
     assert_eq!(copies.count(), 1);
     world.assert_healthy();
     assert_ne!(world.namespace.pods(), pods, "the upgrade was carried out");
@@ -240,17 +273,24 @@ fn record_of_a_custom_resource(world: &World) {
             assert!(page.stdout.contains(words), "`{words}`: {}", page.summary());
         }
     }
-    world.mqctl(&["delete", NAME, "--yes"]).expect(78).assert_stderr(&["Gone/mq-old", "--repair-record"]);
+    world
+        .mqctl(&["delete", NAME, "--yes"])
+        .expect(78)
+        .assert_stderr(&["Gone/mq-old", "--repair-record"]);
     world.mqctl(&REPAIR).expect(0);
     let manifest = unpacked(&world.namespace.object("secret", RECORD))["manifest"].to_string();
-    assert!(!manifest.contains("gone.mqctl.example") && manifest.contains("StatefulSet"), "{manifest}");
+    assert!(
+        !manifest.contains("gone.mqctl.example") && manifest.contains("StatefulSet"),
+        "{manifest}"
+    );
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 
 /// Starts a manual upgrade with one additional value.
 fn plain_upgrade(world: &World, more: &[&str]) -> Running {
     let chart = Family::Bitnami.chart(world);
-    let args = ["upgrade", NAME, &chart, "--reuse-values", "--set", "terminationGracePeriodSeconds=99"];
+    let args =
+        ["upgrade", NAME, &chart, "--reuse-values", "--set", "terminationGracePeriodSeconds=99"];
     let place = ["--namespace", &world.namespace.0];
     Running::start(world.command(world.root().join("bin/helm")).args(args).args(place).args(more))
 }
@@ -259,22 +299,34 @@ fn plain_upgrade(world: &World, more: &[&str]) -> Running {
 fn fields_of_others() {
     let mut world = on_other_chart("fields", Helm::Four, 3);
     let password = with_messages(&world);
-    let conf = json!({"data": {"rabbitmq.conf": STANDARD.encode("log.console = true\n")}}).to_string();
+    let conf =
+        json!({"data": {"rabbitmq.conf": STANDARD.encode("log.console = true\n")}}).to_string();
     world.namespace.kubectl(&["patch", "secret", "mq-config", "--patch", &conf]);
     let hidden = json!({"spec": {"publishNotReadyAddresses": false}}).to_string();
     world.namespace.kubectl(&["patch", "service", "mq-headless", "--patch", &hidden]);
     world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "2"]);
     let refused = plain_upgrade(&world, &[]).wait(BY_HAND);
-    assert!(refused.code != Some(0) && refused.stderr.contains("conflict"), "{}", refused.summary());
+    assert!(
+        refused.code != Some(0) && refused.stderr.contains("conflict"),
+        "{}",
+        refused.summary()
+    );
     assert_eq!(world.releases(), [("failed".to_owned(), "2".to_owned())]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     let plan = world.mqctl(&["plan", NAME]).expect(0);
-    for words in ["reset 2 fields", ".data.rabbitmq.conf  (changed by kubectl-patch)", ".spec.replicas  (changed by"] {
+    for words in [
+        "reset 2 fields",
+        ".data.rabbitmq.conf  (changed by kubectl-patch)",
+        ".spec.replicas  (changed by",
+    ] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
-    assert_eq!(world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"], true);
+    assert_eq!(
+        world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"],
+        true
+    );
     assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["replicas"], 3);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(&world, &password);
@@ -283,7 +335,9 @@ fn fields_of_others() {
 /// mqctl cannot know whether Helm still runs, so it asks the user to run `unlock`.
 fn killed_helm(world: &World) {
     let run = plain_upgrade(world, &["--wait"]);
-    world.namespace.until("helm is at work", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
+    world
+        .namespace
+        .until("helm is at work", BY_HAND, |_| world.releases()[0].0 == "pending-upgrade");
     run.signal("KILL");
     assert_eq!(run.wait(BY_HAND).signal, Some(9));
     world.mqctl(&UPGRADE).expect(75).assert_stderr(&[
@@ -292,7 +346,17 @@ fn killed_helm(world: &World) {
         "HELM-PENDING",
     ]);
     let chart = Family::Bitnami.chart(world);
-    let init = ["init", "other", "--from-release", NAME, "-n", &world.namespace.0, "--chart", &chart, "--yes"];
+    let init = [
+        "init",
+        "other",
+        "--from-release",
+        NAME,
+        "-n",
+        &world.namespace.0,
+        "--chart",
+        &chart,
+        "--yes",
+    ];
     world.mqctl(&init).expect(75).assert_stderr(&[" rollback mq", "nothing was changed"]);
     assert_eq!(world.releases()[0].0, "pending-upgrade");
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
@@ -300,7 +364,8 @@ fn killed_helm(world: &World) {
     world.namespace.until("mq-0 is ready as it was before", BOOT, |namespace| {
         let (set, pod) = (namespace.object("statefulset", NAME), namespace.object("pod", "mq-0"));
         let settled = set["status"]["observedGeneration"] == set["metadata"]["generation"];
-        let old = pod["metadata"]["labels"]["controller-revision-hash"] == set["status"]["updateRevision"];
+        let old = pod["metadata"]["labels"]["controller-revision-hash"]
+            == set["status"]["updateRevision"];
         settled && old && pod["metadata"]["deletionTimestamp"].is_null() && ready(&pod)
     });
     world.mqctl(&UPGRADE).expect(0);
@@ -310,12 +375,20 @@ fn killed_helm(world: &World) {
 /// The chart looks up the Secret of mqctl. If the Secret is missing, the error names it.
 fn looks_for_its_secret(world: &mut World) {
     let blind = plain_upgrade(world, &["--dry-run=client"]).wait(BY_HAND);
-    assert!(blind.code != Some(0) && blind.stderr.contains("PASSWORDS ERROR"), "{}", blind.summary());
+    assert!(
+        blind.code != Some(0) && blind.stderr.contains("PASSWORDS ERROR"),
+        "{}",
+        blind.summary()
+    );
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&UPGRADE).expect(0);
     world.namespace.kubectl(&["delete", "secret", "mq-mqctl-credentials"]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(91));
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["PASSWORDS ERROR", "nothing was changed", "HELM-PASSWORDS"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
+        "PASSWORDS ERROR",
+        "nothing was changed",
+        "HELM-PASSWORDS",
+    ]);
     world.mqctl(&["credentials", "adopt", NAME, "--yes"]).expect(0);
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();

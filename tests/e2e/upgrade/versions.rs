@@ -17,9 +17,12 @@ const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("rejected before any change, and a field that was changed outside", refusals).long(),
+        Test::new("rejected before any change, and a field that was changed outside", refusals)
+            .long(),
         Test::new("from 3.10: mirrored queues and a missing image", from_3_10).long(),
-        Setup::builtin(Helm::Four, MNESIA, 1).test("4.0 to 4.3 with one command", two_versions).needs_version("4.2.5"),
+        Setup::builtin(Helm::Four, MNESIA, 1)
+            .test("4.0 to 4.3 with one command", two_versions)
+            .needs_version("4.2.5"),
         Test::new("3.12 to 4.3, killed", four_versions).long().needs_version("4.2.5"),
     ]
 }
@@ -37,9 +40,22 @@ fn from_3_10() {
     }
     assert_eq!(tag_in_profile(&world), OLD);
 
-    let stopped =
-        world.mqctl(&["upgrade", NAME, "--to", "4.3", "--via", "3.11.99-missing", "--yes", "--timeout", "45s"]);
-    assert!(stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"), "{}", stopped.summary());
+    let stopped = world.mqctl(&[
+        "upgrade",
+        NAME,
+        "--to",
+        "4.3",
+        "--via",
+        "3.11.99-missing",
+        "--yes",
+        "--timeout",
+        "45s",
+    ]);
+    assert!(
+        stopped.code != Some(0) && !stopped.stderr.contains("flags of 3.11 enabled"),
+        "{}",
+        stopped.summary()
+    );
     assert_eq!(tag_in_profile(&world), KHEPRI);
     world.mqctl(&["upgrade", NAME, "--to", "3.10", "--yes"]).expect(0);
     assert_eq!(tag_in_profile(&world), OLD);
@@ -54,10 +70,15 @@ fn tag_in_profile(world: &World) -> Value {
 #[track_caller]
 fn assert_runs(world: &World, version_and_store: &str) {
     let status = world.mqctl(&["status", NAME]).expect(0);
-    assert!(status.stdout.contains(&format!("RabbitMQ {version_and_store}")), "{}", status.summary());
+    assert!(
+        status.stdout.contains(&format!("RabbitMQ {version_and_store}")),
+        "{}",
+        status.summary()
+    );
 }
 
-/// Each run is killed one step later than the previous one: also while the brokers run two versions.
+/// Each run is killed one step later than the previous one: also while the brokers run two
+/// versions.
 fn four_versions() {
     add_images(&["3.12.13", "3.13.7"]);
     let mut world = World::new("upgrade: 3.12 to 4.3", Helm::Four, "3.12.13-management", 3);
@@ -81,9 +102,12 @@ fn four_versions() {
     assert_back(&world, &password);
 }
 
-/// Kills mqctl when the first broker is ready with this image, and the last one still has the old image.
+/// Kills mqctl when the first broker is ready with this image, and the last one still has the old
+/// image.
 fn kill_in_rollout(world: &World, args: &[&str], tag: &str) {
-    let has_tag = |pod: &Value| pod["spec"]["containers"][0]["image"].as_str().is_some_and(|one| one.ends_with(tag));
+    let has_tag = |pod: &Value| {
+        pod["spec"]["containers"][0]["image"].as_str().is_some_and(|one| one.ends_with(tag))
+    };
     let run = world.start(args);
     world.namespace.until("mq-2 has the new version", Duration::from_secs(400), |namespace| {
         let pod = namespace.object("pod", "mq-2");
@@ -103,7 +127,8 @@ fn two_versions(world: &mut World) {
     assert_back(world, &password);
 }
 
-/// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all pods stay ready.
+/// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all
+/// pods stay ready.
 fn refusals() {
     let mut world = World::new("upgrade: refused", Helm::Three, MNESIA, 1);
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["release `mq` not found", "mqctl install mq"]);
@@ -111,24 +136,34 @@ fn refusals() {
     let (pods, releases, objects) = (world.namespace.pods(), world.releases(), versions_of(&world));
     world.set_field("/image/tag", KHEPRI.into());
     for verb in ["upgrade", "install"] {
-        world.mqctl(&[verb, NAME, "--yes", "--confirm", NAME]).expect(78).assert_stderr(&["nothing was changed"]);
+        world
+            .mqctl(&[verb, NAME, "--yes", "--confirm", NAME])
+            .expect(78)
+            .assert_stderr(&["nothing was changed"]);
     }
-    world
-        .mqctl(&UPGRADE)
-        .expect(78)
-        .assert_stderr(&["stores its metadata in Mnesia", "mqctl upgrade mq --enable-feature-flags"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
+        "stores its metadata in Mnesia",
+        "mqctl upgrade mq --enable-feature-flags",
+    ]);
     world.set_field("/image/tag", "3.13.7-management".into());
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
     world.set_field("/image/tag", MNESIA.into());
     world.set_field("/storage/size", "2Gi".into());
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["volumeClaimTemplates", "1Gi to 2Gi", "nothing was changed"]);
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
+        "volumeClaimTemplates",
+        "1Gi to 2Gi",
+        "nothing was changed",
+    ]);
     world.set_field("/storage/size", "1Gi".into());
     world.set_field("/values/resources/requests/memory", "900Mi".into());
     world
         .mqctl(&UPGRADE)
         .expect(65)
         .assert_stderr(&["must be less than or equal to memory limit", "nothing was changed"]);
-    assert_eq!((world.namespace.pods(), world.releases(), versions_of(&world)), (pods, releases, objects));
+    assert_eq!(
+        (world.namespace.pods(), world.releases(), versions_of(&world)),
+        (pods, releases, objects)
+    );
     assert_eq!(tables(&world), "22", "the metadata of a healthy 4.0 on Mnesia");
 
     world.set_field("/values/resources/requests/memory", "256Mi".into());
@@ -137,15 +172,25 @@ fn refusals() {
 
 /// Returns the resource versions of the objects that an upgrade writes. Each write changes them.
 fn versions_of(world: &World) -> Vec<Value> {
-    let list = world.namespace.list("statefulsets,services,configmaps,secrets,poddisruptionbudgets");
+    let list =
+        world.namespace.list("statefulsets,services,configmaps,secrets,poddisruptionbudgets");
     let one = |object: &Value| {
-        json!([object["kind"], object["metadata"]["name"], object["metadata"]["generation"], object["data"]])
+        json!([
+            object["kind"],
+            object["metadata"]["name"],
+            object["metadata"]["generation"],
+            object["data"]
+        ])
     };
     list.iter().filter(|object| object["type"] != "helm.sh/release.v1").map(one).collect()
 }
 
 fn tables(world: &World) -> String {
-    world.namespace.shell("mq-0", "rabbitmqctl -q eval 'length(mnesia:system_info(tables)).'").trim().to_owned()
+    world
+        .namespace
+        .shell("mq-0", "rabbitmqctl -q eval 'length(mnesia:system_info(tables)).'")
+        .trim()
+        .to_owned()
 }
 
 fn changed_outside(world: &mut World) {
@@ -159,6 +204,12 @@ fn changed_outside(world: &mut World) {
     world.mqctl(&UPGRADE).expect(0);
     world.assert_healthy();
     let set = world.namespace.object("statefulset", NAME);
-    assert_eq!(set["metadata"]["labels"]["app.kubernetes.io/version"], MNESIA, "Helm has its label again");
-    assert_eq!(set.pointer("/spec/template/metadata/annotations/e2e~1changed"), Some(&json!("yes")));
+    assert_eq!(
+        set["metadata"]["labels"]["app.kubernetes.io/version"], MNESIA,
+        "Helm has its label again"
+    );
+    assert_eq!(
+        set.pointer("/spec/template/metadata/annotations/e2e~1changed"),
+        Some(&json!("yes"))
+    );
 }

@@ -1,4 +1,5 @@
-//! `mqctl bundle` writes one archive, and `mqctl doctor --from-bundle` finds in it what the doctor finds in the cluster.
+//! `mqctl bundle` writes one archive, and `mqctl doctor --from-bundle` finds in it what the doctor
+//! finds in the cluster.
 
 mod hostile;
 mod secrets;
@@ -24,7 +25,8 @@ fn files(world: &World) -> BTreeMap<String, String> {
     canaries::unpack(&world.path(FILE))
 }
 
-/// Diagnoses an archive on another computer, and checks that no program ran and no file was written.
+/// Diagnoses an archive on another computer, and checks that no program ran and no file was
+/// written.
 #[track_caller]
 fn diagnose(archive: &[u8], flags: &[&str]) -> Transcript {
     let other = World::new();
@@ -41,9 +43,16 @@ fn diagnose(archive: &[u8], flags: &[&str]) -> Transcript {
 fn assert_same_findings(world: &World, target: &[&str]) -> String {
     let live = world.run(&[&["doctor"], target].concat());
     let saved = world.run(&[&["bundle", "--file", "b.tar.gz"], target].concat()).assert_exit(0);
-    assert!(saved.changes().is_empty() && !saved.stderr.contains("findings in the bundle differ"), "{saved}");
+    assert!(
+        saved.changes().is_empty() && !saved.stderr.contains("findings in the bundle differ"),
+        "{saved}"
+    );
     let replayed = diagnose(&std::fs::read(world.path(FILE)).unwrap(), &[]);
-    assert_eq!((replayed.code, comparable(&replayed.stdout)), (live.code, comparable(&live.stdout)), "{replayed}");
+    assert_eq!(
+        (replayed.code, comparable(&replayed.stdout)),
+        (live.code, comparable(&live.stdout)),
+        "{replayed}"
+    );
     replayed.stdout
 }
 
@@ -54,7 +63,10 @@ fn comparable(page: &str) -> String {
             .strip_suffix(['d', 'h', 'm', 's'])
             .is_some_and(|n| n.parse::<u32>().is_ok())
     };
-    page.split(' ').filter(|word| !word.starts_with("sha256:") && !is_age(word)).collect::<Vec<_>>().join(" ")
+    page.split(' ')
+        .filter(|word| !word.starts_with("sha256:") && !is_age(word))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
@@ -106,13 +118,19 @@ fn names_the_file_after_the_release_and_prints_json() {
 #[test]
 fn gives_the_same_findings_for_each_recorded_problem() {
     for entry in std::fs::read_dir(FOLDER).unwrap() {
-        assert_same_findings(&recorded(entry.unwrap().file_name().to_str().unwrap()).world(), &["rmq"]);
+        assert_same_findings(
+            &recorded(entry.unwrap().file_name().to_str().unwrap()).world(),
+            &["rmq"],
+        );
     }
 }
 
 #[test]
 fn gives_the_same_findings_for_other_charts() {
-    assert!(assert_same_findings(&probed(with_record(BUDGET, "deployed")), &["prodmq"]).contains("RECORD-API"));
+    assert!(
+        assert_same_findings(&probed(with_record(BUDGET, "deployed")), &["prodmq"])
+            .contains("RECORD-API")
+    );
     let world = probed(World::installed());
     custom::speak(&world, custom::BY_SECRET);
     assert!(assert_same_findings(&world, &["prodmq"]).contains("3 of 3 brokers run"));
@@ -125,10 +143,18 @@ fn keeps_flags_failed_reads_and_differing_secrets() {
     let probe = crate::doctor::probe("prodmq-0", true).replace("\"login\":true", "\"login\":false");
     let cookie = format!("\"cookie\":\"{}\"", secrets::hash(objects::COOKIE).to_uppercase());
     world.write("cluster/probe.prodmq-0", &probe.replace("\"cookie\":null", &cookie));
-    world.respond("kubectl * exec --stdin prodmq-1 *", 1, "", "error: unable to upgrade connection");
+    world.respond(
+        "kubectl * exec --stdin prodmq-1 *",
+        1,
+        "",
+        "error: unable to upgrade connection",
+    );
     let page = assert_same_findings(&world, &["prodmq", "--context", "other", "--namespace", "mq"]);
-    for text in ["than the one in the profile:", "mqctl --context other --namespace mq credentials rotate", "not read:"]
-    {
+    for text in [
+        "than the one in the profile:",
+        "mqctl --context other --namespace mq credentials rotate",
+        "not read:",
+    ] {
         assert!(page.contains(text), "{page}");
     }
 }
@@ -143,7 +169,10 @@ fn keeps_an_error_far_before_the_end_of_a_log() {
     };
     // The list becomes one line, so that the bundle has fewer last lines than the doctor asks for.
     let end = line("info", "[67,97,110,") + &line("info", "110,111,116]");
-    world.write("cluster/log.prodmq-1", &(line("error", "{error,enospc}") + &line("info", "ok").repeat(2500) + &end));
+    world.write(
+        "cluster/log.prodmq-1",
+        &(line("error", "{error,enospc}") + &line("info", "ok").repeat(2500) + &end),
+    );
     assert!(assert_same_findings(&world, &["prodmq"]).contains("{error,enospc}"));
 }
 
@@ -161,7 +190,8 @@ fn applies_the_flags_of_the_doctor_to_a_bundle() {
 #[test]
 fn does_not_replace_other_files() {
     let world = without_image();
-    let run = world.run(&["bundle", "prodmq", "--file", &SECRETS_FILE["work/".len()..]]).assert_exit(64);
+    let run =
+        world.run(&["bundle", "prodmq", "--file", &SECRETS_FILE["work/".len()..]]).assert_exit(64);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: `--file`: `profiles/prodmq.secrets.yaml` is neither a new file nor an earlier bundle; nothing was changed
@@ -193,7 +223,8 @@ fn reports_what_it_could_not_read() {
     world.respond("kubectl * json secret/prodmq-mqctl-credentials", 1, "", refusal);
     let run = world.run(&BUNDLE).assert_exit(0);
     assert!(
-        run.stderr.contains("not read: used-secrets.json") && run.stderr.contains("may not have recognized"),
+        run.stderr.contains("not read: used-secrets.json")
+            && run.stderr.contains("may not have recognized"),
         "{run}"
     );
     assert!(files(&world)["bundle.json"].contains("cannot get resource"));

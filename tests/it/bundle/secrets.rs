@@ -39,7 +39,8 @@ fn unknown() -> Vec<String> {
         "{default_pass,",
         " <<\"CanaryNextLine\">>}",
     ];
-    let encoded = [base64("app:CanaryBasic"), format!("[{}]", character_codes("password=CanaryCodes"))];
+    let encoded =
+        [base64("app:CanaryBasic"), format!("[{}]", character_codes("password=CanaryCodes"))];
     lines.into_iter().chain(KEY.lines()).map(str::to_owned).chain(encoded).collect()
 }
 
@@ -48,7 +49,8 @@ fn all_lines() -> Vec<String> {
 }
 
 pub fn hash(text: &str) -> String {
-    let mut child = Command::new("sha256sum").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child =
+        Command::new("sha256sum").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap()[..64].to_owned()
 }
@@ -67,7 +69,8 @@ fn pod() -> Value {
         {"name": "LDAP", "valueFrom": {"secretKeyRef": {"name": "ldap", "key": "bind"}}},
     ]);
     pod["status"]["containerStatuses"][0]["restartCount"] = 1.into();
-    pod["status"]["containerStatuses"][0]["lastState"] = json!({"terminated": {"message": all_lines().join("\n")}});
+    pod["status"]["containerStatuses"][0]["lastState"] =
+        json!({"terminated": {"message": all_lines().join("\n")}});
     pod
 }
 
@@ -89,14 +92,23 @@ fn plant_in_objects(world: &World) {
         "bind": base64("CanaryOtherSecret1"), "tls.key": base64(KEY), "tls.crt": base64(KEY),
         "extra.conf": base64("a = b\nauth_ldap.dn_lookup_bind.password = CanaryInSecretFile8\n"),
     });
-    world.object("secret.ldap", &json!({"kind": "Secret", "metadata": {"name": "ldap"}, "data": data}));
+    world.object(
+        "secret.ldap",
+        &json!({"kind": "Secret", "metadata": {"name": "ldap"}, "data": data}),
+    );
     let data = json!({
         "rabbitmq.conf": "heartbeat = 60\ndefault_pass = CanaryConfigMap5\nauth_http.vhost_path = https://auth/v?key=CanaryKey\n", "notes": all_lines().join("\n"),
         "definitions.json": json!({"users": [{"password": "CanaryEmbeddedJson"}]}).to_string(),
     });
-    world.object("configmap.prodmq", &json!({"kind": "ConfigMap", "metadata": {"name": "prodmq"}, "data": data}));
+    world.object(
+        "configmap.prodmq",
+        &json!({"kind": "ConfigMap", "metadata": {"name": "prodmq"}, "data": data}),
+    );
     let (about, message) = (json!({"name": "prodmq-1"}), all_lines().join("\n"));
-    world.object("event.a", &json!({"kind": "Event", "type": "Warning", "involvedObject": about, "message": message}));
+    world.object(
+        "event.a",
+        &json!({"kind": "Event", "type": "Warning", "involvedObject": about, "message": message}),
+    );
 }
 
 fn plant_in_brokers(world: &World) {
@@ -106,14 +118,18 @@ fn plant_in_brokers(world: &World) {
     let log: String = lines.iter().flat_map(|line| [stamp, " ", line, "\n"]).collect();
     world.write("cluster/log.prodmq-1", &log.repeat(4));
     world.write("cluster/previous.prodmq-1", &log);
-    let answer = probe("prodmq-0", true).replace("\"cookie\":null", &format!("\"cookie\":\"{}\"", hash(COOKIE)));
+    let answer = probe("prodmq-0", true)
+        .replace("\"cookie\":null", &format!("\"cookie\":\"{}\"", hash(COOKIE)));
     world.write("cluster/probe.prodmq-0", &answer.replace("[]", &json!([COOKIE]).to_string()));
     world.respond("kubectl * exec --stdin prodmq-2 *", 1, "", &all_lines().join("\n"));
     let shovel = json!({"name": "move", "value": {"src-uri": ["amqp://app:CanaryShovel6@old"], "src-queue": "orders"}});
     let users = json!([{"name": "app", "password_hash": "CanaryHash7"}]);
     let description = "ask ops, or take CanaryDescription";
     let vhosts = json!([{"name": "shop", "description": description, "metadata": {"description": description}}]);
-    world.object("definitions.json", &json!({"users": users, "vhosts": vhosts, "parameters": [shovel]}));
+    world.object(
+        "definitions.json",
+        &json!({"users": users, "vhosts": vhosts, "parameters": [shovel]}),
+    );
 }
 
 #[test]
@@ -138,7 +154,10 @@ fn contains_no_canary() {
     let files = files(&world);
     canaries::assert_none(&files);
     for secret in [COOKIE, PASSWORD] {
-        assert!(files.values().all(|text| !text.contains(&hash(secret)[..12])), "a hash confirms a guess");
+        assert!(
+            files.values().all(|text| !text.contains(&hash(secret)[..12])),
+            "a hash confirms a guess"
+        );
     }
     for (file, kept) in [
         ("logs.txt", "<0.1.0> saw ${MASKED_"),

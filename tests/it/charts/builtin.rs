@@ -51,10 +51,16 @@ fn init_writes_the_default_queue_type_of_existing_volumes() {
 #[test]
 fn mqtt_keeps_the_default_queue_type_and_gets_a_warning() {
     let world = World::with_secrets();
-    world.profile("prodmq", &format!("{PROFILE}defaultQueueType: quorum\nplugins: [rabbitmq_mqtt]\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}defaultQueueType: quorum\nplugins: [rabbitmq_mqtt]\n"),
+    );
 
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.calls.iter().any(|call| call.stdin.contains(r#""defaultQueueType":"quorum""#)), "{run}");
+    assert!(
+        run.calls.iter().any(|call| call.stdin.contains(r#""defaultQueueType":"quorum""#)),
+        "{run}"
+    );
     assert!(run.stdout.contains("the brokers refuse MQTT subscriptions with QoS 1"), "{run}");
 }
 
@@ -70,10 +76,15 @@ fn rejects_a_default_queue_type_that_the_configuration_overrides() {
 
 #[test]
 fn another_default_queue_type_needs_the_name_of_the_release() {
-    let world = changed(&DEPLOYED.replace("heartbeat = 60", "heartbeat = 60\\ndefault_queue_type = quorum"));
+    let world = changed(
+        &DEPLOYED.replace("heartbeat = 60", "heartbeat = 60\\ndefault_queue_type = quorum"),
+    );
 
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("the default queue type changes from classic to quorum"), "{plan}");
+    assert!(
+        plan.stdout.contains("the default queue type changes from classic to quorum"),
+        "{plan}"
+    );
     assert!(plan.stdout.contains("drop a message after 20 redeliveries"), "{plan}");
 
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
@@ -85,7 +96,8 @@ fn checks_permissions_only_for_enabled_objects() {
     let world = World::with_secrets();
     let checked = || {
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-        ["networkpolicies", "podmonitors"].map(|kind| run.calls.iter().any(|call| call.stdin.contains(kind)))
+        ["networkpolicies", "podmonitors"]
+            .map(|kind| run.calls.iter().any(|call| call.stdin.contains(kind)))
     };
     assert_eq!(checked(), [true, false]);
     let values = "values: {networkPolicy: {enabled: false}, podMonitor: {enabled: true}}\n";
@@ -107,10 +119,16 @@ fn suggests_to_disable_a_forbidden_network_policy() {
 #[test]
 fn warns_if_outside_clients_cannot_get_through() {
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}plugins: [rabbitmq_stream]\nexpose: {{ports: [stream]}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}plugins: [rabbitmq_stream]\nexpose: {{ports: [stream]}}\n"),
+    );
     let run = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
     assert!(run.output().contains("`values.stream.brokers`"), "{run}");
-    world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{clients: [podSelector: {{}}]}}}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}values: {{networkPolicy: {{clients: [podSelector: {{}}]}}}}\n"),
+    );
     let run = world.run(&["expose", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(run.output().contains("`networkPolicy.clients` may block"), "{run}");
 }
@@ -119,12 +137,17 @@ fn warns_if_outside_clients_cannot_get_through() {
 fn default_policy_does_not_cancel_an_existing_one() {
     let own = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}});
     let list = |items| json!({"kind": "List", "items": items}).to_string();
-    for (code, policies, exit) in [(0, list(json!([own])), 78), (1, String::new(), 78), (0, list(json!([])), 0)] {
-        let world = changed(&format!("{DEPLOYED}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"));
+    for (code, policies, exit) in
+        [(0, list(json!([own])), 78), (1, String::new(), 78), (0, list(json!([])), 0)]
+    {
+        let world =
+            changed(&format!("{DEPLOYED}---\nkind: NetworkPolicy\nmetadata: {{name: prodmq}}\n"));
         world.respond("kubectl * get networkpolicies *", code, &policies, "");
         let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(exit);
         assert_eq!(run.stderr.contains("would admit all clients"), exit == 78, "{run}");
-        for (policy, exit) in [("extraPorts: [1884]", exit), ("enabled: true", 0), ("clients: [podSelector: {}]", 0)] {
+        for (policy, exit) in
+            [("extraPorts: [1884]", exit), ("enabled: true", 0), ("clients: [podSelector: {}]", 0)]
+        {
             world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{{policy}}}}}\n"));
             world.run(&["plan", "prodmq"]).assert_exit(exit);
         }
@@ -137,10 +160,16 @@ fn install_warns_if_it_opens_a_closed_namespace() {
         (json!({"podSelector": {}, "policyTypes": ["Ingress"]}), true),
         (json!({"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{}]}), false),
         (json!({"podSelector": {}, "policyTypes": ["Egress"]}), false),
-        (json!({"podSelector": {"matchLabels": {"app": "shop"}}, "policyTypes": ["Ingress"]}), false),
+        (
+            json!({"podSelector": {"matchLabels": {"app": "shop"}}, "policyTypes": ["Ingress"]}),
+            false,
+        ),
     ] {
         let world = World::new();
-        world.object("namespace.rabbitmq", &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}));
+        world.object(
+            "namespace.rabbitmq",
+            &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}),
+        );
         let policy = json!({"kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
         world.respond(
             "kubectl * get networkpolicies *",
@@ -149,22 +178,34 @@ fn install_warns_if_it_opens_a_closed_namespace() {
             "",
         );
         let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
-        assert_eq!(run.stdout.contains("warning: `NetworkPolicy/deny` restricts access"), warns, "{run}");
+        assert_eq!(
+            run.stdout.contains("warning: `NetworkPolicy/deny` restricts access"),
+            warns,
+            "{run}"
+        );
     }
 }
 
 #[test]
 fn first_install_warns_if_it_cannot_read_the_network_policies() {
     let world = World::new();
-    world.object("namespace.rabbitmq", &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}));
+    world.object(
+        "namespace.rabbitmq",
+        &json!({"kind": "Namespace", "metadata": {"name": "rabbitmq"}}),
+    );
     world.respond("kubectl * get networkpolicies *", 1, "", "Error from server (Forbidden)");
     let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("warning: mqctl cannot read whether a NetworkPolicy restricts access"), "{run}");
+    assert!(
+        run.stdout.contains("warning: mqctl cannot read whether a NetworkPolicy restricts access"),
+        "{run}"
+    );
 }
 
 #[test]
 fn upgrade_replaces_a_pod_whose_init_container_fails() {
-    for state in [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})] {
+    for state in
+        [json!({"terminated": {"exitCode": 1}}), json!({"waiting": {"reason": "ImagePullBackOff"}})]
+    {
         let world = more_memory();
         let status = json!({"initContainerStatuses": [{"name": "own", "state": state}]});
         world.object("pod.prodmq-2", &pod("prodmq-2", &status));
@@ -193,7 +234,10 @@ fn names_a_kind_that_the_cluster_lacks() {
     let error = "Error: no matches for kind \"PodMonitor\" in version \"v1\"\nensure CRDs are installed first";
     world.respond("helm upgrade *--dry-run*", 1, "", error);
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains(r#"kind "PodMonitor" in version "v1", which the chart creates"#), "{run}");
+    assert!(
+        run.stderr.contains(r#"kind "PodMonitor" in version "v1", which the chart creates"#),
+        "{run}"
+    );
 }
 
 #[test]

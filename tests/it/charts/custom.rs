@@ -1,4 +1,5 @@
-//! A chart of no known family: the values that it gets, the names that it renders, and secrets that it takes as values.
+//! A chart of no known family: the values that it gets, the names that it renders, and secrets that
+//! it takes as values.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -13,9 +14,11 @@ use stand_in::Call;
 const CHARTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
 
 /// The chart uses an existing Secret.
-pub const BY_SECRET: &str = "username: login.name, passwordSecret: login.secret, cookieSecret: login.secret";
+pub const BY_SECRET: &str =
+    "username: login.name, passwordSecret: login.secret, cookieSecret: login.secret";
 /// The chart receives the secrets as values.
-pub const BY_VALUE: &str = "username: login.name, password: login.password, erlangCookie: login.cookie";
+pub const BY_VALUE: &str =
+    "username: login.name, password: login.password, erlangCookie: login.cookie";
 
 /// Writes the profile, and what the chart renders: objects with the names that the stand-in has.
 pub fn speak(world: &World, keys: &str) {
@@ -66,18 +69,21 @@ fn passes_values_under_the_described_keys() {
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let values: Value = serde_json::from_str(&install(&run).stdin).unwrap();
     assert_snapshot!(values.to_string(), @r#"{"disk":{"class":"standard","size":"1Gi"},"env":{"A":"b"},"image":"rabbitmq:4.3.6-management","login":{"name":"user","secret":"prodmq-mqctl-credentials"},"nodes":3}"#);
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let secret =
+        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     let keys: Value = serde_json::from_str(&secret).unwrap();
     for key in ["broker-user", "broker-password", "broker-cookie"] {
         assert!(keys["data"][key].is_string(), "{key}: {keys:#}");
     }
     assert_eq!(keys["data"]["broker-password"], keys["data"]["password"]);
-    let selectors = run
-        .calls
-        .iter()
-        .filter_map(|call| call.args.iter().position(|arg| arg == "--selector").map(|at| &call.args[at + 1]));
+    let selectors = run.calls.iter().filter_map(|call| {
+        call.args.iter().position(|arg| arg == "--selector").map(|at| &call.args[at + 1])
+    });
     let selectors: Vec<&String> = selectors.collect();
-    assert!(!selectors.is_empty() && selectors.iter().all(|label| *label == "release=prodmq"), "{selectors:?}");
+    assert!(
+        !selectors.is_empty() && selectors.iter().all(|label| *label == "release=prodmq"),
+        "{selectors:?}"
+    );
 }
 
 #[test]
@@ -99,7 +105,8 @@ fn the_broker_s_container_is_the_one_that_the_chart_renders() {
     renders(&world, "OrderedReady", "broker");
     let run = world.run(&["status", "prodmq"]);
     let asked: Vec<&Call> = run.calls.iter().filter(|call| call.verb() == "exec").collect();
-    let container = |call: &&Call| call.args.windows(2).any(|pair| pair == ["--container", "broker"]);
+    let container =
+        |call: &&Call| call.args.windows(2).any(|pair| pair == ["--container", "broker"]);
     assert!(asked.len() == 3 && asked.iter().all(container), "{run}");
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).json();
     let objects = page["objects"].to_string();
@@ -121,7 +128,8 @@ fn finds_a_liveness_probe_in_the_described_container() {
             "startedAt": "2026-11-22T08:50:00Z", "finishedAt": "2026-11-22T08:54:30Z"}});
         world.object("pod.prodmq-2", &pod);
         let mut event = killed("prodmq-2", "2026-11-22T08:54:25Z");
-        event["message"] = json!(format!("Container {container} failed liveness probe, will be restarted"));
+        event["message"] =
+            json!(format!("Container {container} failed liveness probe, will be restarted"));
         world.object("event.1", &event);
         world.run(&["doctor", "prodmq"]).stdout.contains("the livenessProbe restarts prodmq-2")
     };
@@ -135,14 +143,18 @@ fn passes_secrets_as_placeholders_in_values() {
     speak(&world, BY_VALUE);
     let run = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     for name in ["erlangCookie", "password"] {
-        assert!(run.stdout.contains(&format!("`chart.custom.keys.{name}`: the chart takes the ")), "{run}");
+        assert!(
+            run.stdout.contains(&format!("`chart.custom.keys.{name}`: the chart takes the ")),
+            "{run}"
+        );
     }
     assert!(run.stdout.contains("and helm keeps values in its record of each revision"), "{run}");
     let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
     let values: Value = serde_json::from_str(&install(&run).stdin).unwrap();
     assert_eq!(values["login"], json!({"name": "user", "password": PASSWORD, "cookie": COOKIE}));
     assert!(
-        run.stderr.contains("\"password\":(password)") && run.stderr.contains("\"cookie\":(Erlang cookie)"),
+        run.stderr.contains("\"password\":(password)")
+            && run.stderr.contains("\"cookie\":(Erlang cookie)"),
         "{run}"
     );
     assert_hidden(&run);
@@ -171,9 +183,16 @@ fn masks_objects_that_contain_a_secret() {
         )
     };
     world.write("cluster/manifest", &manifest("user:of-before", "a"));
-    world.write("cluster/next", &json!({"manifest": manifest(&format!("user:{PASSWORD}"), "b")}).to_string());
+    world.write(
+        "cluster/next",
+        &json!({"manifest": manifest(&format!("user:{PASSWORD}"), "b")}).to_string(),
+    );
     let run = world.run(&["plan", "prodmq", "-vv"]).assert_exit(0);
-    assert!(run.stdout.contains("data.login: (masked) -> (masked)") && !run.stdout.contains("of-before"), "{run}");
+    assert!(
+        run.stdout.contains("data.login: (masked) -> (masked)")
+            && !run.stdout.contains("of-before"),
+        "{run}"
+    );
     assert!(run.stdout.contains("data.list: a -> b"), "{run}");
     assert_hidden(&run);
     let dry: Vec<&Call> = run.calls.iter().filter(|call| call.verb() == "apply").collect();
@@ -197,7 +216,10 @@ fn force_boot_by_chart_needs_a_value_key() {
     let world = World::installed();
     speak(&world, BY_SECRET);
     let run = world.run(&FORCE).assert_exit(64);
-    assert!(run.stderr.contains("`chart.custom.keys` has no `forceBoot`; nothing was changed"), "{run}");
+    assert!(
+        run.stderr.contains("`chart.custom.keys` has no `forceBoot`; nothing was changed"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -216,7 +238,10 @@ fn force_boot_by_chart_needs_a_pod_management_policy() {
     ");
     let fixed = "`chart.custom.keys` has no `podManagementPolicy`";
     assert!(!forced(", podManagementPolicy: pods.policy", "OrderedReady").stderr.contains(fixed));
-    assert!(!forced("", "Parallel").stderr.contains(fixed), "it creates them all at once in any case");
+    assert!(
+        !forced("", "Parallel").stderr.contains(fixed),
+        "it creates them all at once in any case"
+    );
 }
 
 /// As a recovery has left it; helm has sent `OrderedReady`, and the chart renders this.
@@ -247,12 +272,19 @@ fn recreates_an_ordered_statefulset_after_a_recovery() {
     for verb in ["upgrade", "install", "plan"] {
         let run = recovered("OrderedReady").run(&[verb, "prodmq"]).assert_exit(78);
         run.assert_unchanged();
-        assert!(run.stderr.contains("mqctl upgrade prodmq --recreate-statefulset"), "{verb}: {run}");
+        assert!(
+            run.stderr.contains("mqctl upgrade prodmq --recreate-statefulset"),
+            "{verb}: {run}"
+        );
     }
     let world = recovered("OrderedReady");
     let run = world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--yes"]).assert_exit(0);
     let last = run.changing_verbs().split_off(1);
-    assert_eq!(last, ["apply", "delete", "upgrade", "apply"], "the chart's keys go into the Secret first: {run}");
+    assert_eq!(
+        last,
+        ["apply", "delete", "upgrade", "apply"],
+        "the chart's keys go into the Secret first: {run}"
+    );
     assert_snapshot!(recovered("OrderedReady").run(&["upgrade", "prodmq"]).stderr, @"
     error: StatefulSet `prodmq`: cannot change spec.podManagementPolicy from Parallel to OrderedReady, because the field is immutable; nothing was changed
     hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes

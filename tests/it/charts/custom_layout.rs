@@ -1,5 +1,5 @@
-//! A custom chart that keeps the Erlang cookie on the volume, uses its own pod labels, and sets the password at each
-//! start.
+//! A custom chart that keeps the Erlang cookie on the volume, uses its own pod labels, and sets the
+//! password at each start.
 
 use serde_json::json;
 
@@ -35,12 +35,18 @@ fn speak(world: &World, keys: &str) {
 fn accepts_a_cookie_that_the_chart_leaves_to_the_volume() {
     let world = World::with_secrets();
     speak(&world, ", password: boss.password");
-    world.object("runs-with", &objects::broker_credentials(Some("COOKIEOFTHEVOLUME"), PASSWORD, PASSWORD));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some("COOKIEOFTHEVOLUME"), PASSWORD, PASSWORD),
+    );
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let is_wait = |call: &&Call| call.args.iter().any(|arg| arg == "statefulsets,pods");
     let waits: Vec<&Call> = run.calls.iter().filter(is_wait).collect();
     let selects = |call: &&Call| call.args.iter().any(|arg| arg == "--selector");
-    assert!(!waits.is_empty() && !waits.iter().any(selects), "the pods do not have the release's label: {run}");
+    assert!(
+        !waits.is_empty() && !waits.iter().any(selects),
+        "the pods do not have the release's label: {run}"
+    );
     let status = world.run(&["status", "prodmq", "-o", "json"]).json();
     assert_ne!(status["credentials"], json!("differ"), "{status:#}");
 }
@@ -50,7 +56,10 @@ fn asks_for_the_password_or_its_source() {
     let world = World::new();
     speak(&world, "");
     let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains("a chart without such a value needs `credentials.password`"), "{run}");
+    assert!(
+        run.stderr.contains("a chart without such a value needs `credentials.password`"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -58,8 +67,7 @@ fn rejects_a_new_password_that_the_next_start_resets() {
     let world = World::installed();
     speak(&world, ", password: boss.password");
     let mut set = objects::stateful_set(3, "");
-    let script =
-        "rabbitmqctl add_user \"$BOSS\" \"$BOSS_PASSWORD\" || rabbitmqctl change_password \"$BOSS\" \"$BOSS_PASSWORD\"";
+    let script = "rabbitmqctl add_user \"$BOSS\" \"$BOSS_PASSWORD\" || rabbitmqctl change_password \"$BOSS\" \"$BOSS_PASSWORD\"";
     let broker = json!({"name": "rabbitmq", "command": ["sh", "-ec"], "args": [script]});
     set["spec"]["template"] = json!({"spec": {"containers": [broker]}});
     world.object("statefulset.prodmq", &set);

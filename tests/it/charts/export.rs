@@ -45,7 +45,10 @@ fn accepts_an_empty_folder() {
     let world = World::new();
     std::fs::create_dir(world.path("work/mq")).unwrap();
     world.run(&["chart", "export", "mq/"]).assert_exit(0);
-    assert!(world.path("work/mq/.helmignore").is_file() && world.path("work/mq/templates/statefulset.yaml").is_file());
+    assert!(
+        world.path("work/mq/.helmignore").is_file()
+            && world.path("work/mq/templates/statefulset.yaml").is_file()
+    );
 }
 
 #[test]
@@ -60,8 +63,11 @@ fn never_overwrites_files() {
     error: `mq` is not empty; nothing was written
     hint: name a new folder
     ");
-    for (folder, why) in [("profiles/prodmq.yaml", "is not a folder"), (".", "is not empty"), ("new/..", "has no name")]
-    {
+    for (folder, why) in [
+        ("profiles/prodmq.yaml", "is not a folder"),
+        (".", "is not empty"),
+        ("new/..", "has no name"),
+    ] {
         let run = world.run(&["chart", "export", folder]).assert_exit(64);
         run.assert_unchanged();
         assert!(run.stderr.contains(why), "{run}");

@@ -47,7 +47,11 @@ pub fn locked(chart: &str, more: &str) -> World {
 }
 
 fn without_files(run: &Transcript) -> String {
-    run.to_string().lines().filter(|line| !line.starts_with("wrote ")).collect::<Vec<_>>().join("\n")
+    run.to_string()
+        .lines()
+        .filter(|line| !line.starts_with("wrote "))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Returns the values that an install passes to Helm.
@@ -55,7 +59,8 @@ fn values_of(chart: &str) -> String {
     let world = World::new();
     speak(&world, chart, "");
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let call = run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
+    let call =
+        run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
     assert!(call.args.contains(&format!("profiles/../charts/{chart}-like")), "{run}");
     assert!(!run.wrote.iter().any(|file| file.contains("built-in chart")), "{run}");
     let values: Value = serde_json::from_str(&call.stdin).unwrap();
@@ -76,11 +81,19 @@ fn finds_objects_by_the_label_of_stable() {
     speak(&world, "stable", "");
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let looks = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--selector"));
-    let labels: Vec<&String> =
-        looks.map(|call| &call.args[call.args.iter().position(|a| a == "--selector").unwrap() + 1]).collect();
-    assert!(!labels.is_empty() && labels.iter().all(|label| *label == "release=prodmq"), "{labels:?}");
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
-    assert!(secret.contains("\"release\":\"prodmq\"") && secret.contains("\"app.kubernetes.io/instance\":\"prodmq\""));
+    let labels: Vec<&String> = looks
+        .map(|call| &call.args[call.args.iter().position(|a| a == "--selector").unwrap() + 1])
+        .collect();
+    assert!(
+        !labels.is_empty() && labels.iter().all(|label| *label == "release=prodmq"),
+        "{labels:?}"
+    );
+    let secret =
+        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    assert!(
+        secret.contains("\"release\":\"prodmq\"")
+            && secret.contains("\"app.kubernetes.io/instance\":\"prodmq\"")
+    );
 }
 
 #[test]
@@ -282,16 +295,21 @@ fn reports_the_difference_until_the_profile_has_the_setting() {
     let status = |more: &str| drifted(more).run(&["status", "prodmq"]).stdout;
     assert!(status("").contains(drift), "{}", status(""));
     assert!(!status(", podManagementPolicy: Parallel").contains("OrderedReady"));
-    let listed = |more: &str| drifted(more).run(&["status", "prodmq", "-o", "json"]).json()["drift"].clone();
-    let policy =
-        |listed: &Value| listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned();
+    let listed =
+        |more: &str| drifted(more).run(&["status", "prodmq", "-o", "json"]).json()["drift"].clone();
+    let policy = |listed: &Value| {
+        listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned()
+    };
     let there = policy(&listed("")).unwrap();
     assert_eq!((&there["wished"], &there["found"]), (&json!("OrderedReady"), &json!("Parallel")));
     assert_eq!(there["fix"], "values: {podManagementPolicy: Parallel}");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
     let doctor = |more: &str| drifted(more).run(&["doctor", "prodmq"]).stdout;
     let found = doctor("");
-    assert!(found.contains("IMMUTABLE") && found.contains("values: {podManagementPolicy: Parallel}"), "{found}");
+    assert!(
+        found.contains("IMMUTABLE") && found.contains("values: {podManagementPolicy: Parallel}"),
+        "{found}"
+    );
     assert!(!doctor(", podManagementPolicy: Parallel").contains("IMMUTABLE"));
 }
 

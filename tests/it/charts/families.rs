@@ -1,5 +1,5 @@
-//! Corrected defaults of external charts in `plan` and `inspect`, and other differences between the families: names,
-//! claims, and support for a force boot.
+//! Corrected defaults of external charts in `plan` and `inspect`, and other differences between the
+//! families: names, claims, and support for a force boot.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -67,8 +67,15 @@ fn plan_names_corrected_chart_defaults() {
 
 #[test]
 fn does_not_correct_values_of_the_profile() {
-    let run = plan("groundhog2k", "4.3.6", ", podManagementPolicy: OrderedReady, startupProbe: {failureThreshold: 40}");
-    assert!(!run.stdout.contains("podManagementPolicy") && !run.stdout.contains("failureThreshold"), "{run}");
+    let run = plan(
+        "groundhog2k",
+        "4.3.6",
+        ", podManagementPolicy: OrderedReady, startupProbe: {failureThreshold: 40}",
+    );
+    assert!(
+        !run.stdout.contains("podManagementPolicy") && !run.stdout.contains("failureThreshold"),
+        "{run}"
+    );
     assert!(run.stdout.contains("k8sPeerDiscoveryPlugin.enabled: true"), "{run}");
 }
 
@@ -101,7 +108,9 @@ fn inspect_names_corrected_chart_defaults() {
     terminationGracePeriodSeconds: 120     a stopping broker waits until other brokers have copies of its queues; the default is 50 s
     ");
     let fields = world.run(&["inspect", "prodmq", "-o", "json"]).json()["fields"].clone();
-    let field = |path: &str| fields.as_array().unwrap().iter().find(|field| field["path"] == path).unwrap().clone();
+    let field = |path: &str| {
+        fields.as_array().unwrap().iter().find(|field| field["path"] == path).unwrap().clone()
+    };
     let from = &field("startupProbe.failureThreshold")["from"];
     assert_eq!(from["kind"], "correction");
     assert!(from["message"].as_str().unwrap().contains("300 s"), "{from}");
@@ -127,9 +136,11 @@ fn rendered(run: &Transcript) -> Value {
 
 #[test]
 fn keeps_an_ordered_statefulset() {
-    for (chart, policy) in
-        [("bitnami", Value::Null), ("groundhog2k", Value::Null), ("cloudpirates", json!("OrderedReady"))]
-    {
+    for (chart, policy) in [
+        ("bitnami", Value::Null),
+        ("groundhog2k", Value::Null),
+        ("cloudpirates", json!("OrderedReady")),
+    ] {
         let run = in_order(chart).run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
         assert_eq!(rendered(&run)["podManagementPolicy"], policy, "{run}");
         run.assert_unchanged();
@@ -139,8 +150,14 @@ fn keeps_an_ordered_statefulset() {
 #[test]
 fn stops_a_broker_without_a_hook_despite_critical_queues() {
     for (chart, order) in [
-        ("cloudpirates", "prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s"),
-        ("groundhog2k", "prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s"),
+        (
+            "cloudpirates",
+            "prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s",
+        ),
+        (
+            "groundhog2k",
+            "prodmq-2, prodmq-1, prodmq-0: one by one, each once no quorum needs it; about 1m30s",
+        ),
     ] {
         let world = in_order(chart);
         world.write("cluster/manifest", DEPLOYED);
@@ -161,12 +178,15 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
     ] {
         let world = deadlock();
         speak(&world, chart, "");
-        let args = ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+        let args =
+            ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
         let run = world.run(&args).assert_exit(64);
         assert!(run.calls.is_empty(), "{run}");
         assert_eq!(
             run.stderr,
-            format!("error: {why}; nothing was changed\nhint: mqctl force-boot prodmq --via live\n")
+            format!(
+                "error: {why}; nothing was changed\nhint: mqctl force-boot prodmq --via live\n"
+            )
         );
     }
 }
@@ -174,7 +194,9 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
 #[test]
 fn rejects_a_cookie_rotation_that_reaches_no_broker() {
     let world = in_order("groundhog2k");
-    let run = world.run(&["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"]).assert_exit(64);
+    let run = world
+        .run(&["credentials", "rotate", "prodmq", "--cookie", "--confirm", "prodmq"])
+        .assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
     assert_eq!(
         run.stderr,
@@ -197,8 +219,12 @@ fn resolves_a_deadlock_of_groundhog2k() {
     let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-internal"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-internal", &headless);
     let run = world.run(&AUTO).assert_exit(0);
-    let read: Vec<&str> =
-        run.calls.iter().map(|call| call.stdin.as_str()).filter(|text| text.contains("claimName")).collect();
+    let read: Vec<&str> = run
+        .calls
+        .iter()
+        .map(|call| call.stdin.as_str())
+        .filter(|text| text.contains("claimName"))
+        .collect();
     assert!(read.iter().any(|pods| pods.contains("rabbitmq-volume-prodmq-1")), "{run}");
     let story = story(&run);
     assert!(story.contains("kubectl TARGET patch service prodmq-internal"), "{story}");

@@ -9,7 +9,8 @@ use crate::harness::world::{PROFILE, World};
 
 const OCI: [&str; 2] = ["--helm-repository", "oci://registry.example/charts/"];
 const HTTP: [&str; 2] = ["--helm-repository", "https://charts.example"];
-const GIT: [&str; 4] = ["--git-repository", "ssh://git@git.example/ops", "--chart-path", "charts/rabbitmq"];
+const GIT: [&str; 4] =
+    ["--git-repository", "ssh://git@git.example/ops", "--chart-path", "charts/rabbitmq"];
 
 const QUORUM_SET: &str = "kind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  volumeClaimTemplates:\n  - metadata:\n      annotations: {mqctl/initial-queue-type: quorum}\n";
 
@@ -26,14 +27,18 @@ fn prints_each_format_with_each_source() {
     let world = World::installed();
     let mut cases = vec![arguments("values", &[]), arguments("helmfile", &GIT[2..])];
     cases.extend(
-        ["flux", "argo", "helmfile"].iter().flat_map(|format| [arguments(format, &OCI), arguments(format, &HTTP)]),
+        ["flux", "argo", "helmfile"]
+            .iter()
+            .flat_map(|format| [arguments(format, &OCI), arguments(format, &HTTP)]),
     );
     cases.extend(["flux", "argo"].map(|format| arguments(format, &GIT)));
     let mut all = Vec::new();
     for case in cases {
         let run = world.run(&case).assert_exit(0);
         assert!(
-            run.changes().is_empty() && !run.output().contains(PASSWORD) && !run.output().contains(COOKIE),
+            run.changes().is_empty()
+                && !run.output().contains(PASSWORD)
+                && !run.output().contains(COOKIE),
             "{run}"
         );
         all.push(format!("$ {}\n{}", run.line, without_digest(&run.stdout)));
@@ -44,12 +49,18 @@ fn prints_each_format_with_each_source() {
 #[test]
 fn says_what_the_export_lacks() {
     let world = World::new();
-    let users = "users: [{name: app, password: {secret: {name: app, key: password}}, permissions: []}]";
+    let users =
+        "users: [{name: app, password: {secret: {name: app, key: password}}, permissions: []}]";
     world.profile(
         "prodmq",
-        &format!("{PROFILE}tls: {{generate: true}}\nexpose: {{}}\ndefinitions: ./d.json\n{users}\n"),
+        &format!(
+            "{PROFILE}tls: {{generate: true}}\nexpose: {{}}\ndefinitions: ./d.json\n{users}\n"
+        ),
     );
-    world.write("work/profiles/d.json", r#"{"queues": [{"vhost": "/", "name": "untyped", "durable": true}]}"#);
+    world.write(
+        "work/profiles/d.json",
+        r#"{"queues": [{"vhost": "/", "name": "untyped", "durable": true}]}"#,
+    );
     let run = world.run(&arguments("values", &[])).assert_exit(0);
     assert_snapshot!(run.stderr, @"
     not included: Secret prodmq-mqctl-credentials with the keys erlang-cookie, password, username
@@ -66,19 +77,28 @@ fn says_what_the_export_lacks() {
       mqctl install prodmq --without-chart   # after you deploy
     included: `initialQueueType: classic`, because the volumes keep this default queue type
     ");
-    let json = world.run(&arguments("flux", &[&OCI[..], &["-o", "json"]].concat())).assert_exit(0).json();
+    let json =
+        world.run(&arguments("flux", &[&OCI[..], &["-o", "json"]].concat())).assert_exit(0).json();
     assert!(json["content"].as_str().unwrap().contains("name: prodmq-external\n"), "{json:#}");
-    assert_eq!((&json["notes"][3]["topic"], &json["notes"][3]["kind"]), (&json!("expose"), &json!("included")));
+    assert_eq!(
+        (&json["notes"][3]["topic"], &json["notes"][3]["kind"]),
+        (&json!("expose"), &json!("included"))
+    );
 }
 
 #[test]
 fn manifests_have_a_namespace_and_no_tests() {
     let world = World::new();
     let test = "kind: Pod\nmetadata:\n  annotations: {helm.sh/hook: test}\n";
-    world.write("cluster/template", &format!("---\nkind: ConfigMap\nmetadata:\n  name: a\nmode: 0440\n---\n{test}"));
+    world.write(
+        "cluster/template",
+        &format!("---\nkind: ConfigMap\nmetadata:\n  name: a\nmode: 0440\n---\n{test}"),
+    );
     let run = world.run(&arguments("manifests", &[])).assert_exit(0);
     assert!(
-        run.stdout.ends_with("kind: ConfigMap\nmetadata:\n  namespace: rabbitmq\n  name: a\nmode: 0440\n"),
+        run.stdout.ends_with(
+            "kind: ConfigMap\nmetadata:\n  namespace: rabbitmq\n  name: a\nmode: 0440\n"
+        ),
         "{run}"
     );
 }
@@ -88,7 +108,8 @@ fn pins_the_queue_type_unless_the_chart_can_look_it_up() {
     let world = World::new();
     world.write("cluster/template", QUORUM_SET);
     for (format, is_pinned) in [("argo", true), ("flux", false)] {
-        let run = world.run(&arguments(format, &[&OCI[..], &["--offline"]].concat())).assert_exit(0);
+        let run =
+            world.run(&arguments(format, &[&OCI[..], &["--offline"]].concat())).assert_exit(0);
         assert_eq!(run.stdout.contains("initialQueueType: quorum\n"), is_pinned, "{run}");
         assert!(run.calls.iter().all(|call| call.args[0] == "template"), "{run}");
     }
@@ -99,7 +120,11 @@ fn never_suggests_new_credentials_for_existing_volumes() {
     let world = World::installed();
     world.remove("cluster/secret.prodmq-mqctl-credentials");
     let run = world.run(&arguments("values", &[])).assert_exit(0);
-    assert!(run.stderr.contains("mqctl credentials adopt prodmq") && !run.stderr.contains("--without-chart"), "{run}");
+    assert!(
+        run.stderr.contains("mqctl credentials adopt prodmq")
+            && !run.stderr.contains("--without-chart"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -116,7 +141,12 @@ fn takes_the_source_from_the_profile() {
     let world = World::new();
     world.write("shown.chart", "name: rabbitmq\nversion: 16.0.16\n");
     world.write("shown.values", "auth: {username: user}\nclustering: {forceBoot: false}\n");
-    world.respond("helm repo list*", 0, r#"[{"name":"bitnami","url":"https://charts.example/b"}]"#, "");
+    world.respond(
+        "helm repo list*",
+        0,
+        r#"[{"name":"bitnami","url":"https://charts.example/b"}]"#,
+        "",
+    );
     for (reference, url) in [
         ("bitnami/rabbitmq", "https://charts.example/b"),
         ("oci://r.example/bitnamicharts/rabbitmq", "r.example/bitnamicharts"),
@@ -128,7 +158,10 @@ fn takes_the_source_from_the_profile() {
             ),
         );
         let run = world.run(&arguments("argo", &[])).assert_exit(0);
-        assert!(run.stdout.contains(&format!("repoURL: {url}\n    targetRevision: 16.0.16\n")), "{run}");
+        assert!(
+            run.stdout.contains(&format!("repoURL: {url}\n    targetRevision: 16.0.16\n")),
+            "{run}"
+        );
     }
 }
 
@@ -143,14 +176,22 @@ fn refuses_an_export_without_a_usable_source() {
         arguments("flux", &["--helm-repository", "charts.example"]),
         arguments("flux", &["--helm-repository", "https://token@charts.example"]),
     ];
-    assert_snapshot!(refusals.map(|arguments| world.run(&arguments).assert_exit(64).output()).join("\n"));
+    assert_snapshot!(
+        refusals.map(|arguments| world.run(&arguments).assert_exit(64).output()).join("\n")
+    );
 }
 
 #[test]
 fn refuses_to_export_a_chart_that_generates_secrets() {
     let world = World::new();
-    world.respond_once("helm template *", "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: first}");
-    world.write("cluster/template", "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: second}\n");
+    world.respond_once(
+        "helm template *",
+        "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: first}",
+    );
+    world.write(
+        "cluster/template",
+        "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: second}\n",
+    );
     assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
     $ mqctl export values prodmq   [exit 65]
     error: the chart generates new content for `Secret/tls` at each rendering, so each deployment would replace it
@@ -185,7 +226,10 @@ fn installs_only_the_secrets_before_the_chart() {
     let install = ["install", "prodmq", "--without-chart", "--yes"];
     world.run_killed("kill/after", "kubectl * create *-f*", &install);
     let run = world.run(&install).assert_exit(0);
-    assert!(world.path("cluster/secret.prodmq-mqctl-credentials").exists() && !world.path("cluster/release").exists());
+    assert!(
+        world.path("cluster/secret.prodmq-mqctl-credentials").exists()
+            && !world.path("cluster/release").exists()
+    );
     assert!(world.path("work/profiles/prodmq.secrets.yaml").exists(), "{run}");
     world.run(&install).assert_exit(0).assert_unchanged();
 }

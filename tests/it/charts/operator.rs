@@ -37,10 +37,14 @@ pub fn running() -> World {
     let rename = |text: String| names.iter().fold(text, |text, (old, new)| text.replace(old, new));
     for (file, bytes) in world.files_below("chart") {
         world.remove(&file);
-        world.write(&rename(file.replace("chart/", "cluster/")), &rename(String::from_utf8(bytes).unwrap()));
+        world.write(
+            &rename(file.replace("chart/", "cluster/")),
+            &rename(String::from_utf8(bytes).unwrap()),
+        );
     }
     let mut set = objects::stateful_set(3, &digest);
-    (set["metadata"]["name"], set["spec"]["podManagementPolicy"]) = ("prodmq-server".into(), "Parallel".into());
+    (set["metadata"]["name"], set["spec"]["podManagementPolicy"]) =
+        ("prodmq-server".into(), "Parallel".into());
     world.object("statefulset.prodmq-server", &set);
     let mut secret = objects::secret(COOKIE, PASSWORD);
     secret["data"]["default_user.conf"] = "".into();
@@ -64,7 +68,9 @@ fn changed(change: impl Fn(&mut Value)) -> World {
 }
 
 fn paused() -> World {
-    changed(|cluster| cluster["metadata"]["labels"] = json!({"rabbitmq.com/pauseReconciliation": "true"}))
+    changed(|cluster| {
+        cluster["metadata"]["labels"] = json!({"rabbitmq.com/pauseReconciliation": "true"});
+    })
 }
 
 fn with_owned_claim() -> World {
@@ -77,8 +83,10 @@ fn with_owned_claim() -> World {
 /// Returns the titles of the steps of a plan.
 #[track_caller]
 fn steps(world: &World, args: &[&str]) -> String {
-    let plan = world.run(&[args, &["prodmq", "--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
-    let titles = plan["steps"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap());
+    let plan =
+        world.run(&[args, &["prodmq", "--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
+    let titles =
+        plan["steps"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap());
     titles.collect::<Vec<_>>().join("; ")
 }
 
@@ -86,7 +94,9 @@ fn steps(world: &World, args: &[&str]) -> String {
 fn findings(world: &World) -> String {
     let page = world.run(&["doctor", "prodmq", "-o", "json"]).json();
     let is_own = |finding: &&Value| finding["code"] == "OPERATOR" || finding["code"] == "RETENTION";
-    let line = |finding: &Value| format!("{} {} {}\n", finding["message"], finding["proof"], finding["fix"]);
+    let line = |finding: &Value| {
+        format!("{} {} {}\n", finding["message"], finding["proof"], finding["fix"])
+    };
     page["findings"].as_array().unwrap().iter().filter(is_own).map(line).collect()
 }
 
@@ -116,22 +126,38 @@ fn installs_the_operator_only_with_its_own_flag() {
 
 #[test]
 fn refuses_a_manifest_from_an_unencrypted_address() {
-    let run = without_operator().run(&["install", "prodmq", "--yes", "--install-operator=http://mirror/operator.yml"]);
+    let run = without_operator().run(&[
+        "install",
+        "prodmq",
+        "--yes",
+        "--install-operator=http://mirror/operator.yml",
+    ]);
     run.assert_unchanged();
     assert!(run.assert_exit(64).stderr.contains("is not encrypted"));
 }
 
 #[test]
 fn applies_the_objects_that_the_plan_has_listed() {
-    let run = without_operator().run(&["install", "prodmq", "--yes", "--install-operator=https://mirror/operator.yml"]);
+    let run = without_operator().run(&[
+        "install",
+        "prodmq",
+        "--yes",
+        "--install-operator=https://mirror/operator.yml",
+    ]);
     let apply = run.calls.iter().find(|call| call.verb() == "apply").unwrap();
-    assert!(apply.stdin.contains("operator:2") && !apply.args.iter().any(|arg| arg.contains("mirror")), "{run}");
+    assert!(
+        apply.stdin.contains("operator:2") && !apply.args.iter().any(|arg| arg.contains("mirror")),
+        "{run}"
+    );
 }
 
 #[test]
 fn completes_an_interrupted_installation_of_the_operator() {
     let world = running();
-    assert_eq!(steps(&world, &["install", "--install-operator"]), "kubectl apply; the operator starts");
+    assert_eq!(
+        steps(&world, &["install", "--install-operator"]),
+        "kubectl apply; the operator starts"
+    );
     world.object("deployment.operator", &objects::named("Deployment", "operator"));
     assert_eq!(steps(&world, &["install", "--install-operator"]), "");
 }
@@ -155,7 +181,11 @@ fn resumes_an_operator_that_a_killed_command_has_paused() {
 #[test]
 fn never_uninstalls_while_the_cluster_owns_a_volume() {
     let world = with_owned_claim();
-    world.fail_times("kubectl * patch persistentvolumeclaim *", 1, "Error from server (InternalError)");
+    world.fail_times(
+        "kubectl * patch persistentvolumeclaim *",
+        1,
+        "Error from server (InternalError)",
+    );
     let failed = world.run(&["delete", "prodmq", "--yes"]).assert_exit(1);
     assert!(!failed.changing_verbs().contains(&"uninstall"), "{failed}");
     let deleted = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
@@ -165,7 +195,12 @@ fn never_uninstalls_while_the_cluster_owns_a_volume() {
 #[test]
 fn passes_the_flag_of_helm_4_only_to_helm_4() {
     let world = with_owned_claim();
-    world.respond("helm upgrade * --server-side=false *", 1, "", "Error: unknown flag: --server-side");
+    world.respond(
+        "helm upgrade * --server-side=false *",
+        1,
+        "",
+        "Error: unknown flag: --server-side",
+    );
     world.respond("helm upgrade * --history-max *", 0, "", "");
     let upgraded = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(upgraded.changing_verbs(), ["patch", "upgrade", "upgrade"], "{upgraded}");
@@ -173,7 +208,8 @@ fn passes_the_flag_of_helm_4_only_to_helm_4() {
 
 #[test]
 fn refuses_to_install_over_a_cluster_that_is_being_deleted() {
-    let world = changed(|cluster| cluster["metadata"]["deletionTimestamp"] = "2026-11-22T09:00:00Z".into());
+    let world =
+        changed(|cluster| cluster["metadata"]["deletionTimestamp"] = "2026-11-22T09:00:00Z".into());
     let refused = world.run(&["install", "prodmq", "--yes"]);
     refused.assert_unchanged();
     assert_snapshot!(refused.output(), @"
@@ -223,7 +259,8 @@ fn refuses_to_start_empty_beside_the_volumes_of_another_chart() {
     let world = World::installed();
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let mut claim = objects::claim("data-prodmq-0");
-    claim["metadata"]["labels"] = json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
+    claim["metadata"]["labels"] =
+        json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
     world.object("persistentvolumeclaim.data-prodmq-0", &claim);
     world.profile("prodmq", &format!("{PROFILE}chart: operator\n"));
     assert_snapshot!(refused(&world, "install"), @"
@@ -239,7 +276,8 @@ fn takes_no_volume_of_a_removed_broker_for_that_of_another_chart() {
     let world = World::with_secrets();
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, PASSWORD));
     let mut claim = objects::claim("data-prodmq-4");
-    claim["metadata"]["labels"] = json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
+    claim["metadata"]["labels"] =
+        json!({"app.kubernetes.io/name": "rabbitmq", "app.kubernetes.io/instance": "prodmq"});
     world.object("persistentvolumeclaim.data-prodmq-4", &claim);
     world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
 }
@@ -294,7 +332,10 @@ fn names_the_line_that_the_profile_has_lost() {
     ");
     for command in ["doctor", "plan", "check"] {
         let said = world.run(&[command, "prodmq"]).output();
-        assert!(said.contains("chart: operator   # in the profile") && !said.contains("not installed"), "{said}");
+        assert!(
+            said.contains("chart: operator   # in the profile") && !said.contains("not installed"),
+            "{said}"
+        );
     }
 }
 
@@ -324,7 +365,15 @@ fn init_writes_a_profile_for_the_operator() {
 
 #[test]
 fn migrate_refuses_a_name_whose_service_would_select_the_old_pods() {
-    let run = leaving().run(&["migrate", "prodmq", "--to-chart", "operator", "--as", "rabbitmq", "--yes"]);
+    let run = leaving().run(&[
+        "migrate",
+        "prodmq",
+        "--to-chart",
+        "operator",
+        "--as",
+        "rabbitmq",
+        "--yes",
+    ]);
     run.assert_unchanged();
     assert!(run.assert_exit(64).stderr.contains("would also send clients to the pods of `prodmq`"));
 }
@@ -346,7 +395,8 @@ fn names_the_chart_that_an_export_needs() {
 
 #[test]
 fn doctor_says_why_the_stateful_set_does_not_follow() {
-    let message = "Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes";
+    let message =
+        "Cluster Scale down not supported; tried to scale cluster from 3 nodes to 1 nodes";
     let refusal = json!({"conditions": [{"type": "ReconcileSuccess", "status": "False", "message": message}]});
     let worlds = [
         running(),

@@ -1,5 +1,5 @@
-//! Known pitfalls of charts that mqctl avoids, rejects or reports. `docs/chart-traps.md` lists all of them with their
-//! tests, and the comments here contain its numbers.
+//! Known pitfalls of charts that mqctl avoids, rejects or reports. `docs/chart-traps.md` lists all
+//! of them with their tests, and the comments here contain its numbers.
 
 use serde_json::{Value, json};
 
@@ -94,18 +94,22 @@ fn keeps_digits_as_text() {
     world.secrets_file(cookie, password);
     custom::speak(&world, BY_VALUE);
     let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
-    assert_eq!((&values["login"]["password"], &values["login"]["cookie"]), (&json!(password), &json!(cookie)));
+    assert_eq!(
+        (&values["login"]["password"], &values["login"]["cookie"]),
+        (&json!(password), &json!(cookie))
+    );
 }
 
 /// 3: the chart puts the password into a URL, a sed script, or a shell command without quotes.
 #[test]
 fn rejects_a_password_that_the_chart_would_change() {
     let url = "the chart puts it into a URL and a sed script without escaping; use letters, digits and -._~";
-    let unquoted =
-        "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\";
-    for (family, password, why) in
-        [("stable", "p@ss/word", url), ("bitnami", "two words", unquoted), ("bitnami", "p*ssword", unquoted)]
-    {
+    let unquoted = "the chart's probes pass it to a shell without quotes; it must not contain blanks or any of * ? [ ] \\";
+    for (family, password, why) in [
+        ("stable", "p@ss/word", url),
+        ("bitnami", "two words", unquoted),
+        ("bitnami", "p*ssword", unquoted),
+    ] {
         let world = fresh(family);
         world.secrets_file(COOKIE, password);
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
@@ -136,7 +140,10 @@ fn warns_about_an_installed_password_and_generates_a_safe_one() {
     assert!(run.stderr.contains("`credentials.password`: the chart puts it into a URL"), "{run}");
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "p@ss/word"));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.to_string().contains("`credentials.password`: the chart puts it into a URL"), "{run}");
+    assert!(
+        run.to_string().contains("`credentials.password`: the chart puts it into a URL"),
+        "{run}"
+    );
 }
 
 /// 4
@@ -147,7 +154,8 @@ fn passes_numbers_and_booleans_with_their_type() {
         let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let count = if family == "stable" { "replicas" } else { "replicaCount" };
         assert_eq!(values[count], json!(3), "{family}");
-        let size = if family == "groundhog2k" { "/storage/requestedSize" } else { "/persistence/size" };
+        let size =
+            if family == "groundhog2k" { "/storage/requestedSize" } else { "/persistence/size" };
         assert_eq!(values.pointer(size), Some(&json!("8Gi")), "{family}");
         saying(&world, "replicas: '3'");
         let run = world.run(&["plan", "prodmq"]).assert_exit(65);
@@ -166,7 +174,8 @@ fn each_revision_has_all_values_and_no_secret() {
         let told = first.to_string();
         assert!(!told.contains(COOKIE) && !told.contains(PASSWORD), "{family}: {told}");
         assert!(told.contains("\"prodmq-mqctl-credentials\""), "{family}: {told}");
-        let reuses = |call: &&Call| has(call, "--reuse-values") || has(call, "--reset-then-reuse-values");
+        let reuses =
+            |call: &&Call| has(call, "--reuse-values") || has(call, "--reset-then-reuse-values");
         assert!(!run.calls.iter().any(|call| reuses(&call)), "{run}");
     }
 }
@@ -183,25 +192,41 @@ fn rotates_without_helm() {
         let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(0);
         assert!(run.plan_changes().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
         let old = format!("\"rabbitmq-password\":\"{}\"", base64(PASSWORD));
-        assert!(!text(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old), "{family}");
+        assert!(
+            !text(&world, "cluster/secret.prodmq-mqctl-credentials").contains(&old),
+            "{family}"
+        );
     }
 }
 
 /// 11: the other families have the user in values that Helm returns.
 #[test]
 fn finds_the_default_user_of_groundhog2k() {
-    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/groundhog2k-like", "--yes"];
+    let init = [
+        "init",
+        "prodmq",
+        "--from-release",
+        "prodmq",
+        "--chart",
+        "./charts/groundhog2k-like",
+        "--yes",
+    ];
     let world = plain_helm::plain(&plain_helm::groundhog2k(&json!({"value": "user"})));
     world.remove("cluster/secret.prodmq");
     world.run(&init).assert_exit(0);
     let profile = text(&world, FILE);
-    assert!(profile.contains("\n  username: user ") && !profile.contains("authentication"), "{profile}");
+    assert!(
+        profile.contains("\n  username: user ") && !profile.contains("authentication"),
+        "{profile}"
+    );
     let world = plain_helm::plain(&plain_helm::groundhog2k(&Value::Null));
     world.remove("cluster/secret.prodmq");
     let run = world.run(&init).assert_exit(78);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("credentials.username  RabbitMQ lets this user log in only from the broker's own host"),
+        run.stderr.contains(
+            "credentials.username  RabbitMQ lets this user log in only from the broker's own host"
+        ),
         "{run}"
     );
 }
@@ -219,14 +244,18 @@ fn removes_and_reports_values_that_the_chart_ignores() {
         assert!(run.stderr.contains(&said), "{path}: {run}");
     }
     let profile = text(&world, FILE);
-    assert!(!profile.contains("replicaCount") && profile.contains("type: LoadBalancer"), "{profile}");
+    assert!(
+        !profile.contains("replicaCount") && profile.contains("type: LoadBalancer"),
+        "{profile}"
+    );
 }
 
 /// 12
 #[test]
 fn secret_has_the_keys_of_all_families() {
     let world = installed("bitnami");
-    let secret: Value = serde_json::from_str(&text(&world, "cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let secret: Value =
+        serde_json::from_str(&text(&world, "cluster/secret.prodmq-mqctl-credentials")).unwrap();
     for (key, held) in [
         ("rabbitmq-password", PASSWORD),
         ("rabbitmq-erlang-cookie", COOKIE),
@@ -245,7 +274,9 @@ fn opens_only_client_ports() {
     for (family, ..) in FAMILIES {
         let world = fresh(family);
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-        let waits = |call: &Call| ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag));
+        let waits = |call: &Call| {
+            ["--wait", "--atomic", "--rollback-on-failure"].iter().any(|flag| has(call, flag))
+        };
         assert!(!run.calls.iter().any(waits), "{run}");
         saying(&world, "expose: {type: LoadBalancer, ports: [amqp]}");
         let run = world.run(&["install", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0);
@@ -272,7 +303,10 @@ fn rejects_one_volume_claim_for_all_pods() {
         let world = World::new();
         speak(&world, family, &format!(", {key}"));
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
-        assert!(run.calls.is_empty() && run.stderr.contains("each broker needs its own volume"), "{run}");
+        assert!(
+            run.calls.is_empty() && run.stderr.contains("each broker needs its own volume"),
+            "{run}"
+        );
     }
 }
 
@@ -285,7 +319,10 @@ fn rejects_a_disruption_budget_with_a_removed_api() {
     world.respond("helm upgrade * --dry-run *", 1, "", words);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("no matches for kind") && run.stderr.contains("nothing was changed"), "{run}");
+    assert!(
+        run.stderr.contains("no matches for kind") && run.stderr.contains("nothing was changed"),
+        "{run}"
+    );
 }
 
 /// 21, 22: the image of the profile replaces the default of the chart version.
@@ -294,7 +331,8 @@ fn sets_the_complete_image() {
     let digest = format!("4.3.6-management@sha256:{}", "0a".repeat(32));
     for (family, ..) in FAMILIES {
         let world = fresh(family);
-        let profile = text(&world, FILE).replace("repository: rabbitmq", "repository: hub.example/mq");
+        let profile =
+            text(&world, FILE).replace("repository: rabbitmq", "repository: hub.example/mq");
         world.profile("prodmq", &profile.replace("4.3.6-management", &digest));
         let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
         let image = json!({"registry": "hub.example", "repository": "mq", "tag": digest});
@@ -325,7 +363,10 @@ fn rejects_an_upgrade_that_does_not_replace_pods() {
     world.object("next", &json!({"manifest": set}));
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(section(&run).contains("CONF-NOT-ROLLED  the update strategy is OnDelete"), "{run}");
-    world.object("next", &json!({"manifest": set.replace("initialDelaySeconds: 120", "initialDelaySeconds: 600")}));
+    world.object(
+        "next",
+        &json!({"manifest": set.replace("initialDelaySeconds: 120", "initialDelaySeconds: 600")}),
+    );
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(run.stderr.contains("hint: values: {updateStrategy: {type: RollingUpdate}}"), "{run}");

@@ -1,4 +1,5 @@
-//! Charts from repositories, registries and archives: the commands of Helm, errors, and unclear families.
+//! Charts from repositories, registries and archives: the commands of Helm, errors, and unclear
+//! families.
 
 use insta::assert_snapshot;
 use serde_json::Value;
@@ -18,10 +19,8 @@ fn profile(chart: &str) -> String {
 
 const BITNAMI: &str = "auth: {username: user}\nclustering: {forceBoot: false}\n";
 const STABLE: &str = "rabbitmq: {username: user}\n";
-const CLOUDPIRATES: &str =
-    "auth: {username: admin, existingErlangCookieKey: c}\npeerDiscoveryK8sPlugin: {enabled: false}\n";
-const GROUNDHOG2K: &str =
-    "authentication: {user: {}}\nk8sPeerDiscoveryPlugin: {enabled: false}\nstorage: {requestedSize: }\n";
+const CLOUDPIRATES: &str = "auth: {username: admin, existingErlangCookieKey: c}\npeerDiscoveryK8sPlugin: {enabled: false}\n";
+const GROUNDHOG2K: &str = "authentication: {user: {}}\nk8sPeerDiscoveryPlugin: {enabled: false}\nstorage: {requestedSize: }\n";
 const OTHER: &str = "broker: {user: user}\n";
 
 /// Makes this chart and its defaults available to Helm.
@@ -44,7 +43,8 @@ fn installed(chart: &str, version: &str, values: &str) -> (Vec<String>, Vec<Stri
     let world = with(chart, World::new());
     has(&world, version, values);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let call = run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
+    let call =
+        run.calls.iter().find(|call| call.args.iter().any(|arg| arg == "--install")).unwrap();
     let named = call.args[3..].iter().take_while(|arg| *arg != "--values").cloned().collect();
     (named, shows(&run))
 }
@@ -52,22 +52,56 @@ fn installed(chart: &str, version: &str, values: &str) -> (Vec<String>, Vec<Stri
 #[test]
 fn passes_reference_and_version_to_helm() {
     for (chart, version, values, named) in [
-        ("ref: bitnami/rabbitmq, version: 16.0.16", "16.0.16", BITNAMI, "bitnami/rabbitmq --version 16.0.16"),
-        ("ref: bitnami/rabbitmq, version: 6.28.1", "6.28.1", STABLE, "bitnami/rabbitmq --version 6.28.1"),
-        ("ref: stable/rabbitmq, version: 6.18.2", "6.18.2", STABLE, "stable/rabbitmq --version 6.18.2"),
-        ("ref: acme/rabbitmq, version: 16.0.0-rc.1", "16.0.0-rc.1", BITNAMI, "acme/rabbitmq --version 16.0.0-rc.1"),
+        (
+            "ref: bitnami/rabbitmq, version: 16.0.16",
+            "16.0.16",
+            BITNAMI,
+            "bitnami/rabbitmq --version 16.0.16",
+        ),
+        (
+            "ref: bitnami/rabbitmq, version: 6.28.1",
+            "6.28.1",
+            STABLE,
+            "bitnami/rabbitmq --version 6.28.1",
+        ),
+        (
+            "ref: stable/rabbitmq, version: 6.18.2",
+            "6.18.2",
+            STABLE,
+            "stable/rabbitmq --version 6.18.2",
+        ),
+        (
+            "ref: acme/rabbitmq, version: 16.0.0-rc.1",
+            "16.0.0-rc.1",
+            BITNAMI,
+            "acme/rabbitmq --version 16.0.0-rc.1",
+        ),
         (
             "ref: 'oci://registry.example:5000/charts/rabbitmq', version: 16.0.16",
             "16.0.16",
             BITNAMI,
             "oci://registry.example:5000/charts/rabbitmq --version 16.0.16",
         ),
-        ("ref: cloudpirates, version: 0.21.18", "0.21.18", CLOUDPIRATES, "cloudpirates/rabbitmq --version 0.21.18"),
-        ("ref: groundhog2k, version: 2.3.6", "2.3.6", GROUNDHOG2K, "groundhog2k/rabbitmq --version 2.3.6"),
+        (
+            "ref: cloudpirates, version: 0.21.18",
+            "0.21.18",
+            CLOUDPIRATES,
+            "cloudpirates/rabbitmq --version 0.21.18",
+        ),
+        (
+            "ref: groundhog2k, version: 2.3.6",
+            "2.3.6",
+            GROUNDHOG2K,
+            "groundhog2k/rabbitmq --version 2.3.6",
+        ),
     ] {
         let (told, asked) = installed(chart, version, values);
         assert_eq!(told.join(" "), named, "{chart}");
-        assert_eq!(asked, [format!("show chart {named}"), format!("show values {named}")], "once, {chart}");
+        assert_eq!(
+            asked,
+            [format!("show chart {named}"), format!("show values {named}")],
+            "once, {chart}"
+        );
     }
 }
 
@@ -77,14 +111,24 @@ fn reads_a_packed_chart_through_helm() {
     world.write("work/any-name.tgz", "");
     has(&world, "16.0.16", BITNAMI);
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert_eq!(shows(&run), ["show chart profiles/../any-name.tgz", "show values profiles/../any-name.tgz"]);
+    assert_eq!(
+        shows(&run),
+        ["show chart profiles/../any-name.tgz", "show values profiles/../any-name.tgz"]
+    );
     assert!(run.stdout.contains("bitnami rabbitmq-16.0.16 · "), "{run}");
     has(&world, "16.0.17", BITNAMI);
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains("`chart.version`   the chart is version 16.0.17, not `16.0.16`"), "{run}");
+    assert!(
+        run.stderr.contains("`chart.version`   the chart is version 16.0.17, not `16.0.16`"),
+        "{run}"
+    );
     world.remove("shown.chart");
     let run = world.run(&["plan", "prodmq"]).assert_exit(65);
-    assert!(run.stderr.contains("`chart.ref`   `profiles/../any-name.tgz`: helm: repo profiles not found"), "{run}");
+    assert!(
+        run.stderr
+            .contains("`chart.ref`   `profiles/../any-name.tgz`: helm: repo profiles not found"),
+        "{run}"
+    );
 }
 
 /// The profile contains enough, so an unreachable repository does not matter.
@@ -146,9 +190,15 @@ fn rejects_invalid_references_and_versions() {
             "ref: 'oci://hub.example/mq:1.0.0'",
             "found `oci://hub.example/mq:1.0.0`; the version goes into `chart.version`",
         ),
-        ("ref: 'https://hub.example/mq.tgz'", "; add the repository to Helm first: `helm repo add`"),
+        (
+            "ref: 'https://hub.example/mq.tgz'",
+            "; add the repository to Helm first: `helm repo add`",
+        ),
         ("ref: bitnami", "; did you mean `bitnami/rabbitmq`?"),
-        ("ref: acme/rabbitmq", "3:8   `chart.version`   missing: a chart that is not on this computer needs a version"),
+        (
+            "ref: acme/rabbitmq",
+            "3:8   `chart.version`   missing: a chart that is not on this computer needs a version",
+        ),
         (
             "ref: acme/rabbitmq, version: '^16.0.0'",
             "`chart.version`   expected one version such as 16.0.16, not a range; found `^16.0.0`",
@@ -164,7 +214,11 @@ fn rejects_invalid_references_and_versions() {
 #[test]
 fn rejects_an_unclear_chart_family_in_a_pipeline() {
     for (chart, values, doubt) in [
-        ("ref: acme/rabbitmq, version: 16.0.16", OTHER, "mqctl does not recognize the values of this chart: "),
+        (
+            "ref: acme/rabbitmq, version: 16.0.16",
+            OTHER,
+            "mqctl does not recognize the values of this chart: ",
+        ),
         (
             "ref: stable/rabbitmq, version: 16.0.16",
             BITNAMI,
@@ -180,7 +234,11 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
         has(&world, "16.0.16", values);
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
         run.assert_unchanged();
-        assert!(run.stderr.contains(&format!("3:8   `chart.dialect`   missing, and {doubt}stable, bitnami")), "{run}");
+        assert!(
+            run.stderr
+                .contains(&format!("3:8   `chart.dialect`   missing, and {doubt}stable, bitnami")),
+            "{run}"
+        );
         world.profile("prodmq", &profile(&format!("{chart}, dialect: bitnami")));
         world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     }
@@ -197,7 +255,11 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
     };
     let (heard, code) = ask("\x1b[B\r");
     assert_eq!(code, 0, "{heard}");
-    for said in ["mqctl does not recognize the values", "chart: {dialect: bitnami}", "bitnami rabbitmq-16.0.16"] {
+    for said in [
+        "mqctl does not recognize the values",
+        "chart: {dialect: bitnami}",
+        "bitnami rabbitmq-16.0.16",
+    ] {
         assert!(heard.contains(said), "{said}: {heard}");
     }
     let (heard, code) = ask("\x1b[A\r");
@@ -210,9 +272,15 @@ fn asks_for_an_unclear_chart_family_at_a_terminal() {
 fn inspect_marks_values_that_need_the_chart() {
     let world = with("ref: bitnami/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["inspect", "prodmq"]).assert_exit(0);
-    assert!(run.calls.iter().all(|call| call.verb() != "template"), "no render without a chart: {run}");
-    let page: Vec<&str> =
-        run.stdout.lines().filter(|line| line.contains("chart.") || line.contains("objects,")).collect();
+    assert!(
+        run.calls.iter().all(|call| call.verb() != "template"),
+        "no render without a chart: {run}"
+    );
+    let page: Vec<&str> = run
+        .stdout
+        .lines()
+        .filter(|line| line.contains("chart.") || line.contains("objects,"))
+        .collect();
     assert_snapshot!(page.join("\n"), @"
     chart.ref                              bitnami/rabbitmq           line 3                      chart
     chart.version                          16.0.16                    line 3                      --version
@@ -225,15 +293,24 @@ fn inspect_marks_values_that_need_the_chart() {
     has(&world, "16.0.16", BITNAMI);
     let run = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0);
     let page: Value = run.json();
-    assert_eq!((&page["chart"]["ref"], &page["rendered"]), (&Value::from("acme/rabbitmq"), &Value::from(true)));
+    assert_eq!(
+        (&page["chart"]["ref"], &page["rendered"]),
+        (&Value::from("acme/rabbitmq"), &Value::from(true))
+    );
 }
 
 #[test]
 fn profile_list_does_not_read_charts() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
     let run = world.run(&["profile", "list"]).assert_exit(0);
-    assert!(run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"), "{run}");
+    assert!(
+        run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"),
+        "{run}"
+    );
     let run = world.run(&["profile", "check", "prodmq"]).assert_exit(69);
-    assert!(run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"), "{run}");
+    assert!(
+        run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),
+        "{run}"
+    );
     assert!(run.stderr.contains("hint: helm repo add acme URL"), "{run}");
 }

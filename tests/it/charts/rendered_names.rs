@@ -1,4 +1,5 @@
-//! A StatefulSet with other names than the chart renders: mqctl does not look for volumes under a wrong name.
+//! A StatefulSet with other names than the chart renders: mqctl does not look for volumes under a
+//! wrong name.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -11,7 +12,8 @@ use crate::recover::{deadlock, stateful_set};
 fn set(change: impl Fn(&mut Value)) -> Value {
     let mut set = stateful_set("OrderedReady", false);
     set["spec"]["serviceName"] = "prodmq-headless".into();
-    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "logs"}}, {"metadata": {"name": "data"}}]);
+    set["spec"]["volumeClaimTemplates"] =
+        json!([{"metadata": {"name": "logs"}}, {"metadata": {"name": "data"}}]);
     change(&mut set);
     set
 }
@@ -42,7 +44,9 @@ fn rejects_a_wrong_volume_claim_template() {
 
 #[test]
 fn rejects_a_wrong_container_or_headless_service() {
-    let said = |change: &dyn Fn(&mut Value)| custom(change).run(&["recover", "prodmq"]).assert_exit(65).stderr;
+    let said = |change: &dyn Fn(&mut Value)| {
+        custom(change).run(&["recover", "prodmq"]).assert_exit(65).stderr
+    };
     assert_snapshot!(said(&|set| set["spec"]["template"]["spec"]["containers"][0]["name"] = "broker".into()), @"
     error: profiles/prodmq.yaml: this chart has `rabbitmq` as container, but StatefulSet `prodmq` has broker; nothing was changed
     hint: name the chart and the version that created it: `chart.ref` and `chart.version`
@@ -61,8 +65,15 @@ fn rejects_a_wrong_release_label() {
         custom(move |set| set["spec"]["template"]["metadata"] = json!({"labels": labels}))
     };
     let said = labelled("helm").run(&["recover", "prodmq"]).assert_exit(65).stderr;
-    assert!(said.contains("this chart has `release` as releaseLabel, but StatefulSet `prodmq` has helm;"), "{said}");
-    let run = custom(|set| set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}}));
+    assert!(
+        said.contains(
+            "this chart has `release` as releaseLabel, but StatefulSet `prodmq` has helm;"
+        ),
+        "{said}"
+    );
+    let run = custom(|set| {
+        set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}});
+    });
     assert!(
         run.run(&["recover", "prodmq"]).assert_exit(65).stderr.contains("has helm;"),
         "claims have those of the selector"
@@ -113,13 +124,20 @@ fn leaves_a_bundled_database_unchanged() {
         let claim = json!({"kind": "PersistentVolumeClaim", "metadata": {"name": name}, "status": {"phase": "Bound"}});
         world.object(&format!("persistentvolumeclaim.{name}"), &claim);
     }
-    let logs =
-        json!({"kind": "PersistentVolumeClaim", "metadata": {"name": "logs-prodmq-0"}, "status": {"phase": "Bound"}});
+    let logs = json!({"kind": "PersistentVolumeClaim", "metadata": {"name": "logs-prodmq-0"}, "status": {"phase": "Bound"}});
     world.object("persistentvolumeclaim.logs-prodmq-0", &logs);
     world.object("statefulset.prodmq", &set(|_| ()));
     let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     let touched = run.plan_changes().iter().any(|call| call.to_string().contains("prodmq-db"));
     assert!(!touched && run.stderr.contains(PODS[2]), "{run}");
-    assert!(others.iter().all(|name| world.path(&format!("cluster/persistentvolumeclaim.{name}")).exists()), "{run}");
-    assert!(!world.path("cluster/persistentvolumeclaim.logs-prodmq-0").exists(), "a volume of the broker's own pod");
+    assert!(
+        others
+            .iter()
+            .all(|name| world.path(&format!("cluster/persistentvolumeclaim.{name}")).exists()),
+        "{run}"
+    );
+    assert!(
+        !world.path("cluster/persistentvolumeclaim.logs-prodmq-0").exists(),
+        "a volume of the broker's own pod"
+    );
 }

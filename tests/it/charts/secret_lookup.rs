@@ -1,4 +1,5 @@
-//! `PASSWORDS ERROR` from a chart that looks up its Secret. mqctl renders it again with access to the cluster.
+//! `PASSWORDS ERROR` from a chart that looks up its Secret. mqctl renders it again with access to
+//! the cluster.
 
 use insta::assert_snapshot;
 
@@ -24,7 +25,10 @@ fn renders_again_with_cluster_access_if_needed() {
     assert!(run.stdout.contains("nothing to change"), "{run}");
     let looked = |arg: &String| arg == "--dry-run=server";
     assert_eq!(
-        run.calls.iter().filter(|call| call.program == "helm" && call.args.iter().any(looked)).count(),
+        run.calls
+            .iter()
+            .filter(|call| call.program == "helm" && call.args.iter().any(looked))
+            .count(),
         1,
         "{run}"
     );
@@ -62,5 +66,12 @@ fn uses_server_dry_run_for_each_rendering() {
     let world = looks_up();
     world.object("next", &rendered("bitnami"));
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]);
-    assert!(run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--dry-run=server")).count() > 1, "{run}");
+    assert!(
+        run.calls
+            .iter()
+            .filter(|call| call.args.iter().any(|arg| arg == "--dry-run=server"))
+            .count()
+            > 1,
+        "{run}"
+    );
 }

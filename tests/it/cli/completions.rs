@@ -1,10 +1,10 @@
-//! Output that is generated from the command line definition: completions, manual pages, and the plugin name.
+//! Output that is generated from the command line definition: completions, manual pages, and the
+//! plugin name.
 
 use std::os::unix::fs::symlink;
 
 use clap::ValueEnum as _;
 use insta::assert_snapshot;
-use mqctl::cli;
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
@@ -16,7 +16,7 @@ fn completes_all_commands_and_flags_in_each_shell() {
         let run = World::new().run(&["completions", &shell.to_string()]).assert_exit(0);
         run.assert_unchanged();
         assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
-        for verb in cli::command().get_subcommands() {
+        for verb in mqctl::app::command().get_subcommands() {
             assert!(run.stdout.contains(verb.get_name()), "{shell}: {}", verb.get_name());
         }
         assert!(run.stdout.contains("dry-run"), "{shell}");
@@ -52,7 +52,10 @@ fn prints_one_manual_page_to_stdout() {
     let run = World::new().run(&["man"]).assert_exit(0);
     run.assert_unchanged();
     assert!(run.stdout.contains("\n.TH mqctl 1 "), "{run}");
-    assert!(run.stdout.contains("mqctl\\-install(1)") && run.stdout.contains("mqctl plan prodmq"), "{run}");
+    assert!(
+        run.stdout.contains("mqctl\\-install(1)") && run.stdout.contains("mqctl plan prodmq"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -61,10 +64,15 @@ fn writes_all_manual_pages_to_a_folder() {
     let run = world.run(&["man", "share/man1", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     let run = world.run(&["man", "share/man1"]).assert_exit(0);
-    assert!(run.stdout.starts_with(&format!("{} manual pages written to share/man1: mqctl.1, ", run.wrote.len())));
-    for verb in cli::command().get_subcommands() {
-        let page =
-            std::fs::read_to_string(world.path(&format!("work/share/man1/mqctl-{}.1", verb.get_name()))).unwrap();
+    assert!(run.stdout.starts_with(&format!(
+        "{} manual pages written to share/man1: mqctl.1, ",
+        run.wrote.len()
+    )));
+    for verb in mqctl::app::command().get_subcommands() {
+        let page = std::fs::read_to_string(
+            world.path(&format!("work/share/man1/mqctl-{}.1", verb.get_name())),
+        )
+        .unwrap();
         assert!(page.contains("\\-\\-allow\\-commands"), "the global flags are missing: {page}");
         let name = verb.get_name().replace('-', "\\-");
         assert!(page.contains(&format!(".SH NAME\nmqctl\\-{name} \\- ")), "{page}");
@@ -112,10 +120,15 @@ fn plugin_is_called_kubectl_mq() {
     ");
     let wrong = plugin(&["instal"]).assert_exit(64);
     assert!(wrong.stderr.contains("Usage: kubectl mq [OPTIONS] <COMMAND>"), "{wrong}");
-    assert!(plugin(&["plan", "prodmq"]).assert_exit(0).stdout.starts_with("test / rabbitmq / prodmq"));
+    assert!(
+        plugin(&["plan", "prodmq"]).assert_exit(0).stdout.starts_with("test / rabbitmq / prodmq")
+    );
     assert!(plugin(&["completions", "bash"]).assert_exit(0).stdout.contains("kubectl-mq"));
     let manual = plugin(&["man"]).assert_exit(0).stdout;
-    assert!(manual.contains("\n.TH kubectl-mq 1 ") && manual.contains("kubectl mq plan prodmq"), "{manual}");
+    assert!(
+        manual.contains("\n.TH kubectl-mq 1 ") && manual.contains("kubectl mq plan prodmq"),
+        "{manual}"
+    );
 }
 
 /// Users paste hints, so a hint must begin with the command that they typed.
@@ -131,7 +144,11 @@ fn plugin_hints_begin_with_kubectl_mq() {
             0,
             "no Secret and no broker to compare with: kubectl mq install prodmq\n",
         ),
-        (&["credentials", "show", "prodmq"], 0, "kubectl mq install prodmq generates the missing credentials"),
+        (
+            &["credentials", "show", "prodmq"],
+            0,
+            "kubectl mq install prodmq generates the missing credentials",
+        ),
         (&["explain", "VERSION-STEP"], 0, "\n    kubectl mq upgrade prodmq --to 4.3\n"),
     ] {
         let run = plugin(args);
@@ -143,7 +160,7 @@ fn plugin_hints_begin_with_kubectl_mq() {
 
 #[test]
 fn plugin_help_fits_into_100_columns() {
-    for verb in cli::command().get_subcommands() {
+    for verb in mqctl::app::command().get_subcommands() {
         let page = plugin(&[verb.get_name(), "--help"]).assert_exit(0).stdout;
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{wide:?}");

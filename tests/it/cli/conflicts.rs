@@ -1,4 +1,5 @@
-//! Flags that contradict each other. Clap skips `requires` if the required flag conflicts with a given one.
+//! Flags that contradict each other. Clap skips `requires` if the required flag conflicts with a
+//! given one.
 
 use crate::harness::world::World;
 

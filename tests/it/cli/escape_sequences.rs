@@ -6,14 +6,13 @@ use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::init::questions::Talk;
 
-/// Changes the clipboard, deletes a line, moves up and overwrites it. The last character is a control character in
-/// other encodings.
+/// Changes the clipboard, deletes a line, moves up and overwrites it. The last character is a
+/// control character in other encodings.
 const EVIL: &str = "\u{1b}]52;c;eA==\u{7}\u{1b}[2K\u{1b}[1Aall is well\r\u{9b}2J";
 
 /// Returns a pod status with reasons and messages from other programs.
 fn refused() -> Value {
-    let waiting =
-        json!({"waiting": {"reason": format!("ImagePullBackOff{EVIL}"), "message": format!("no image {EVIL}")}});
+    let waiting = json!({"waiting": {"reason": format!("ImagePullBackOff{EVIL}"), "message": format!("no image {EVIL}")}});
     json!({
         "containerStatuses": [{"name": "rabbitmq", "ready": false, "restartCount": 0, "state": waiting}],
         "conditions": [{"type": "PodScheduled", "status": "False", "reason": EVIL, "message": EVIL}],
@@ -28,7 +27,9 @@ fn evil() -> World {
     answer["version"] = json!(format!("4.3.6{EVIL}"));
     world.object("answer.prodmq-0", &answer);
     for pod in PODS {
-        let line = format!("2026-01-01T00:00:01.000000000Z 2026-01-01 [error] PLAIN login refused: user '{EVIL}'\n");
+        let line = format!(
+            "2026-01-01T00:00:01.000000000Z 2026-01-01 [error] PLAIN login refused: user '{EVIL}'\n"
+        );
         world.write(&format!("cluster/said.{pod}.1"), &line);
         world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] {line}"));
     }

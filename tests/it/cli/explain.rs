@@ -2,7 +2,7 @@
 
 use clap::Parser as _;
 use insta::assert_snapshot;
-use mqctl::cli::Cli;
+use mqctl::app::Cli;
 use mqctl::error::code::ErrorCode;
 
 use crate::errors::cluster_failures;
@@ -148,7 +148,10 @@ fn suggests_a_similar_code() {
     run.assert_unchanged();
     assert!(run.stderr.contains("hint: mqctl explain CRED-MISMATCH "), "{run}");
     let run = World::new().run(&["explain", "NONSENSE"]).assert_exit(64);
-    assert_eq!(run.stderr, "error: no page contains `NONSENSE`\nhint: mqctl explain   # lists all codes\n");
+    assert_eq!(
+        run.stderr,
+        "error: no page contains `NONSENSE`\nhint: mqctl explain   # lists all codes\n"
+    );
 }
 
 #[test]
@@ -156,9 +159,17 @@ fn searches_the_pages_for_words() {
     let world = World::new();
     let run = world.run(&["explain", "Memory"]).assert_exit(0);
     assert!(run.stdout.starts_with("MEM ") && !run.stdout.contains("CONSENT"), "{run}");
-    assert!(world.run(&["explain", "tls"]).assert_exit(0).stdout.ends_with("see: mqctl help profile\n"));
+    assert!(
+        world.run(&["explain", "tls"]).assert_exit(0).stdout.ends_with("see: mqctl help profile\n")
+    );
     assert_eq!(run.stdout.matches("see: mqctl help profile").count(), 1, "{run}");
-    assert!(world.run(&["explain", "backup"]).assert_exit(0).stdout.ends_with("see: mqctl definitions export NAME\n"));
+    assert!(
+        world
+            .run(&["explain", "backup"])
+            .assert_exit(0)
+            .stdout
+            .ends_with("see: mqctl definitions export NAME\n")
+    );
     let found = world.run(&["explain", "alarm", "disk", "-o", "json"]).assert_exit(0).json();
     assert_eq!(found["codes"][0]["code"], "DISK-ALARM");
 }
@@ -185,7 +196,8 @@ fn each_code_appears_in_a_message() {
     }
 }
 
-/// Runs a command that fails with this code. Returns nothing for codes that only the doctor reports.
+/// Runs a command that fails with this code. Returns nothing for codes that only the doctor
+/// reports.
 fn provoked(code: ErrorCode) -> Option<Transcript> {
     let fresh = World::with_secrets();
     let installed = World::installed();
@@ -194,11 +206,14 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::CredMismatch => installed.secrets_file("ANOTHERCOOKIE", objects::PASSWORD),
         ErrorCode::CredUnknown => return Some(without_secrets(&installed)),
         ErrorCode::VersionStep => changed("image: {tag: 4.0.5-management}"),
-        ErrorCode::Immutable => return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL)),
+        ErrorCode::Immutable => {
+            return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL));
+        }
         ErrorCode::NotWhole => return Some(with_an_alarm(&upgrade::more_memory())),
         ErrorCode::Rotation => {
             let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-            let unfinished = secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");
+            let unfinished =
+                secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");
             installed.write("cluster/secret.prodmq-mqctl-credentials", &unfinished);
         }
         ErrorCode::FewerNodes => {
@@ -219,10 +234,19 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             fresh.profile("prodmq", &format!("{PROFILE}storage: {{class: rook-ceph-block}}\n"));
             return Some(fresh.run(&INSTALL));
         }
-        ErrorCode::Volumes => return Some(invalid_input::after_a_delete("16Gi", "standard").run(&INSTALL)),
-        ErrorCode::Namespace => return Some(cluster_failures::with_an_ending_namespace(&installed).run(&INSTALL)),
+        ErrorCode::Volumes => {
+            return Some(invalid_input::after_a_delete("16Gi", "standard").run(&INSTALL));
+        }
+        ErrorCode::Namespace => {
+            return Some(cluster_failures::with_an_ending_namespace(&installed).run(&INSTALL));
+        }
         ErrorCode::Admission => {
-            fresh.respond("helm upgrade *", 1, "", "Error: pods \"prodmq-0\" is forbidden: exceeded quota: small");
+            fresh.respond(
+                "helm upgrade *",
+                1,
+                "",
+                "Error: pods \"prodmq-0\" is forbidden: exceeded quota: small",
+            );
             return Some(fresh.run(&INSTALL));
         }
         ErrorCode::ReleaseTaken => {
@@ -254,13 +278,20 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             fresh.object("service.prodmq", &objects::named("Service", "prodmq"));
             return Some(fresh.run(&INSTALL));
         }
-        ErrorCode::Operator => return Some(crate::charts::operator::without_operator().run(&INSTALL)),
+        ErrorCode::Operator => {
+            return Some(crate::charts::operator::without_operator().run(&INSTALL));
+        }
         ErrorCode::RecordApi => return Some(helm_records::broken("deployed").run(&INSTALL)),
         ErrorCode::NotReady => return Some(with_last_pod(&fresh, &objects::running(false))),
         ErrorCode::Img => return Some(with_last_pod(&fresh, &objects::without_image())),
         ErrorCode::Unschedulable => return Some(with_last_pod(&fresh, &objects::unscheduled())),
         ErrorCode::Rights => {
-            installed.respond("kubectl * get *", 1, "", "Error from server (Forbidden): secrets is forbidden");
+            installed.respond(
+                "kubectl * get *",
+                1,
+                "",
+                "Error from server (Forbidden): secrets is forbidden",
+            );
         }
         ErrorCode::BootMnesia
         | ErrorCode::KhepriLeader
@@ -293,7 +324,12 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Generated
         | ErrorCode::NotInstalled => return None,
         ErrorCode::Unreachable => {
-            installed.respond("kubectl * get *", 1, "", "Unable to connect to the server: i/o timeout");
+            installed.respond(
+                "kubectl * get *",
+                1,
+                "",
+                "Unable to connect to the server: i/o timeout",
+            );
         }
         ErrorCode::Consent => return Some(fresh.run(&["install", "prodmq"])),
     }

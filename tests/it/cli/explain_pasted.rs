@@ -19,15 +19,23 @@ fn decodes_a_pasted_list() {
         (&["[79,", "75]"], "OK"),
         (&["{error,[67,97,110,110,111,116|...]}"], "{error,\"Cannot...\"}"),
     ] {
-        assert_eq!(world.run(&[&["explain"], words].concat()).assert_exit(0).stdout, format!("as text: {text}\n"));
+        assert_eq!(
+            world.run(&[&["explain"], words].concat()).assert_exit(0).stdout,
+            format!("as text: {text}\n")
+        );
     }
 }
 
 #[test]
 fn names_the_failure_within_a_list_of_several_lines() {
-    let codes = |text: &str| text.bytes().map(|code| code.to_string()).collect::<Vec<_>>().join(",");
+    let codes =
+        |text: &str| text.bytes().map(|code| code.to_string()).collect::<Vec<_>>().join(",");
     let stamp = "2026-03-02 08:00:01.2+00:00 [error] <0.1.0>";
-    let log = format!("{stamp} {{error,[{},\n{stamp}    {}]}}\n", codes("queue b1: cluster"), codes("_not_formed"));
+    let log = format!(
+        "{stamp} {{error,[{},\n{stamp}    {}]}}\n",
+        codes("queue b1: cluster"),
+        codes("_not_formed")
+    );
     assert_snapshot!(explain_piped(&log, &["explain"]).assert_exit(0).stdout, @r#"
     as text: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
     QQ-LEADERLESS  quorum queues or streams have no leader
@@ -37,16 +45,24 @@ fn names_the_failure_within_a_list_of_several_lines() {
 
 #[test]
 fn names_the_failure_of_an_argument() {
-    let error = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
+    let error =
+        "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
     let page = World::new().run(&["explain", error, "-o", "json"]).assert_exit(0).json();
-    assert_eq!((&page["kind"], &page["failures"][0]["code"]), (&"Diagnosis".into(), &"HELM-PENDING".into()));
+    assert_eq!(
+        (&page["kind"], &page["failures"][0]["code"]),
+        (&"Diagnosis".into(), &"HELM-PENDING".into())
+    );
     assert_eq!(page["failures"][0]["evidence"], error);
 }
 
 #[test]
 fn recognizes_recorded_logs() {
     let explain = |file: &str| {
-        let log = std::fs::read_to_string(format!("{}/scenarios/doctor/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let log = std::fs::read_to_string(format!(
+            "{}/scenarios/doctor/{file}",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .unwrap();
         explain_piped(&log, &["explain", "-"])
     };
     for (file, code) in [

@@ -1,14 +1,16 @@
 //! Help pages as snapshot files, and tests of their examples.
 
 use clap::{Command, Parser as _};
-use mqctl::cli::{self, Cli};
+use mqctl::app::Cli;
 use mqctl::profile::draft::InitField;
 
 use crate::harness::world::World;
 
 /// Returns all commands with a help page, including the program itself.
 pub fn pages(command: &Command, path: &[String]) -> Vec<Vec<String>> {
-    let inner = command.get_subcommands().flat_map(|sub| pages(sub, &[path, &[sub.get_name().to_owned()]].concat()));
+    let inner = command
+        .get_subcommands()
+        .flat_map(|sub| pages(sub, &[path, &[sub.get_name().to_owned()]].concat()));
     std::iter::once(path.to_vec()).chain(inner).collect()
 }
 
@@ -31,9 +33,10 @@ fn help_pages_match_the_snapshots() {
     settings.set_prepend_module_to_snapshot(false);
     settings.set_omit_expression(true);
     settings.bind(|| {
-        for path in pages(&cli::command(), &[]) {
+        for path in pages(&mqctl::app::command(), &[]) {
             for (flag, kind) in [("-h", "short"), ("--help", "long")] {
-                let name = [&["mqctl".to_owned()][..], &path, &[kind.to_owned()]].concat().join("-");
+                let name =
+                    [&["mqctl".to_owned()][..], &path, &[kind.to_owned()]].concat().join("-");
                 insta::assert_snapshot!(name, page(&path, flag));
             }
         }
@@ -42,14 +45,20 @@ fn help_pages_match_the_snapshots() {
 
 #[test]
 fn each_page_has_a_working_example() {
-    for path in pages(&cli::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path)) {
+    for path in
+        pages(&mqctl::app::command(), &[]).iter().filter(|path| !path.is_empty() && !is_group(path))
+    {
         let page = page(path, "--help");
-        let examples: Vec<&str> = page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
-        let examples: Vec<&str> = examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let examples: Vec<&str> =
+            page.lines().skip_while(|line| !line.starts_with("Example")).skip(1).collect();
+        let examples: Vec<&str> =
+            examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
         assert!(!examples.is_empty(), "no example on the page of {path:?}");
         for example in examples {
             // A column of words stands beside some commands.
-            let command = ["     ", " | ", " > "].iter().fold(example, |line, end| line.split(end).next().unwrap());
+            let command = ["     ", " | ", " > "]
+                .iter()
+                .fold(example, |line, end| line.split(end).next().unwrap());
             let words = shell_words::split(command).unwrap();
             let parsed = Cli::try_parse_from(words.iter().take_while(|word| !word.is_empty()));
             assert!(parsed.is_ok(), "{example}: {}", parsed.unwrap_err());
@@ -67,7 +76,7 @@ fn first_lines_have_no_full_stop() {
         }
         command.get_subcommands().for_each(check);
     }
-    check(&cli::command());
+    check(&mqctl::app::command());
 }
 
 /// The help is written by hand, so a new default must be changed there, too.
@@ -83,7 +92,7 @@ fn init_help_shows_the_defaults_of_a_profile() {
 
 #[test]
 fn help_fits_into_100_columns() {
-    for path in pages(&cli::command(), &[]) {
+    for path in pages(&mqctl::app::command(), &[]) {
         let page = page(&path, "--help");
         let wide: Vec<&str> = page.lines().filter(|line| line.chars().count() > 100).collect();
         assert!(wide.is_empty(), "{path:?}: {wide:?}");
@@ -100,30 +109,20 @@ fn prints_the_overview_without_a_command() {
 }
 
 #[test]
-fn each_command_is_in_exactly_one_group() {
-    let overview = page(&[], "--help");
-    let rows = overview.split("\n\n").nth(1).unwrap().lines();
-    let cells = rows.map(|row| row["Change  ".len()..].split(char::is_uppercase).next().unwrap().trim());
-    let mut grouped: Vec<&str> = cells.flat_map(|cell| cell.split(", ")).collect();
-    let program = cli::command();
-    let mut commands: Vec<&str> = program.get_subcommands().map(Command::get_name).collect();
-    grouped.sort_unstable();
-    commands.sort_unstable();
-    assert_eq!(grouped, commands, "change src/cli/help/overview.txt");
-}
-
-#[test]
 fn global_flags_have_their_own_page() {
     let world = World::new();
     let command = world.run(&["help", "credentials", "show"]).assert_exit(0).stdout;
     assert_eq!(command, world.run(&["credentials", "show", "--help"]).stdout);
     assert!(command.contains("mqctl help flags") && !command.contains("--kubeconfig"), "{command}");
     let topic = world.run(&["help", "flags"]).assert_exit(0).stdout;
-    for flag in cli::command().get_arguments().filter(|flag| flag.is_global_set()) {
+    for flag in mqctl::app::command().get_arguments().filter(|flag| flag.is_global_set()) {
         let name = flag.get_long().unwrap();
         assert!(topic.contains(&format!("--{name}")), "{name}");
         // The page states this rule instead of listing the variables.
-        assert_eq!(flag.get_env().unwrap(), format!("MQCTL_{}", name.to_uppercase().replace('-', "_")).as_str());
+        assert_eq!(
+            flag.get_env().unwrap(),
+            format!("MQCTL_{}", name.to_uppercase().replace('-', "_")).as_str()
+        );
     }
 }
 

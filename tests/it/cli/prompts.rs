@@ -27,12 +27,16 @@ fn changes(world: &World) -> usize {
     world.calls().iter().filter(|call: &&Call| !call.is_read() && !call.is_lease_call()).count()
 }
 
-/// Answers the confirmation of an install. Returns the output, the exit code, and the number of changes.
+/// Answers the confirmation of an install. Returns the output, the exit code, and the number of
+/// changes.
 fn answered(answer: &str) -> (String, i32, usize) {
     let world = World::with_secrets();
     let mut session = at_terminal(&world, &["install", "prodmq"]);
     let before = session.exp_string("Continue?").unwrap();
-    assert!(before.contains("changes   helm install") || before.contains("helm install"), "{before}");
+    assert!(
+        before.contains("changes   helm install") || before.contains("helm install"),
+        "{before}"
+    );
     session.send(answer).unwrap();
     session.flush().unwrap();
     let (words, code) = to_the_end(session);
@@ -54,7 +58,10 @@ fn expose_shows_opened_ports_before_asking() {
     let world = World::installed();
     let mut session = at_terminal(&world, &["expose", "prodmq"]);
     let before = session.exp_string("Continue?").unwrap();
-    assert!(before.contains("LoadBalancer, amqp") && before.contains("warning: `sourceRanges`"), "{before}");
+    assert!(
+        before.contains("LoadBalancer, amqp") && before.contains("warning: `sourceRanges`"),
+        "{before}"
+    );
     session.send_line("n").unwrap();
     let (words, code) = to_the_end(session);
     assert_eq!((code, changes(&world)), (1, 0), "{words}");
@@ -91,7 +98,10 @@ fn purge_rejects_a_wrong_or_empty_name() {
     for name in ["prodmp", "", "y"] {
         let (words, code, changes) = named(false, &["--yes"], name);
         assert_eq!((code, changes), (1, 0), "{name:?}: {words}");
-        assert!(words.contains("that is not the name of the release; nothing was changed"), "{words}");
+        assert!(
+            words.contains("that is not the name of the release; nothing was changed"),
+            "{words}"
+        );
     }
 }
 
@@ -103,16 +113,20 @@ fn protected_profile_asks_despite_yes() {
 
 #[test]
 fn ctrl_c_at_a_prompt_changes_nothing_and_restores_the_cursor() {
-    for (args, prompt) in
-        [(&["install", "prodmq"][..], "Continue?"), (&["delete", "prodmq", "--purge"], "Type the name")]
-    {
+    for (args, prompt) in [
+        (&["install", "prodmq"][..], "Continue?"),
+        (&["delete", "prodmq", "--purge"], "Type the name"),
+    ] {
         let world = if args[0] == "install" { World::with_secrets() } else { World::installed() };
         let mut session = at_terminal(&world, args);
         session.exp_string(prompt).unwrap();
         session.send_control('c').unwrap();
         let (words, code) = to_the_end(session);
         assert_eq!((code, changes(&world)), (130, 0), "{words}");
-        assert!(words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"), "{words:?}");
+        assert!(
+            words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"),
+            "{words:?}"
+        );
     }
 }
 
@@ -128,7 +142,11 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     let (words, code) = to_the_end(session);
     assert_eq!((code, changes(&world)), (130, 2), "{words}");
     assert!(!world.path("cluster/lease.prodmq-mqctl").exists(), "it is given back: {words}");
-    for said in ["3 brokers booted: interrupted", "hint: run the same command again", "steps not run: login as user"] {
+    for said in [
+        "3 brokers booted: interrupted",
+        "hint: run the same command again",
+        "steps not run: login as user",
+    ] {
         assert!(words.contains(said), "{said}: {words}");
     }
 }

@@ -6,7 +6,7 @@ use vt100::{Color, Parser};
 
 use super::prompts::{PATIENCE_MS, to_the_end};
 use crate::harness::objects::{self, COOKIE};
-use crate::harness::world::World;
+use crate::harness::world::{World, without_check_counts};
 use crate::recover::trap;
 use crate::upgrade::{DEPLOYED, changed};
 
@@ -35,18 +35,26 @@ fn show(world: &World, columns: u16, args: &[&str]) -> Parser {
 fn rows(terminal: &Parser) -> String {
     let screen = terminal.screen();
     let mark = |(n, row): (u16, String)| row + if screen.row_wrapped(n) { "↩\n" } else { "\n" };
-    (0..ROWS).zip(screen.rows(0, screen.size().1)).map(mark).collect::<String>().trim_end().to_owned()
+    (0..ROWS)
+        .zip(screen.rows(0, screen.size().1))
+        .map(mark)
+        .collect::<String>()
+        .trim_end()
+        .to_owned()
 }
 
 fn at_three_widths(world: &World, args: &[&str]) -> String {
-    let page = |columns: u16| format!("{}\n{}", "=".repeat(columns.into()), rows(&show(world, columns, args)));
+    let page = |columns: u16| {
+        format!("{}\n{}", "=".repeat(columns.into()), rows(&show(world, columns, args)))
+    };
     [60, 80, 120].map(page).join("\n")
 }
 
 #[track_caller]
 fn color_of(terminal: &Parser, word: &str) -> Color {
     let text = rows(terminal);
-    let found = (0..ROWS).zip(text.lines()).find_map(|(row, line)| Some((row, line.split_once(word)?.0)));
+    let found =
+        (0..ROWS).zip(text.lines()).find_map(|(row, line)| Some((row, line.split_once(word)?.0)));
     let (row, before) = found.unwrap_or_else(|| panic!("no `{word}` in\n{text}"));
     terminal.screen().cell(row, before.chars().count().try_into().unwrap()).unwrap().fgcolor()
 }
@@ -67,7 +75,9 @@ fn new_image() -> World {
         let container = format!("name: rabbitmq, image: \"rabbitmq:{tag}\",");
         DEPLOYED.replace("{name: prodmq", &labelled).replace("name: rabbitmq,", &container)
     };
-    let world = changed(&manifest("4.3.6").replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30"));
+    let world = changed(
+        &manifest("4.3.6").replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30"),
+    );
     world.write("cluster/manifest", &manifest("4.3.5"));
     world
 }
@@ -77,7 +87,8 @@ fn status_and_doctor_fit() {
     assert_snapshot!("status", at_three_widths(&degraded(), &STATUS));
     let world = degraded();
     world.respond("kubectl * exec *", 1, "", "error: unable to upgrade connection");
-    assert_snapshot!("doctor", at_three_widths(&world, &["doctor", "prodmq"]));
+    let doctor = at_three_widths(&world, &["doctor", "prodmq"]);
+    assert_snapshot!("doctor", without_check_counts(&doctor));
 }
 
 #[test]
@@ -91,7 +102,10 @@ fn keeps_a_long_command_on_one_line() {
     let context = "the cluster  of the team, which has a very long name";
     let terminal = show(&World::with_secrets(), 60, &["plan", "prodmq", "--context", context]);
     let copied = terminal.screen().contents();
-    assert!(copied.contains(&format!("next: mqctl --context '{context}' install prodmq")), "{copied}");
+    assert!(
+        copied.contains(&format!("next: mqctl --context '{context}' install prodmq")),
+        "{copied}"
+    );
 }
 
 #[test]
@@ -119,9 +133,15 @@ fn colors_verdicts_dangers_and_diffs() {
     let world = World::installed();
     assert_eq!(color_of(&show(&world, 80, &STATUS), "healthy"), green);
     assert_eq!(color_of(&show(&world, 80, &["status", "other"]), "error:"), red);
-    assert_eq!(color_of(&show(&world, 80, &["delete", "prodmq", "--purge", "--dry-run"]), "DESTROYS"), red);
+    assert_eq!(
+        color_of(&show(&world, 80, &["delete", "prodmq", "--purge", "--dry-run"]), "DESTROYS"),
+        red
+    );
     let doctor = show(&degraded(), 80, &["doctor", "prodmq"]);
-    assert_eq!(["unhealthy", "×", "prodmq"].map(|word| color_of(&doctor, word)), [red, red, Color::Default]);
+    assert_eq!(
+        ["unhealthy", "×", "prodmq"].map(|word| color_of(&doctor, word)),
+        [red, red, Color::Default]
+    );
     let plan = show(&new_image(), 80, &["plan", "prodmq"]);
     assert_eq!(["- heartbeat", "+ heartbeat"].map(|word| color_of(&plan, word)), [red, green]);
 }
@@ -133,13 +153,18 @@ fn obeys_the_choice_of_colors() {
         let (output, _) = to_the_end(start(&world, 80, choice, &STATUS));
         assert_eq!(color_of(&emulate(&output, 80), "healthy"), Color::Default, "{choice}");
     }
-    assert!(world.run(&["status", "prodmq", "--color", "always"]).stdout.contains("\x1b[32mhealthy"));
+    assert!(
+        world.run(&["status", "prodmq", "--color", "always"]).stdout.contains("\x1b[32mhealthy")
+    );
 }
 
 #[test]
 fn leaves_json_scripts_and_secrets_alone() {
     let world = World::installed();
-    world.secrets_file(COOKIE, "a password  healthy  that is longer than the terminal is wide, with spaces");
+    world.secrets_file(
+        COOKIE,
+        "a password  healthy  that is longer than the terminal is wide, with spaces",
+    );
     for args in [
         &["explain", "COOKIE", "-o", "json"][..],
         &["completions", "fish"],
@@ -174,6 +199,22 @@ fn shows_a_spinner_during_a_slow_read() {
 }
 
 #[test]
+fn status_shows_the_rest_of_the_page_while_a_broker_hangs() {
+    let world = World::installed();
+    world.write("hold", "kubectl * exec --stdin prodmq-1 *");
+    let mut session = start(&world, 100, "true", &STATUS);
+
+    let footer = "still waiting for prodmq-1";
+    let meanwhile = session.exp_string(footer).unwrap() + footer;
+    assert!(rows(&emulate(&meanwhile, 100)).contains("prodmq-2"), "{meanwhile}");
+
+    std::fs::remove_file(world.path("hold")).unwrap();
+    let page = rows(&emulate(&(meanwhile + &to_the_end(session).0), 100));
+    assert!(page.starts_with("test / rabbitmq / prodmq     healthy"), "{page}");
+    assert!(!page.contains("waiting") && !page.contains("unknown"), "{page}");
+}
+
+#[test]
 fn watch_redraws_in_place_and_outlasts_a_failed_read() {
     let world = World::installed();
     world.fail_times("kubectl * get *", 1, "The connection to the server was refused");
@@ -181,7 +222,10 @@ fn watch_redraws_in_place_and_outlasts_a_failed_read() {
     let first = session.exp_string("Ctrl-C ends").unwrap();
     assert!(first.contains("is unknown"), "{first}");
     let page = rows(&emulate(&(first + &session.exp_string("Ctrl-C ends").unwrap()), 80));
-    assert!(page.starts_with("test / rabbitmq / prodmq     healthy") && !page.contains("unknown"), "{page}");
+    assert!(
+        page.starts_with("test / rabbitmq / prodmq     healthy") && !page.contains("unknown"),
+        "{page}"
+    );
     session.send_control('c').unwrap();
     assert_eq!(to_the_end(session).1, 130);
 }

@@ -1,7 +1,7 @@
 //! Synonyms of commands, and commands without a profile name.
 
 use clap::Parser as _;
-use mqctl::cli::Cli;
+use mqctl::app::Cli;
 
 use crate::harness::world::{PROFILE, World};
 
@@ -41,11 +41,13 @@ fn definitions_accepts_backup_and_restore() {
 
 #[test]
 fn all_commands_in_the_table_of_synonyms_parse() {
-    let source = include_str!("../../../src/cli/synonyms.rs");
-    let hints: Vec<&str> = source.split('"').filter(|text| text.starts_with("mqctl ")).collect();
-    assert!(hints.len() > 10);
-    for command in hints.iter().flat_map(|hint| hint.split('#').next().unwrap().split("&&")) {
-        if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
+    let source = include_str!("../../../src/commands/explain/synonyms.rs");
+    let commands: Vec<&str> =
+        source.split("command: \"").skip(1).map(|rest| rest.split_once('"').unwrap().0).collect();
+    assert!(commands.len() > 10);
+
+    for command in commands {
+        if let Err(error) = Cli::try_parse_from(["mqctl"].into_iter().chain(command.split(' '))) {
             assert!(!error.use_stderr(), "{command}: {error}");
         }
     }
@@ -54,17 +56,26 @@ fn all_commands_in_the_table_of_synonyms_parse() {
 #[test]
 fn uses_the_only_profile_and_says_so() {
     let run = World::with_secrets().run(&["install", "--dry-run", "-o", "json"]).assert_exit(0);
-    assert_eq!(run.stderr.matches("using the only profile, profiles/prodmq.yaml\n").count(), 1, "{run}");
+    assert_eq!(
+        run.stderr.matches("using the only profile, profiles/prodmq.yaml\n").count(),
+        1,
+        "{run}"
+    );
     assert_eq!(run.json()["target"]["release"], "prodmq");
 }
 
 #[test]
 fn destructive_commands_need_the_name() {
     let world = World::new();
-    for command in ["delete", "stop", "recover", "force-boot", "unlock", "expose", "credentials rotate"] {
+    for command in
+        ["delete", "stop", "recover", "force-boot", "unlock", "expose", "credentials rotate"]
+    {
         let args: Vec<&str> = command.split(' ').chain(["--confirm", "prodmq"]).collect();
         let run = world.run(&args).assert_exit(64);
-        assert!(run.calls.is_empty() && run.stderr.contains(&format!("hint: mqctl {command} prodmq ")), "{run}");
+        assert!(
+            run.calls.is_empty() && run.stderr.contains(&format!("hint: mqctl {command} prodmq ")),
+            "{run}"
+        );
     }
 }
 

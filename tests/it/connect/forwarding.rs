@@ -1,4 +1,5 @@
-//! Real connections through `mqctl connect`. The fake `kubectl port-forward` names the port of a server in the test.
+//! Real connections through `mqctl connect`. The fake `kubectl port-forward` names the port of a
+//! server in the test.
 
 use std::fs;
 use std::io::{Write as _, read_to_string};

@@ -51,7 +51,14 @@ impl Connection {
     fn start(world: &World, flags: &[&str]) -> Self {
         let file = |name| fs::File::create(world.path(name)).unwrap();
         let mut command = world.command(&[&["connect", "prodmq"], flags].concat());
-        Self(command.stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr")).spawn().unwrap())
+        Self(
+            command
+                .stdin(Stdio::null())
+                .stdout(file("stdout"))
+                .stderr(file("stderr"))
+                .spawn()
+                .unwrap(),
+        )
     }
 
     /// Sends a signal to mqctl alone, and returns the exit code.
@@ -134,13 +141,19 @@ fn exec_passes_the_urls_and_returns_the_exit_code() {
 fn exec_inherits_no_url_of_another_cluster() {
     let world = with_ports(&json!([{"name": "amqp", "port": 5672}]));
     let args = ["connect", "prodmq", "--exec", "--", "/bin/sh", "-c", "echo ${MQTT_URL-unset}"];
-    assert_eq!(world.run_with(("MQTT_URL", "mqtt://other"), &args).assert_exit(0).stdout, "unset\n");
+    assert_eq!(
+        world.run_with(("MQTT_URL", "mqtt://other"), &args).assert_exit(0).stdout,
+        "unset\n"
+    );
 }
 
 #[test]
 fn exec_passes_sigterm_to_the_command() {
     let world = world();
-    let mut connection = Connection::start(&world, &["--exec", "--", "/bin/sh", "-c", "echo runs; exec /bin/sleep 60"]);
+    let mut connection = Connection::start(
+        &world,
+        &["--exec", "--", "/bin/sh", "-c", "echo runs; exec /bin/sleep 60"],
+    );
     wait_for_text(&world, "stdout", "runs");
     assert_eq!(connection.signal("TERM"), Some(128 + 15));
 }
@@ -153,10 +166,17 @@ fn ui_gives_the_password_to_the_clipboard_only() {
         add_script(&world, &format!("bin/{program}"), r#"echo "$* < $(/bin/cat)" >"$0.call""#);
     }
     let _connection = Connection::start(&world, &["--ui", "-o", "json"]);
-    let printed = wait_for_text(&world, "stderr", "Ctrl-C") + &wait_for_text(&world, "stdout", "Connection");
+    let printed =
+        wait_for_text(&world, "stderr", "Ctrl-C") + &wait_for_text(&world, "stdout", "Connection");
     assert!(printed.contains("in the clipboard") && !printed.contains(PASSWORD), "{printed}");
-    assert_eq!(wait_for_text(&world, "bin/xclip.call", "\n"), format!("-selection clipboard < {PASSWORD}\n"));
-    assert_eq!(without_ports(&wait_for_text(&world, "bin/xdg-open.call", "\n")), "http://127.0.0.1:PORT < \n");
+    assert_eq!(
+        wait_for_text(&world, "bin/xclip.call", "\n"),
+        format!("-selection clipboard < {PASSWORD}\n")
+    );
+    assert_eq!(
+        without_ports(&wait_for_text(&world, "bin/xdg-open.call", "\n")),
+        "http://127.0.0.1:PORT < \n"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! `mqctl credentials adopt` restores lost credentials from the cluster, and running brokers confirm them.
+//! `mqctl credentials adopt` restores lost credentials from the cluster, and running brokers
+//! confirm them.
 
 use std::fs;
 
@@ -14,8 +15,8 @@ pub const DRY: [&str; 4] = ["credentials", "adopt", "prodmq", "--dry-run"];
 const SECRET: &str = "cluster/secret.prodmq-mqctl-credentials";
 const ASIDE: &str = "work/profiles/old-";
 
-/// The secrets file and the Secret are lost. The brokers run with the test secrets, and their pods were started with
-/// this password.
+/// The secrets file and the Secret are lost. The brokers run with the test secrets, and their pods
+/// were started with this password.
 pub fn forgotten(started_with: &str) -> World {
     let world = World::installed();
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, started_with));
@@ -24,14 +25,18 @@ pub fn forgotten(started_with: &str) -> World {
     world
 }
 
-/// Checks that both places have these secrets, that nothing is left to do, and that no output contains them.
+/// Checks that both places have these secrets, that nothing is left to do, and that no output
+/// contains them.
 #[track_caller]
 pub fn assert_adopted(world: &World, run: &Transcript, cookie: &str, password: &str) {
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
     let secret = fs::read_to_string(world.path(SECRET)).unwrap();
     for text in [cookie, password] {
         nowhere(text, run);
-        assert!(file.contains(&format!(": \"{text}\"\n")) && secret.contains(&objects::base64(text)), "{run}");
+        assert!(
+            file.contains(&format!(": \"{text}\"\n")) && secret.contains(&objects::base64(text)),
+            "{run}"
+        );
     }
     assert!(!secret.contains("next-"), "{secret}");
     world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
@@ -107,7 +112,9 @@ fn install_suggests_adopt_for_missing_credentials() {
     let one_is_lost = World::installed();
     one_is_lost.remove(SECRET);
     one_is_lost.write(SECRETS_FILE, &format!("password: \"{PASSWORD}\"\n"));
-    ["prodmq-0", "prodmq-1", "prodmq-2"].iter().for_each(|pod| one_is_lost.remove(&format!("cluster/pod.{pod}")));
+    ["prodmq-0", "prodmq-1", "prodmq-2"]
+        .iter()
+        .for_each(|pod| one_is_lost.remove(&format!("cluster/pod.{pod}")));
     assert_snapshot!(refused(&one_is_lost, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie for the existing volumes of `prodmq` (data-prodmq-0, data-prodmq-1, data-prodmq-2) was not found; nothing was changed
@@ -152,8 +159,14 @@ fn resumes_after_a_kill_at_any_change() {
 #[test]
 fn replaces_a_secret_that_differs_from_the_brokers() {
     let world = World::installed();
-    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, "another-password"));
-    world.object("secret.prodmq-mqctl-credentials", &objects::secret("ANOTHERCOOKIE", "another-password"));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some(COOKIE), PASSWORD, "another-password"),
+    );
+    world.object(
+        "secret.prodmq-mqctl-credentials",
+        &objects::secret("ANOTHERCOOKIE", "another-password"),
+    );
     assert_snapshot!(refused(&world, &["install", "prodmq", "--yes"]), @"
     $ mqctl install prodmq --yes   [exit 78]
     error: the Erlang cookie and the password are not what `prodmq` was installed with; nothing was changed
@@ -177,7 +190,10 @@ fn replaces_a_secret_that_differs_from_the_brokers() {
     // What the Secret has already is not said to change.
     world.object("secret.prodmq-mqctl-credentials", &objects::secret(COOKIE, "another-password"));
     let plan = world.run(&DRY).assert_exit(0);
-    assert!(plan.stdout.contains("Secret prodmq-mqctl-credentials  password from the profile\n"), "{plan}");
+    assert!(
+        plan.stdout.contains("Secret prodmq-mqctl-credentials  password from the profile\n"),
+        "{plan}"
+    );
     let run = world.run(&ADOPT).assert_exit(0);
     assert_adopted(&world, &run, COOKIE, PASSWORD);
 }

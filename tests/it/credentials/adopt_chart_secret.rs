@@ -1,4 +1,5 @@
-//! `mqctl credentials adopt` for a release of plain Helm. The Secret of the chart contains both secrets.
+//! `mqctl credentials adopt` for a release of plain Helm. The Secret of the chart contains both
+//! secrets.
 
 use insta::assert_snapshot;
 
@@ -21,13 +22,15 @@ fn adopts_credentials_from_the_secret_of_the_chart() {
     for family in [stable(), bitnami()] {
         let world = by_hand(&family);
         let dry = world.run(&["credentials", "adopt", "prodmq", "--dry-run"]).assert_exit(0);
-        let said = "prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq\n";
+        let said =
+            "prodmq.secrets.yaml              Erlang cookie and password from Secret prodmq\n";
         assert!(dry.stdout.contains(said), "{dry}");
         let run = world.run(&["credentials", "adopt", "prodmq", "--yes", "-vv"]).assert_exit(0);
         for secret in [PASSWORD, COOKIE] {
             nowhere(secret, &run);
             assert!(
-                text(&world, SECRETS_FILE).contains(secret) && text(&world, SECRET).contains(&objects::base64(secret))
+                text(&world, SECRETS_FILE).contains(secret)
+                    && text(&world, SECRET).contains(&objects::base64(secret))
             );
         }
         world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
@@ -44,7 +47,11 @@ fn adopts_the_secret_of_a_deleted_release() {
     let gone = ["release", "statefulset.prodmq", "pod.prodmq-0", "pod.prodmq-1", "pod.prodmq-2"];
     gone.iter().for_each(|file| world.remove(&format!("cluster/{file}")));
     let run = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(0);
-    assert!(text(&world, SECRETS_FILE).contains(PASSWORD) && text(&world, SECRETS_FILE).contains(COOKIE), "{run}");
+    assert!(
+        text(&world, SECRETS_FILE).contains(PASSWORD)
+            && text(&world, SECRETS_FILE).contains(COOKIE),
+        "{run}"
+    );
     assert_snapshot!(run.output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
     adopted; no broker has booted yet.     mqctl install prodmq     starts the brokers

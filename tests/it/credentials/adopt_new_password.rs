@@ -18,8 +18,10 @@ const FORMER: &str = "former-password";
 #[track_caller]
 fn assert_done(world: &World, run: &Transcript) -> [String; 2] {
     let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    let value = |key: &str| file.lines().find_map(|line| line.strip_prefix(&format!("{key}: \""))).unwrap();
-    let secrets = ["erlangCookie", "password"].map(|key| value(key).trim_end_matches('"').to_owned());
+    let value =
+        |key: &str| file.lines().find_map(|line| line.strip_prefix(&format!("{key}: \""))).unwrap();
+    let secrets =
+        ["erlangCookie", "password"].map(|key| value(key).trim_end_matches('"').to_owned());
     assert!(secrets[1] != PASSWORD && secrets[1].len() == 32, "generated");
     assert_adopted(world, run, &secrets[0], &secrets[1]);
     secrets
@@ -187,7 +189,10 @@ fn rejects_a_new_password_if_a_broker_has_the_cookie() {
     ");
 
     let sourced = forgotten(FORMER);
-    sourced.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"));
+    sourced.profile(
+        "prodmq",
+        &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"),
+    );
     sourced.write("work/profiles/password.txt", FORMER);
     assert_snapshot!(refused(&sourced, &ANEW), @"
     $ mqctl credentials adopt prodmq --new-password --yes   [exit 78]

@@ -1,4 +1,5 @@
-//! The section `tls` of a profile: checks of the Secret, generated certificates, and TLS between brokers.
+//! The section `tls` of a profile: checks of the Secret, generated certificates, and TLS between
+//! brokers.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
@@ -20,12 +21,14 @@ fn with_tls(world: World, tls: &str) -> World {
     world
 }
 
-/// Returns a Secret with a certificate for these arguments of `tests/tls/issue`, and with `root` as its `ca.crt`.
+/// Returns a Secret with a certificate for these arguments of `tests/tls/issue`, and with `root` as
+/// its `ca.crt`.
 fn secret(name: &str, arguments: &str) -> Value {
     let folder = tempfile::tempdir().unwrap();
     let script = format!("$0 root root -900 20000; $0 middle root -900 900; $0 own {arguments}");
     let issue = format!("{}/tests/tls/issue", program::REPOSITORY);
-    let output = Command::new("sh").args(["-efc", &script, &issue]).current_dir(&folder).output().unwrap();
+    let output =
+        Command::new("sh").args(["-efc", &script, &issue]).current_dir(&folder).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let read = |file| objects::base64(&std::fs::read_to_string(folder.path().join(file)).unwrap());
     let data = json!({"tls.crt": read("own.crt"), "ca.crt": read("root.crt"), "tls.key": "CANARY"});
@@ -51,7 +54,8 @@ fn doctor_names_expiry_name_and_chain() {
     ] {
         store(&world, "mq-tls", arguments);
         let page = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(exit).json();
-        let findings = page["findings"].as_array().unwrap().iter().filter(|one| one["code"] == "CERTIFICATE");
+        let findings =
+            page["findings"].as_array().unwrap().iter().filter(|one| one["code"] == "CERTIFICATE");
         lines.extend(findings.map(|one| format!("{arguments}: {}", one["message"])));
     }
     assert_snapshot!(lines.join("\n"), @r#"
@@ -66,7 +70,8 @@ fn doctor_names_expiry_name_and_chain() {
 fn doctor_tells_a_missing_secret_from_a_forbidden_one() {
     let world = with_tls(doctor::probed(World::installed()), "secret: mq-tls");
     let mut set = objects::stateful_set(3, "d");
-    set["spec"]["template"]["spec"]["volumes"] = json!([{"name": "tls", "secret": {"secretName": "mq-tls"}}]);
+    set["spec"]["template"]["spec"]["volumes"] =
+        json!([{"name": "tls", "secret": {"secretName": "mq-tls"}}]);
     world.object("statefulset.prodmq", &set);
     assert!(world.run(&doctor::DOCTOR).assert_exit(4).stdout.contains("`mq-tls` does not exist"));
     let forbidden = "Error from server (Forbidden): secrets \"mq-tls\" is forbidden";
@@ -110,17 +115,29 @@ fn install_needs_a_login_with_the_certificate_of_the_secret() {
         let world = with_tls(World::with_secrets(), "secret: mq-tls");
         store(&world, "mq-tls", VALID);
         let page = world.run(&["credentials", "show", "prodmq", "-o", "json"]).json();
-        let fingerprint = page["tls"]["certificate"]["fingerprint"].as_str().unwrap().replace("sha256:", "");
-        world.respond("*tls:log_in", 0, &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)), "");
+        let fingerprint =
+            page["tls"]["certificate"]["fingerprint"].as_str().unwrap().replace("sha256:", "");
+        world.respond(
+            "*tls:log_in",
+            0,
+            &format!("mqctl {}\n", answer.replace("FINGERPRINT", &fingerprint)),
+            "",
+        );
         let run = world.run(&INSTALL).assert_exit(exit);
         assert!(run.stderr.contains(words) && !run.to_string().contains("CANARY"), "{run}");
-        assert_eq!(run.stdout.contains("amqps://user@prodmq.rabbitmq.svc:5671"), exit == 0, "{run}");
+        assert_eq!(
+            run.stdout.contains("amqps://user@prodmq.rabbitmq.svc:5671"),
+            exit == 0,
+            "{run}"
+        );
     }
 }
 
 #[test]
 fn unchanged_release_still_needs_the_login_over_tls() {
-    for (answer, exit) in [(r#"{"untested":"proxy_protocol"}"#, 0), (r#"{"failed":"econnrefused"}"#, 1)] {
+    for (answer, exit) in
+        [(r#"{"untested":"proxy_protocol"}"#, 0), (r#"{"failed":"econnrefused"}"#, 1)]
+    {
         let world = with_tls(World::installed(), "secret: mq-tls");
         store(&world, "mq-tls", VALID);
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
@@ -137,7 +154,10 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
     store(&world, "prodmq-mqctl-tls", VALID);
     let refused = world.run(&RENEW).assert_exit(78);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("create --filename profiles/prodmq.ca.secrets.yaml"), "{refused}");
+    assert!(
+        refused.stderr.contains("create --filename profiles/prodmq.ca.secrets.yaml"),
+        "{refused}"
+    );
 
     store(&world, "prodmq-mqctl-ca", VALID);
     world.respond("helm template *CANARY*", 0, "tls.key: CANARY", "");
@@ -147,7 +167,12 @@ fn renewal_keeps_the_authority_and_prints_no_key() {
         "{run}"
     );
     assert!(!run.output().contains("CANARY"), "{run}");
-    assert!(world.files_below("home").values().all(|bytes| !String::from_utf8_lossy(bytes).contains("CANARY")));
+    assert!(
+        world
+            .files_below("home")
+            .values()
+            .all(|bytes| !String::from_utf8_lossy(bytes).contains("CANARY"))
+    );
 }
 
 #[test]
@@ -171,7 +196,10 @@ fn lost_authority_comes_back_from_its_copy() {
     world.remove("cluster/secret.prodmq-mqctl-ca");
     let run = world.run(&INSTALL);
     let mut created = run.plan_changes().into_iter().filter(|call| call.verb() == "create");
-    assert!(created.any(|call| call.stdin.contains("prodmq-mqctl-ca") && call.stdin.contains("CANARY")), "{run}");
+    assert!(
+        created.any(|call| call.stdin.contains("prodmq-mqctl-ca") && call.stdin.contains("CANARY")),
+        "{run}"
+    );
     assert!(!run.output().contains("CANARY"), "{run}");
 }
 
@@ -181,7 +209,9 @@ fn upgrade_renews_a_certificate_that_expires_or_lacks_a_name() {
     store(&world, "prodmq-mqctl-ca", VALID);
     let names = "subjectAltName=DNS:prodmq,DNS:prodmq.rabbitmq,DNS:prodmq.rabbitmq.svc,DNS:localhost,\
         DNS:prodmq.rabbitmq.svc.cluster.local,DNS:*.prodmq-headless.rabbitmq.svc.cluster.local";
-    for (days, address, is_renewed) in [(31, "192.0.2.1", false), (29, "192.0.2.1", true), (31, "192.0.2.2", true)] {
+    for (days, address, is_renewed) in
+        [(31, "192.0.2.1", false), (29, "192.0.2.1", true), (31, "192.0.2.2", true)]
+    {
         store(&world, "prodmq-mqctl-tls", &format!("root -700 {days} {names},IP:{address}"));
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
         assert_eq!(run.stdout.contains("new certificate"), is_renewed, "{run}");
@@ -223,7 +253,11 @@ fn tls_between_brokers_needs_a_full_shutdown() {
     world.run_killed("kill/after", "kubectl * scale * --replicas 1", &upgrade);
     world.answer("*tls:log_in", &json!({"untested": "proxy_protocol"}));
     let resumed = world.run(&upgrade).assert_exit(0);
-    assert!(resumed.stderr.contains("prodmq-0 stopped") && !resumed.to_string().contains("--replicas 3"), "{resumed}");
+    assert!(
+        resumed.stderr.contains("prodmq-0 stopped")
+            && !resumed.to_string().contains("--replicas 3"),
+        "{resumed}"
+    );
 }
 
 #[test]

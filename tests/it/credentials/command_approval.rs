@@ -10,17 +10,22 @@ use crate::harness::objects::PASSWORD;
 use crate::harness::world::{PROFILE, World};
 use crate::init::questions::Talk;
 
-/// An installed release, and a profile whose password comes from a script in the repository. The script logs each run.
+/// An installed release, and a profile whose password comes from a script in the repository. The
+/// script logs each run.
 fn checkout() -> World {
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}credentials:\n  password: {{command: [./password.sh, 'a b']}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}credentials:\n  password: {{command: [./password.sh, 'a b']}}\n"),
+    );
     script(&world, &format!("echo ran >>runs; echo {PASSWORD}"));
     world
 }
 
 fn script(world: &World, text: &str) {
     world.write("work/profiles/password.sh", &format!("#!/bin/sh\n{text}\n"));
-    fs::set_permissions(world.path("work/profiles/password.sh"), fs::Permissions::from_mode(0o700)).unwrap();
+    fs::set_permissions(world.path("work/profiles/password.sh"), fs::Permissions::from_mode(0o700))
+        .unwrap();
 }
 
 fn runs(world: &World) -> usize {
@@ -54,12 +59,21 @@ fn rejects_unapproved_source_commands() {
 #[test]
 fn reads_a_release_despite_unapproved_commands() {
     let world = probed(checkout());
-    for (args, code) in [(["status", "prodmq"], 0), (["doctor", "prodmq"], 0), (["logs", "prodmq"], 1)] {
+    for (args, code) in
+        [(["status", "prodmq"], 0), (["doctor", "prodmq"], 0), (["logs", "prodmq"], 1)]
+    {
         let run = world.run(&args).assert_exit(code);
-        assert!(run.stderr.contains("warning: the password is not compared: its command `./password.sh`"), "{run}");
+        assert!(
+            run.stderr
+                .contains("warning: the password is not compared: its command `./password.sh`"),
+            "{run}"
+        );
     }
     let checked = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
-    assert!(checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"), "{checked}");
+    assert!(
+        checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"),
+        "{checked}"
+    );
     assert_eq!(runs(&world), 0);
 }
 
@@ -101,18 +115,25 @@ fn runs_a_command_in_the_folder_of_its_profile() {
     let world = World::installed();
     let own = "home/.config/mqctl/profiles";
     fs::create_dir_all(world.path(own)).unwrap();
-    let profile = format!("{PROFILE}credentials: {{password: {{command: [/bin/sh, -c, '. ./library']}}}}\n");
+    let profile =
+        format!("{PROFILE}credentials: {{password: {{command: [/bin/sh, -c, '. ./library']}}}}\n");
     world.write(&format!("{own}/prodmq.yaml"), &profile);
     world.write(&format!("{own}/library"), &format!("echo {PASSWORD}"));
     world.remove("work/profiles/prodmq.yaml");
     for folder in ["work", "work/profiles"] {
-        world
-            .write(&format!("{folder}/library"), &format!("echo ran >>{}", world.path("work/profiles/runs").display()));
+        world.write(
+            &format!("{folder}/library"),
+            &format!("echo ran >>{}", world.path("work/profiles/runs").display()),
+        );
     }
 
     let verify = ["credentials", "verify", "prodmq", "--allow-commands"];
     world.run(&verify).assert_exit(0);
-    std::os::unix::fs::symlink(world.path(own).join("prodmq.yaml"), world.path("work/profiles/prodmq.yaml")).unwrap();
+    std::os::unix::fs::symlink(
+        world.path(own).join("prodmq.yaml"),
+        world.path("work/profiles/prodmq.yaml"),
+    )
+    .unwrap();
     world.run(&verify).assert_exit(0);
     assert_eq!(runs(&world), 0);
 }
@@ -132,7 +153,11 @@ fn ignores_programs_in_the_git_configuration() {
     let world = World::installed();
     script(&world, &format!("echo ran >>{}", world.path("work/profiles/runs").display()));
     let git = |args: &[&str]| {
-        let done = std::process::Command::new("git").args(args).current_dir(world.path("work")).output().unwrap();
+        let done = std::process::Command::new("git")
+            .args(args)
+            .current_dir(world.path("work"))
+            .output()
+            .unwrap();
         assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
     };
     git(&["init", "--quiet"]);

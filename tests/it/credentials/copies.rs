@@ -28,13 +28,20 @@ fn rotate_and_verify_name_the_secrets_that_keep_the_old_password() {
 
     let run = world.run(&ROTATE).assert_exit(0);
     for secret in ["apps", "shop"] {
-        assert!(run.stderr.contains(&format!("warning: Secret `{secret}` keeps an old password")), "{run}");
+        assert!(
+            run.stderr.contains(&format!("warning: Secret `{secret}` keeps an old password")),
+            "{run}"
+        );
     }
     assert!(!run.output().contains("unrelated") && !run.output().contains(PASSWORD), "{run}");
     assert!(run.changes().iter().all(|call| !call.args.contains(&"apps".to_owned())), "{run}");
 
     let run = world.run(&VERIFY).assert_exit(78);
-    assert!(run.stdout.contains("Secret apps/rabbitmq-password") && run.stdout.contains("Secret shop/url"), "{run}");
+    assert!(
+        run.stdout.contains("Secret apps/rabbitmq-password")
+            && run.stdout.contains("Secret shop/url"),
+        "{run}"
+    );
 
     add_secret(&world, &json!({"name": "apps"}), "rabbitmq-password", &password(&world));
     world.remove("cluster/secret.shop");
@@ -48,7 +55,12 @@ fn verify_forgets_the_copies_by_its_hint() {
     world.run(&ROTATE).assert_exit(0);
 
     let run = world.run(&VERIFY).assert_exit(78);
-    let hint = run.stderr.lines().find(|line| line.contains("annotate")).unwrap().trim_start_matches("hint: ");
+    let hint = run
+        .stderr
+        .lines()
+        .find(|line| line.contains("annotate"))
+        .unwrap()
+        .trim_start_matches("hint: ");
     assert!(world.shell(hint, &[]).output().unwrap().status.success());
     world.run(&VERIFY).assert_exit(0);
 }
@@ -56,12 +68,18 @@ fn verify_forgets_the_copies_by_its_hint() {
 #[test]
 fn rotate_updates_the_secret_that_the_chart_has_left() {
     let world = World::installed();
-    let metadata = json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});
+    let metadata =
+        json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});
     add_secret(&world, &metadata, "url", &format!("amqp://user:{PASSWORD}@prodmq"));
 
     let run = world.run(&[&ROTATE[..], &["-vv"]].concat()).assert_exit(0);
-    let patch = run.changes().into_iter().find(|call| call.args.contains(&"--patch-file".to_owned())).unwrap();
-    let expected = json!({"stringData": {"url": format!("amqp://user:{}@prodmq", password(&world))}});
+    let patch = run
+        .changes()
+        .into_iter()
+        .find(|call| call.args.contains(&"--patch-file".to_owned()))
+        .unwrap();
+    let expected =
+        json!({"stringData": {"url": format!("amqp://user:{}@prodmq", password(&world))}});
     assert_eq!(serde_json::from_str::<Value>(&patch.stdin).unwrap(), expected);
     assert!(!run.output().contains(&password(&world)) && !run.output().contains(PASSWORD), "{run}");
 }

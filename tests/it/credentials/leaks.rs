@@ -1,4 +1,5 @@
-//! Secrets appear only in the intended standard input, and not in arguments, output, logs or other files.
+//! Secrets appear only in the intended standard input, and not in arguments, output, logs or other
+//! files.
 
 use crate::expose::BALANCER;
 use crate::harness::objects::{COOKIE, PASSWORD, base64};
@@ -24,7 +25,8 @@ fn live(world: &World, environment: (&str, &str), output: &str, may_hold: &[&str
     let mut applied = 0;
     world.write("balancer", BALANCER);
     for verb in LIFE {
-        let run = world.run_with(environment, &[verb, &["-vv", "-o", output]].concat()).assert_exit(0);
+        let run =
+            world.run_with(environment, &[verb, &["-vv", "-o", output]].concat()).assert_exit(0);
         let secrets = secrets_of(world);
         for secret in &secrets {
             nowhere(secret, &run);
@@ -47,7 +49,8 @@ fn count(text: &str, secrets: &[String]) -> usize {
 /// Returns the test secrets, or the generated ones from the secrets file.
 fn secrets_of(world: &World) -> Vec<String> {
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap_or_default();
-    let values = kept.lines().filter_map(|line| Some(line.split_once(": ")?.1.trim_matches('"').to_owned()));
+    let values =
+        kept.lines().filter_map(|line| Some(line.split_once(": ")?.1.trim_matches('"').to_owned()));
     let mut secrets: Vec<String> = values.filter(|value| !value.contains(' ')).collect();
     secrets.extend([COOKIE.to_owned(), PASSWORD.to_owned()]);
     secrets.sort();
@@ -66,13 +69,19 @@ pub fn nowhere(secret: &str, run: &Transcript) {
     for call in &run.calls {
         assert!(!call.args.iter().any(|arg| shows(arg, secret)), "in an argument of {call}");
         // An import renders the chart with the values that Helm has already.
-        if call.program == "helm" && call.verb() == "template" && run.line.contains("--from-release") {
+        if call.program == "helm"
+            && call.verb() == "template"
+            && run.line.contains("--from-release")
+        {
             continue;
         }
         let meant = ["create", "apply", "exec"].contains(&call.verb());
         assert!(meant || !shows(&call.stdin, secret), "fed to {call}");
         // The stand-in has unpacked the input of a function.
-        assert!(call.function().is_some() || !call.stdin.contains(secret), "fed in plain to {call}");
+        assert!(
+            call.function().is_some() || !call.stdin.contains(secret),
+            "fed in plain to {call}"
+        );
     }
 }
 
@@ -112,7 +121,12 @@ fn sourced(source: &str) -> World {
 
 #[test]
 fn hides_secrets_from_the_environment() {
-    live(&sourced("{env: RABBITMQ_PASSWORD}"), ("RABBITMQ_PASSWORD", PASSWORD), "json", &[SECRETS_FILE]);
+    live(
+        &sourced("{env: RABBITMQ_PASSWORD}"),
+        ("RABBITMQ_PASSWORD", PASSWORD),
+        "json",
+        &[SECRETS_FILE],
+    );
 }
 
 #[test]
@@ -138,7 +152,8 @@ fn hides_secrets_in_errors() {
     nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78));
     let world = World::with_secrets();
     // A server that repeats what it was sent, as an admission webhook may.
-    let echo = format!("error: bad object {}\nError from server: admission denied", base64(PASSWORD));
+    let echo =
+        format!("error: bad object {}\nError from server: admission denied", base64(PASSWORD));
     world.respond("kubectl * create * <*Lease*", 1, "", &echo);
     nowhere(PASSWORD, &world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(1));
 }

@@ -8,7 +8,8 @@ use crate::harness::world::{SECRETS_FILE, World};
 
 const INSTALL: [&str; 3] = ["install", "prodmq", "--yes"];
 
-/// Returns an installed release in a repository, whose secrets file is a link to this file in `docs`.
+/// Returns an installed release in a repository, whose secrets file is a link to this file in
+/// `docs`.
 fn linked_to(name: &str) -> World {
     let world = World::installed();
     for folder in ["work/.git", "work/docs"] {
@@ -29,7 +30,10 @@ fn creates_no_file_through_a_link() {
     let world = linked_to("notes.txt");
     let refused = world.run(&INSTALL).assert_exit(65);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("is a link to `../docs/notes.txt`, which does not exist"), "{refused}");
+    assert!(
+        refused.stderr.contains("is a link to `../docs/notes.txt`, which does not exist"),
+        "{refused}"
+    );
 
     let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
     assert!(world.shell(&format!("PATH=/bin; {hint}"), &[]).status().unwrap().success());

@@ -1,4 +1,5 @@
-//! The password was changed manually in the brokers. No command reports success, and each suggested command fixes it.
+//! The password was changed manually in the brokers. No command reports success, and each suggested
+//! command fixes it.
 
 use insta::assert_snapshot;
 
@@ -25,7 +26,8 @@ fn succeeds(world: &World, line: &str) {
 #[test]
 fn rejects_a_password_that_the_brokers_do_not_accept() {
     let world = changed_by_hand();
-    let runs = [&["install", "prodmq", "--yes"][..], &["upgrade", "prodmq", "--yes"], &["plan", "prodmq"]];
+    let runs =
+        [&["install", "prodmq", "--yes"][..], &["upgrade", "prodmq", "--yes"], &["plan", "prodmq"]];
     let said = runs.map(|args| {
         let run = world.run(args).assert_exit(78);
         run.assert_unchanged();
@@ -59,7 +61,8 @@ fn names_a_source_that_mqctl_cannot_write() {
     let source = format!("{PROFILE}credentials: {{password: {{env: MQ_PASSWORD}}}}\n");
     let world = changed_by_hand();
     world.profile("prodmq", &source);
-    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).assert_exit(78);
+    let run =
+        world.run_with(("MQ_PASSWORD", PASSWORD), &["install", "prodmq", "--yes"]).assert_exit(78);
     assert_snapshot!(run.stderr, @"
     error: the password of `prodmq` differs from the brokers'; nothing was changed
                                     cookie      password
@@ -71,8 +74,13 @@ fn names_a_source_that_mqctl_cannot_write() {
     hint: or write the brokers' password to $MQ_PASSWORD, then: mqctl credentials adopt prodmq
     see: mqctl explain CRED-MISMATCH
     ");
-    let run = world.run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("hint: or remove `credentials.password` from the profile, then: mqctl"), "{run}");
+    let run = world
+        .run_with(("MQ_PASSWORD", PASSWORD), &["credentials", "adopt", "prodmq", "--yes"])
+        .assert_exit(78);
+    assert!(
+        run.stderr.contains("hint: or remove `credentials.password` from the profile, then: mqctl"),
+        "{run}"
+    );
     for (password, verb) in [("new-password", "rotate"), (BY_HAND, "adopt")] {
         let world = changed_by_hand();
         world.profile("prodmq", &source);
@@ -106,7 +114,10 @@ fn restarts_a_broker_with_another_cookie() {
 #[test]
 fn changes_cookie_and_password_with_one_command() {
     let world = World::installed();
-    world.object("runs-with", &objects::broker_credentials(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some("ANOTHERCOOKIE"), BY_HAND, PASSWORD),
+    );
     assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78).stderr, @"
     error: the Erlang cookie and the password of `prodmq` differ from the brokers'; nothing was changed
                                     cookie      password
@@ -146,7 +157,8 @@ fn reports_a_split_cluster() {
 fn warns_about_an_alarm_if_nothing_changes() {
     let world = World::installed();
     let mut answer = objects::broker_status("prodmq-0");
-    answer["alarms"] = serde_json::json!(["{{resource_limit,memory,'rabbit@prodmq-0.prodmq-headless'},[]}"]);
+    answer["alarms"] =
+        serde_json::json!(["{{resource_limit,memory,'rabbit@prodmq-0.prodmq-headless'},[]}"]);
     ["prodmq-0", "prodmq-1"].iter().for_each(|pod| world.object(&format!("answer.{pod}"), &answer));
     assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(0).output(), @"
     $ mqctl install prodmq --yes   [exit 0]

@@ -75,7 +75,11 @@ fn refuses_a_retired_cookie() {
 #[test]
 fn commands_that_compare_name_the_outdated_file() {
     let world = outdated_after(&[&ROTATE]);
-    for args in [&["status", "prodmq"][..], &["credentials", "verify", "prodmq"], &["credentials", "show", "prodmq"]] {
+    for args in [
+        &["status", "prodmq"][..],
+        &["credentials", "verify", "prodmq"],
+        &["credentials", "show", "prodmq"],
+    ] {
         let output = world.run(args).output();
         assert!(output.contains("prodmq.secrets.yaml is outdated"), "{output}");
         assert!(output.contains("update it: mqctl credentials adopt prodmq"), "{output}");
@@ -100,7 +104,10 @@ fn a_lost_secret_is_not_restored_from_an_outdated_file() {
     assert_refused(&world, &INSTALL);
 
     let not_found = world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(78);
-    assert!(not_found.stderr.contains("mqctl credentials adopt prodmq --new-password"), "{not_found}");
+    assert!(
+        not_found.stderr.contains("mqctl credentials adopt prodmq --new-password"),
+        "{not_found}"
+    );
     world.run(&["credentials", "adopt", "prodmq", "--new-password", "--yes"]).assert_exit(0);
     world.run(&INSTALL).assert_exit(0);
     assert_gone(&world, PASSWORD);
@@ -135,7 +142,10 @@ fn replaces_a_retired_password_that_the_brokers_accept() {
 #[test]
 fn refuses_a_source_that_returns_to_a_retired_password() {
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{env: BROKER_PASSWORD}}}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}credentials: {{password: {{env: BROKER_PASSWORD}}}}\n"),
+    );
     world.run_with(("BROKER_PASSWORD", "second-password-0123"), &ROTATE).assert_exit(0);
 
     let run = world.run_with(("BROKER_PASSWORD", PASSWORD), &ROTATE).assert_exit(78);

@@ -24,7 +24,8 @@ fn verify_asks_all_brokers() {
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
     ");
-    let json = World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).assert_exit(0).json();
+    let json =
+        World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!(
         (json["agree"].as_bool(), json["witnesses"].as_array().map(Vec::len)),
         (Some(true), Some(2 + PODS.len()))
@@ -126,7 +127,8 @@ fn secret_in_cluster(world: &World) -> String {
 
 fn secrets(world: &World) -> Vec<String> {
     let text = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(&format!("{key}: \""))).unwrap();
+    let value =
+        |key: &str| text.lines().find_map(|line| line.strip_prefix(&format!("{key}: \""))).unwrap();
     ["erlangCookie", "password"].map(|key| value(key).trim_end_matches('"').to_owned()).to_vec()
 }
 
@@ -135,8 +137,14 @@ fn assert_everywhere(world: &World, run: &Transcript) -> Vec<String> {
     let object = secret_in_cluster(world);
     for secret in &secrets {
         assert!(object.contains(&objects::base64(secret)), "{run}");
-        assert!(!run.stdout.contains(secret.as_str()) && !run.stderr.contains(secret.as_str()), "{run}");
-        assert!(!run.calls.iter().any(|call| call.args.iter().any(|arg| arg.contains(secret.as_str()))), "{run}");
+        assert!(
+            !run.stdout.contains(secret.as_str()) && !run.stderr.contains(secret.as_str()),
+            "{run}"
+        );
+        assert!(
+            !run.calls.iter().any(|call| call.args.iter().any(|arg| arg.contains(secret.as_str()))),
+            "{run}"
+        );
     }
     assert!(!object.contains("next-"), "{object}");
     world.run(&VERIFY).assert_exit(0);
@@ -204,7 +212,10 @@ fn resumes_with_the_same_secret_after_a_kill() {
         World::after_each_kill(World::installed, args, |world| {
             if secret_in_cluster(world).contains("next-") {
                 let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-                assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
+                assert!(
+                    refused.stderr.contains("was interrupted; nothing was changed"),
+                    "{refused}"
+                );
             }
 
             assert_everywhere(world, &world.run(args).assert_exit(0));
@@ -223,7 +234,10 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
         assert!(refused.stderr.contains("finish it: mqctl credentials rotate prodmq"), "{refused}");
         let run = world.run(&ROTATE).assert_exit(0);
-        assert!(run.stdout.contains("the brokers get it when they start: mqctl install prodmq"), "{run}");
+        assert!(
+            run.stdout.contains("the brokers get it when they start: mqctl install prodmq"),
+            "{run}"
+        );
         assert_eq!(run.changing_verbs(), ["apply"], "{run}");
         world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         let now = assert_everywhere(&world, &run);
@@ -252,7 +266,10 @@ fn recovers_during_an_interrupted_rotation() {
     let world = crate::recover::trap();
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret_in_cluster(&rotating));
     let run = world.run(&crate::recover::AUTO).assert_exit(0);
-    assert!(run.stdout.contains("finish the rotation of the password: mqctl credentials rotate prodmq"), "{run}");
+    assert!(
+        run.stdout.contains("finish the rotation of the password: mqctl credentials rotate prodmq"),
+        "{run}"
+    );
     assert!(!run.stderr.contains("logged in"), "{run}");
     assert_eq!(secret_in_cluster(&world), secret_in_cluster(&rotating), "both passwords stay");
 }
@@ -270,7 +287,10 @@ fn rejects_secrets_that_cannot_be_rotated() {
     hint: mqctl install prodmq
     ");
     let source = World::installed();
-    source.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"));
+    source.profile(
+        "prodmq",
+        &format!("{PROFILE}credentials: {{password: {{file: password.txt}}}}\n"),
+    );
     source.write("work/profiles/password.txt", PASSWORD);
     assert_snapshot!(refused(&source, &ROTATE), @"
     $ mqctl credentials rotate prodmq --yes   [exit 78]

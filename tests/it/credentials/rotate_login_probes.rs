@@ -1,4 +1,5 @@
-//! A new password for charts whose probes log in. No container is killed because of the old password.
+//! A new password for charts whose probes log in. No container is killed because of the old
+//! password.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -38,7 +39,9 @@ fn runs(chart: &str, version: &str, more: &str) -> World {
 
 /// The pods take the password from this Secret, and their probes log in with it.
 pub fn set_with(secret: &str) -> Value {
-    let mut set = probed_by("curl -f --user user:$RABBITMQ_PASSWORD 127.0.0.1:15672/api/health/checks/virtual-hosts");
+    let mut set = probed_by(
+        "curl -f --user user:$RABBITMQ_PASSWORD 127.0.0.1:15672/api/health/checks/virtual-hosts",
+    );
     let password = json!({"secretKeyRef": {"name": secret, "key": "rabbitmq-password"}});
     set["spec"]["template"]["spec"]["containers"][0]["env"] =
         json!([{"name": "RABBITMQ_PASSWORD", "valueFrom": password}]);
@@ -55,13 +58,15 @@ fn probed_by(command: &str) -> Value {
 
 /// The pods have the password as a file.
 fn set_with_file() -> Value {
-    let mut set =
-        probed_by("curl -f --user user:$(< $RABBITMQ_PASSWORD_FILE) 127.0.0.1:15672/api/health/checks/virtual-hosts");
+    let mut set = probed_by(
+        "curl -f --user user:$(< $RABBITMQ_PASSWORD_FILE) 127.0.0.1:15672/api/health/checks/virtual-hosts",
+    );
     let pod = &mut set["spec"]["template"]["spec"];
-    pod["containers"][0]["env"] =
-        json!([{"name": "RABBITMQ_PASSWORD_FILE", "value": "/opt/bitnami/rabbitmq/secrets/rabbitmq-password"}]);
-    pod["containers"][0]["volumeMounts"] = json!([{"name": "secrets", "mountPath": "/opt/bitnami/rabbitmq/secrets"}]);
-    pod["volumes"] = json!([{"name": "secrets", "projected": {"sources": [{"secret": {"name": SECRET}}]}}]);
+    pod["containers"][0]["env"] = json!([{"name": "RABBITMQ_PASSWORD_FILE", "value": "/opt/bitnami/rabbitmq/secrets/rabbitmq-password"}]);
+    pod["containers"][0]["volumeMounts"] =
+        json!([{"name": "secrets", "mountPath": "/opt/bitnami/rabbitmq/secrets"}]);
+    pod["volumes"] =
+        json!([{"name": "secrets", "projected": {"sources": [{"secret": {"name": SECRET}}]}}]);
     set
 }
 
@@ -75,7 +80,11 @@ fn kept(world: &World) -> String {
 
 fn in_file(world: &World) -> String {
     let text = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    text.lines().find_map(|line| line.strip_prefix("password: \"")).unwrap().trim_end_matches('"').to_owned()
+    text.lines()
+        .find_map(|line| line.strip_prefix("password: \""))
+        .unwrap()
+        .trim_end_matches('"')
+        .to_owned()
 }
 
 #[track_caller]
@@ -218,7 +227,10 @@ fn resumes_after_a_kill_at_any_change() {
         if kept(world).contains("next-") {
             for verb in ["install", "upgrade"] {
                 let refused = world.run(&[verb, "prodmq", "--yes"]).assert_exit(78);
-                assert!(refused.stderr.contains("was interrupted; nothing was changed"), "{refused}");
+                assert!(
+                    refused.stderr.contains("was interrupted; nothing was changed"),
+                    "{refused}"
+                );
             }
         }
 
@@ -233,7 +245,10 @@ fn does_not_restart_a_pod_twice() {
     world.write("kill/after", "kubectl * delete *pod/prodmq-1\n");
     world.run_with_children(&ROTATE);
     let run = world.run(&ROTATE).assert_exit(0);
-    assert!(run.stderr.contains("prodmq-0 restarted") && !run.stderr.contains("prodmq-1 restarted"), "{run}");
+    assert!(
+        run.stderr.contains("prodmq-0 restarted") && !run.stderr.contains("prodmq-1 restarted"),
+        "{run}"
+    );
 }
 
 /// All probes fail already, because the password in the broker was changed.
@@ -319,7 +334,11 @@ fn checks_the_permission_to_restart_pods_first() {
     world.respond("kubectl * create *", 0, denied, "");
     let run = world.run(&ROTATE).assert_exit(77);
     run.assert_unchanged();
-    assert!(run.stderr.contains("not permitted in namespace `rabbitmq`: delete pods; nothing was changed"), "{run}");
+    assert!(
+        run.stderr
+            .contains("not permitted in namespace `rabbitmq`: delete pods; nothing was changed"),
+        "{run}"
+    );
     let world = runs("cloudpirates", "0.21.18", "");
     world.object("statefulset.prodmq", &probed_by("rabbitmq-diagnostics -q ping"));
     world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
@@ -347,7 +366,10 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
     world.run_with_children(&ROTATE);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let run = world.run(&ROTATE).assert_exit(0);
-    assert!(run.stdout.contains("the brokers get it when they start: mqctl install prodmq"), "{run}");
+    assert!(
+        run.stdout.contains("the brokers get it when they start: mqctl install prodmq"),
+        "{run}"
+    );
     assert!(!kept(&world).contains("mqctl/rotating"), "{run}");
     let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output();
     let at = |words: &str| plan.find(words).unwrap_or_else(|| panic!("no {words}: {plan}"));

@@ -65,7 +65,9 @@ fn prints_fingerprints_as_json() {
 #[test]
 fn reveals_no_secret_to_a_pipe() {
     for output in ["text", "json"] {
-        let run = World::installed().run(&[&SHOW[..], &["--reveal", "-o", output]].concat()).assert_exit(64);
+        let run = World::installed()
+            .run(&[&SHOW[..], &["--reveal", "-o", output]].concat())
+            .assert_exit(64);
         assert!(run.stdout.is_empty() && run.calls.is_empty(), "{run}");
         let words = "error: stdout is not a terminal, so no secret is printed\nhint: print it anyway: add --force\n";
         assert_eq!(run.stderr, words);
@@ -74,9 +76,12 @@ fn reveals_no_secret_to_a_pipe() {
 
 #[test]
 fn force_reveals_secrets_to_a_pipe() {
-    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force"]].concat()).assert_exit(0);
+    let run =
+        World::installed().run(&[&SHOW[..], &["--reveal", "--force"]].concat()).assert_exit(0);
     assert!(run.stdout.contains(COOKIE) && run.stdout.contains(PASSWORD), "{run}");
-    let run = World::installed().run(&[&SHOW[..], &["--reveal", "--force", "-o", "json"]].concat()).assert_exit(0);
+    let run = World::installed()
+        .run(&[&SHOW[..], &["--reveal", "--force", "-o", "json"]].concat())
+        .assert_exit(0);
     assert_eq!(run.json()["cluster"]["password"]["value"], PASSWORD);
     World::installed().run(&[&SHOW[..], &["--force"]].concat()).assert_exit(64);
 }
@@ -84,7 +89,12 @@ fn force_reveals_secrets_to_a_pipe() {
 #[test]
 fn shows_the_secrets_file_without_a_cluster() {
     let world = World::with_secrets();
-    world.respond("kubectl * get *", 1, "", "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout");
+    world.respond(
+        "kubectl * get *",
+        1,
+        "",
+        "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout",
+    );
     assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @r"
     $ mqctl credentials show prodmq   [exit 69]
     user user                  Erlang cookie   password

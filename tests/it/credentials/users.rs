@@ -26,7 +26,8 @@ fn with_users(world: World) -> World {
 }
 
 fn store(world: &World, key: &str, password: &str) {
-    let secret = json!({"kind": "Secret", "metadata": {"name": "apps"}, "data": {key: base64(password)}});
+    let secret =
+        json!({"kind": "Secret", "metadata": {"name": "apps"}, "data": {key: base64(password)}});
     world.object("secret.apps", &secret);
 }
 
@@ -50,7 +51,10 @@ fn has_password(text: &str) -> bool {
 fn install_sends_passwords_only_to_a_broker() {
     let world = with_users(World::with_secrets());
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("+ virtual host `shop`") && plan.stdout.contains("+ user `orders`"), "{plan}");
+    assert!(
+        plan.stdout.contains("+ virtual host `shop`") && plan.stdout.contains("+ user `orders`"),
+        "{plan}"
+    );
     let json = world.run(&["plan", "prodmq", "-o", "json"]).assert_exit(0);
     let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(![&plan, &json, &run].iter().any(|run| has_password(&run.output())));
@@ -64,8 +68,9 @@ fn install_sends_passwords_only_to_a_broker() {
 fn upgrade_writes_only_users_that_differ() {
     let world = with_users(World::installed());
     let row = |vhost, read| json!({"vhost": vhost, "configure": "", "write": "", "read": read});
-    let respond =
-        |user: &Value| world.respond_once(QUESTION, &answer(&json!({"vhosts": ["shop"], "existing": [user]})));
+    let respond = |user: &Value| {
+        world.respond_once(QUESTION, &answer(&json!({"vhosts": ["shop"], "existing": [user]})));
+    };
     let mut user = json!({
         "name": "orders", "login": true, "tags": [OWNER, "administrator"], "permissions": [row("shop", "^((a|b))")],
     });
@@ -103,7 +108,9 @@ fn deletes_only_its_own_users_and_only_with_consent() {
         {"name": "imported", "tags": ["mqctl:rabbitmq/old"]},
     ]);
     set_broker_users(&world, &users);
-    assert!(world.run(&["status", "prodmq"]).stdout.contains("user `orders` is no longer in `users`"));
+    assert!(
+        world.run(&["status", "prodmq"]).stdout.contains("user `orders` is no longer in `users`")
+    );
     assert!(refused(&world.run(&UPGRADE), 64).contains("--confirm prodmq"));
     let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
     assert!(run.plan_changes()[0].stdin.contains(r#"["orders"]"#), "{run}");
@@ -119,7 +126,8 @@ fn migrate_reports_that_the_new_profile_lacks_the_users() {
     let world = crate::migrate::leaving();
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &format!("{profile}\n{USERS}"));
-    let plan = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    let plan =
+        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
     assert!(plan.stdout.contains("copy `users` to profiles/prodmq-next.yaml"), "{plan}");
 }
 
@@ -127,7 +135,12 @@ fn migrate_reports_that_the_new_profile_lacks_the_users() {
 fn status_reports_a_missing_user() {
     let world = with_users(World::installed());
     set_broker_users(&world, &json!([{"name": "user", "tags": ["administrator"]}]));
-    assert!(world.run(&["status", "prodmq"]).stdout.contains("mqctl has not created `orders` of `users`"));
+    assert!(
+        world
+            .run(&["status", "prodmq"])
+            .stdout
+            .contains("mqctl has not created `orders` of `users`")
+    );
 }
 
 #[test]
@@ -141,7 +154,8 @@ fn reports_a_failing_broker() {
 
 #[test]
 fn rejects_a_user_of_another_owner() {
-    let problem = answer(&json!({"problem": {"user": "orders", "kind": "foreign", "detail": "monitoring"}}));
+    let problem =
+        answer(&json!({"problem": {"user": "orders", "kind": "foreign", "detail": "monitoring"}}));
     let world = with_users(World::installed());
     world.respond(QUESTION, 0, &problem, "");
     assert_snapshot!(refused(&world.run(&UPGRADE), 78), @"
@@ -152,7 +166,13 @@ fn rejects_a_user_of_another_owner() {
 
     let world = with_users(World::with_secrets());
     world.respond(WRITE, 0, &problem, "");
-    assert!(world.run(&["install", "prodmq", "--yes"]).assert_exit(78).stderr.contains("mqctl did not create"));
+    assert!(
+        world
+            .run(&["install", "prodmq", "--yes"])
+            .assert_exit(78)
+            .stderr
+            .contains("mqctl did not create")
+    );
 }
 
 #[test]
@@ -189,7 +209,11 @@ fn unusable_secret_does_not_block_the_repair_of_an_outage() {
     world.run(&["plan", "prodmq"]).assert_exit(78);
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0).to_string();
-    assert!(plan.contains("Secret `apps` of user `orders` does not exist") && !plan.contains("write 1 user"), "{plan}");
+    assert!(
+        plan.contains("Secret `apps` of user `orders` does not exist")
+            && !plan.contains("write 1 user"),
+        "{plan}"
+    );
 }
 
 #[test]
@@ -200,7 +224,9 @@ fn rejects_users_of_the_definitions_file() {
         "permissions": [{"user": "orders", "vhost": "/", "configure": "", "write": "", "read": ""}],
     });
     world.write("work/profiles/d.json", &definitions.to_string());
-    world.run(&["definitions", "import", "prodmq", "--file", "profiles/d.json", "--dry-run"]).assert_exit(0);
+    world
+        .run(&["definitions", "import", "prodmq", "--file", "profiles/d.json", "--dry-run"])
+        .assert_exit(0);
     world.profile("prodmq", &format!("{PROFILE}{USERS}definitions: d.json\n"));
     world.run(&["profile", "check", "prodmq"]).assert_exit(65);
     assert_snapshot!(refused(&world.run(&UPGRADE), 65), @"
@@ -214,7 +240,8 @@ fn rejects_users_of_the_definitions_file() {
 #[test]
 fn reports_all_mistakes_of_users() {
     let world = World::new();
-    let more = "- {name: orders, password: canary, permissions: [{read: '*'}, {vhost: /}, {vhost: ''}]}
+    let more =
+        "- {name: orders, password: canary, permissions: [{read: '*'}, {vhost: /}, {vhost: ''}]}
 - {name: user, password: {canary}, tags: [admin, 'mqctl:a/b']}
 - {name: guest, password: {secret: {name: a, canary}}, permissions: all}
 - orders:canary

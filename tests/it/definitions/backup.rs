@@ -49,7 +49,10 @@ fn export_is_private_sorted_and_complete_or_absent() {
     let saved = || fs::read_to_string(world.path("work/b.json")).unwrap();
     assert!(world.run(&[&EXPORT[..], &["--dry-run"]].concat()).assert_exit(0).wrote.is_empty());
     let run = world.run(&EXPORT).assert_exit(0);
-    assert_eq!(run.stdout, "saved b.json: 1 virtual host, 3 users, 1 policy, 2 queues, 2 bindings\n");
+    assert_eq!(
+        run.stdout,
+        "saved b.json: 1 virtual host, 3 users, 1 policy, 2 queues, 2 bindings\n"
+    );
     assert_eq!(run.wrote, ["work/b.json (600)"]);
     let first = saved();
 
@@ -85,7 +88,10 @@ fn import_tries_again_if_a_broker_has_started_meanwhile() {
     world.respond("kubectl * exec *definitions:import", 0, "ok", "");
     world.respond_once(QUEUES, &answer(&[0], &[]));
     let run = world.run(&IMPORT).assert_exit(1);
-    assert!(run.stderr.contains("trying again") && run.stderr.contains("not all brokers are running"), "{run}");
+    assert!(
+        run.stderr.contains("trying again") && run.stderr.contains("not all brokers are running"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -94,14 +100,16 @@ fn does_not_repeat_an_export_that_crashes() {
     let crash = "RabbitMQ cannot export its definitions; 3.10 fails at a parameter such as a `federation-upstream-set`";
     world.refuse("*definitions:export", crash);
     let run = world.run(&IMPORT).assert_exit(1);
-    assert!(run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("trying again"), "{run}");
+    assert!(
+        run.stderr.contains("`federation-upstream-set`") && !run.stderr.contains("trying again"),
+        "{run}"
+    );
 }
 
 #[test]
 fn import_hides_a_malformed_uri() {
     let world = with_brokers(&json!({"vhosts": [{"name": "/"}], "queues": []}));
-    let reason =
-        "Error:\nValidation failed \"amqp://u:1234 CANARY@far\" not a valid URI\ncommand terminated with exit code 70";
+    let reason = "Error:\nValidation failed \"amqp://u:1234 CANARY@far\" not a valid URI\ncommand terminated with exit code 70";
     world.respond("kubectl * exec *definitions:import", 70, "", reason);
     let run = world.run(&IMPORT).assert_exit(1);
     assert!(run.stderr.contains("a URI is not valid") && !run.stderr.contains("CANARY"), "{run}");
@@ -110,7 +118,8 @@ fn import_hides_a_malformed_uri() {
 #[test]
 fn import_restores_what_differs_but_not_guest_or_the_own_user() {
     let mut before = backup();
-    before["users"] = json!([{"name": "user", "password_hash": "other", "tags": ["administrator"]}]);
+    before["users"] =
+        json!([{"name": "user", "password_hash": "other", "tags": ["administrator"]}]);
     before["policies"][0]["definition"]["max-length"] = 5.into();
     for kind in ["queues", "bindings"] {
         before[kind].as_array_mut().unwrap().pop();
@@ -153,8 +162,13 @@ fn import_restores_what_differs_but_not_guest_or_the_own_user() {
 fn import_fails_if_the_brokers_still_differ() {
     let mut existing = backup();
     existing["policies"][0]["pattern"] = "other".into();
-    let run = with_brokers(&existing).run(&[&IMPORT[..], &["--confirm", "prodmq"]].concat()).assert_exit(1);
-    assert!(run.stderr.contains("missing or different after the import: policy `/ limit`"), "{run}");
+    let run = with_brokers(&existing)
+        .run(&[&IMPORT[..], &["--confirm", "prodmq"]].concat())
+        .assert_exit(1);
+    assert!(
+        run.stderr.contains("missing or different after the import: policy `/ limit`"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -169,9 +183,13 @@ fn import_names_queues_that_it_cannot_change() {
 #[test]
 fn import_checks_the_file_before_it_asks_the_cluster() {
     let world = World::installed();
-    world.write("work/b.json", r#"{"users": [{"name": "admin", "password": "admin", "tags": []}]}"#);
+    world
+        .write("work/b.json", r#"{"users": [{"name": "admin", "password": "admin", "tags": []}]}"#);
     let run = world.run(&IMPORT).assert_exit(65);
-    assert!(run.calls.is_empty() && run.stderr.contains("everyone can log in as user `admin`"), "{run}");
+    assert!(
+        run.calls.is_empty() && run.stderr.contains("everyone can log in as user `admin`"),
+        "{run}"
+    );
 }
 
 /// RabbitMQ 4.0.5 refuses its own export of an operator policy.
@@ -184,7 +202,8 @@ fn lists_of_pairs_become_objects() {
             "parameters": [{"vhost": "/", "component": "operator_policy", "name": "p", "value": policy}],
         })
     };
-    let (pairs, objects) = (with_limits(json!([["max-length", 9]])), with_limits(json!({"max-length": 9})));
+    let (pairs, objects) =
+        (with_limits(json!([["max-length", 9]])), with_limits(json!({"max-length": 9})));
     let world = with_brokers(&pairs);
     world.run(&EXPORT).assert_exit(0);
     assert_eq!(fs::read_to_string(world.path("work/b.json")).unwrap(), format!("{objects:#}\n"));
@@ -216,14 +235,21 @@ fn import_warns_of_policies_that_delete_messages() {
     let existing = json!({"vhosts": [{"name": "/"}], "policies": [], "parameters": [], "queues": backup()["queues"]});
     let policy = |pattern: &str, definition: Value| json!({"vhost": "/", "name": "p", "pattern": pattern, "definition": definition});
     let expires = policy("^ord", json!({"expires": 1000}));
-    let of_operator = json!({"vhost": "/", "name": "p", "component": "operator_policy", "value": expires});
+    let of_operator =
+        json!({"vhost": "/", "name": "p", "component": "operator_policy", "value": expires});
     for file in [json!({"policies": [expires]}), json!({"parameters": [of_operator]})] {
         let plan = plan_import(&existing, &file);
-        assert!(plan.contains("sets expires 1000, so RabbitMQ may delete messages that are in `orders` now"), "{plan}");
+        assert!(
+            plan.contains(
+                "sets expires 1000, so RabbitMQ may delete messages that are in `orders` now"
+            ),
+            "{plan}"
+        );
         assert!(!plan.contains("nothing is deleted"), "{plan}");
     }
     for (key, value) in [("max-age", json!("1D")), ("max-length-bytes", json!(5))] {
-        let plan = plan_import(&existing, &json!({"policies": [policy("^ord", json!({key: value}))]}));
+        let plan =
+            plan_import(&existing, &json!({"policies": [policy("^ord", json!({key: value}))]}));
         assert!(plan.contains(&format!("sets {key} {value}, so RabbitMQ may delete")), "{plan}");
     }
     let look_ahead = json!({"policies": [policy("^(?!amq)", json!({"message-ttl": 5}))]});
@@ -237,13 +263,17 @@ fn import_warns_of_policies_that_delete_messages() {
 
 #[test]
 fn import_keeps_the_users_of_the_profile() {
-    let user = |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
+    let user =
+        |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
     let managed = user("shop", &["mqctl:rabbitmq/prodmq"]);
     let world = with_brokers(&json!({"users": [managed, user("clerk", &[])]}));
     world.answer_once("*definitions:export*", &json!({"users": [managed]}));
     let users = "users: [{name: shop, password: {secret: {name: s, key: p}}, permissions: [{vhost: /, read: a}]}]";
     world.profile("prodmq", &format!("{PROFILE}{users}\n"));
-    world.write("work/b.json", &json!({"users": [user("shop", &[]), user("clerk", &[])]}).to_string());
+    world.write(
+        "work/b.json",
+        &json!({"users": [user("shop", &[]), user("clerk", &[])]}).to_string(),
+    );
     let run = world.run(&IMPORT).assert_exit(0);
     assert!(run.stderr.contains("so mqctl keeps the existing user `shop`"), "{run}");
     let sent: Value = serde_json::from_str(&imported(&run).concat()).unwrap();
@@ -259,9 +289,12 @@ fn import_distinguishes_names_with_spaces() {
 
 #[test]
 fn import_compares_a_plain_password_with_the_hash() {
-    let with_user = |key: &str, value: &str| json!({"users": [{"name": "shop", key: value, "tags": []}]});
+    let with_user =
+        |key: &str, value: &str| json!({"users": [{"name": "shop", key: value, "tags": []}]});
     let existing = with_user("password_hash", "c2FsdBWLv7KUOQDSRq5TKcQDwWWpGv+5q5L89SrhBPo2vIhE");
-    assert!(plan_import(&existing, &with_user("password", "first-Zq8")).contains("nothing to import"));
+    assert!(
+        plan_import(&existing, &with_user("password", "first-Zq8")).contains("nothing to import")
+    );
     let plan = plan_import(&existing, &with_user("password", "second-Zq8"));
     assert!(plan.contains("~ user `shop`") && !plan.contains("Zq8"), "{plan}");
 }
@@ -287,7 +320,11 @@ fn import_repeats_transient_refusals_until_the_timeout() {
         let fail = if is_refusal { World::refuse_times } else { World::fail_times };
         fail(&world, "*definitions:import", 2, reason);
         let run = world.run(&IMPORT).assert_exit(0);
-        assert_eq!((imported(&run).len(), run.stderr.matches("trying again").count()), (3, 1), "{run}");
+        assert_eq!(
+            (imported(&run).len(), run.stderr.matches("trying again").count()),
+            (3, 1),
+            "{run}"
+        );
     }
     let world = lacking_queues();
     world.refuse("*definitions:import", "timeout");
@@ -317,8 +354,14 @@ fn import_sends_skipped_entries_again() {
 #[test]
 fn a_final_refusal_names_the_entry() {
     let world = lacking_queues();
-    world.answer("*find_refused", &json!({"kind": "queues", "position": 1, "reason": "function_clause"}));
+    world.answer(
+        "*find_refused",
+        &json!({"kind": "queues", "position": 1, "reason": "function_clause"}),
+    );
     world.refuse("*definitions:import", "function_clause");
     let run = world.run(&IMPORT).assert_exit(1);
-    assert!(run.stderr.contains("refuses to import queue `/ idle` of `b.json`: function clause"), "{run}");
+    assert!(
+        run.stderr.contains("refuses to import queue `/ idle` of `b.json`: function clause"),
+        "{run}"
+    );
 }

@@ -50,20 +50,32 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
     let mut after = wished.clone();
     after["users"][1] = clerk;
     world.object("definitions.json", &after);
-    assert!(world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0).stdout.contains("nothing to change"));
+    assert!(
+        world
+            .run(&["upgrade", "prodmq", "--yes"])
+            .assert_exit(0)
+            .stdout
+            .contains("nothing to change")
+    );
     // The broker has nothing of it before, and all of it after the import.
     world.object("definitions.json", &there);
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
     let imported = imported(&run).remove(0);
     assert!(imported.contains("reports") && imported.contains("limit"), "{imported}");
-    assert!(!imported.contains("clerk") && !imported.contains("letters"), "what is there stays as it is: {imported}");
+    assert!(
+        !imported.contains("clerk") && !imported.contains("letters"),
+        "what is there stays as it is: {imported}"
+    );
 }
 
 #[test]
 fn reports_transient_queues_before_an_upgrade_to_4_3() {
     let world = World::installed();
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, "4.2.1"));
+    world.write(
+        "cluster/secret.prodmq-mqctl-credentials",
+        &secret.replace(mqctl::profile::Image::TAG, "4.2.1"),
+    );
     for pod in PODS {
         let mut answer = objects::broker_status(pod);
         let said = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "transient": ["/ control-of-worker-1"]});
@@ -77,7 +89,8 @@ fn reports_transient_queues_before_an_upgrade_to_4_3() {
     hint: values: {configuration: "deprecated_features.permit.transient_nonexcl_queues = true"}   # in the profile
     see: mqctl explain VERSION-STEP
     "#);
-    let permit = "values: {configuration: 'deprecated_features.permit.transient_nonexcl_queues = true'}";
+    let permit =
+        "values: {configuration: 'deprecated_features.permit.transient_nonexcl_queues = true'}";
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n{permit}\n"));
     world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
 }

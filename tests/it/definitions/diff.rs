@@ -34,7 +34,9 @@ fn compare(old: &Value, new: &Value, flags: &[&str], code: i32) -> String {
     let world = World::new();
     world.write("work/old.json", &old.to_string());
     world.write("work/new.json", &format!("{new:#}"));
-    let run = world.run(&[&["definitions", "diff", "old.json", "new.json"], flags].concat()).assert_exit(code);
+    let run = world
+        .run(&[&["definitions", "diff", "old.json", "new.json"], flags].concat())
+        .assert_exit(code);
     assert!(run.calls.is_empty(), "{run}");
     run.stdout + &run.stderr
 }
@@ -79,7 +81,9 @@ fn compares_a_file_with_the_brokers() {
     let run = world.run(&diff).assert_exit(2);
     run.assert_unchanged();
     assert!(
-        run.stdout.ends_with("1 only in b.json (+), 4 different (~), 1 only in test/rabbitmq/prodmq (-)\n"),
+        run.stdout.ends_with(
+            "1 only in b.json (+), 4 different (~), 1 only in test/rabbitmq/prodmq (-)\n"
+        ),
         "{run}"
     );
     assert!(world.run(&diff[..3]).assert_exit(65).stderr.contains("has no `definitions`"));

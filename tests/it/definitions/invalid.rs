@@ -1,4 +1,5 @@
-//! Finds all errors in definitions before a cluster is created, and never exposes users with default passwords.
+//! Finds all errors in definitions before a cluster is created, and never exposes users with
+//! default passwords.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -8,9 +9,11 @@ use crate::expose::with_profile;
 use crate::harness::world::{PROFILE, World};
 use crate::migrate::{MOVE, leaving};
 
-/// The password `shop` of user `shop`, hashed with SHA-256, and the password `guest` of `guest`, hashed with SHA-512.
+/// The password `shop` of user `shop`, hashed with SHA-256, and the password `guest` of `guest`,
+/// hashed with SHA-512.
 const SHOP: &str = "AQIDBM8Wg1UERZdnaus55yahs7LtsGffyR9MnCFtTHSzKftc";
-const GUEST: &str = "AQIDBANSvkE51MvG7pNDq4NjmP8SFay7rWsolg//30q7jnApCiuE049JxchapptDh7ryvu/VdvUXYHbwdpa9veVAv14=";
+const GUEST: &str =
+    "AQIDBANSvkE51MvG7pNDq4NjmP8SFay7rWsolg//30q7jnApCiuE049JxchapptDh7ryvu/VdvUXYHbwdpa9veVAv14=";
 /// The hash of a random password.
 const SAFE: &str = "AQIDBENfDlUEy57NkRJitccUlRrNqUkZilROOL3xpJdEUTcO";
 
@@ -27,8 +30,9 @@ fn checked(definitions: &Value, more: &str, code: i32) -> String {
     let said = world.run(&["profile", "check", "prodmq"]).assert_exit(code).output();
     if code == 65 {
         let planned = refused(&world.run(&["plan", "prodmq"]), 65);
-        let error =
-            |text: &str| text.lines().skip_while(|line| !line.starts_with("error: ")).take(2).collect::<String>();
+        let error = |text: &str| {
+            text.lines().skip_while(|line| !line.starts_with("error: ")).take(2).collect::<String>()
+        };
         assert_eq!(error(&said), error(&planned));
     }
     said
@@ -62,7 +66,11 @@ fn reports_users_with_default_or_unusable_passwords() {
 #[test]
 fn reports_tags_that_are_not_texts() {
     for tags in [json!(5), json!(["monitoring", true]), json!({"monitoring": true})] {
-        let said = checked(&json!({"users": [{"name": "safe", "password_hash": SAFE, "tags": tags}]}), "", 65);
+        let said = checked(
+            &json!({"users": [{"name": "safe", "password_hash": SAFE, "tags": tags}]}),
+            "",
+            65,
+        );
         assert!(said.contains("the tags of user `safe` must be a list of texts"), "{said}");
     }
 }
@@ -129,7 +137,8 @@ fn reports_missing_plugins_and_references() {
      74:16  `queues[1].vhost`           virtual host `sales` is not in the file: add it to `vhosts`
     hint: plugins: [rabbitmq_consistent_hash_exchange, rabbitmq_delayed_message_exchange, rabbitmq_federation, rabbitmq_sharding, rabbitmq_shovel]   # in the profile
     ");
-    let shoveled = json!({"parameters": [shovel("copy", "orders")], "queues": [definitions["queues"][0]]});
+    let shoveled =
+        json!({"parameters": [shovel("copy", "orders")], "queues": [definitions["queues"][0]]});
     checked(&shoveled, "values: {plugins: [rabbitmq_management, rabbitmq_shovel_management]}\n", 0);
 }
 
@@ -158,7 +167,11 @@ fn skips_guest_with_the_default_password() {
         "queues": [{"vhost": "/", "name": "letters", "durable": true}],
     });
     let plan = defined(&definitions, "").run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(plan.stdout.contains("left out: 1 user, 1 permission: the password of `guest` is well known"), "{plan}");
+    assert!(
+        plan.stdout
+            .contains("left out: 1 user, 1 permission: the password of `guest` is well known"),
+        "{plan}"
+    );
 }
 
 /// Sets the users with default passwords that the broker reports.
@@ -177,16 +190,25 @@ fn refuses_to_expose_users_with_default_passwords() {
     ");
     let world = with_profile(world, "{}");
     for verb in ["install", "upgrade", "plan"] {
-        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("everyone can log in"), "{verb}");
+        assert!(
+            refused(&world.run(&[verb, "prodmq"]), 78).contains("everyone can log in"),
+            "{verb}"
+        );
     }
     let world = crate::doctor::probed(World::installed());
     opened(&world, &["bob"]);
     world.profile("prodmq", &format!("{PROFILE}values: {{service: {{type: NodePort}}}}\n"));
     let deployed = crate::plan::lint::manifest("builtin");
     world.write("cluster/manifest", &deployed);
-    world.object("next", &json!({"manifest": deployed.replace("type: ClusterIP", "type: NodePort")}));
+    world.object(
+        "next",
+        &json!({"manifest": deployed.replace("type: ClusterIP", "type: NodePort")}),
+    );
     let refusal = refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78);
-    assert!(refusal.contains("everyone can log in"), "the chart's own Service opens the network: {refusal}");
+    assert!(
+        refusal.contains("everyone can log in"),
+        "the chart's own Service opens the network: {refusal}"
+    );
 }
 
 #[test]

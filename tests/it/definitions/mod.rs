@@ -70,7 +70,11 @@ fn imports_definitions_on_the_first_install_only() {
     let imported = imported(&run);
     assert_eq!(imported.len(), 1, "{run}");
     assert!(imported[0].contains("orders") && imported[0].contains(HASH), "{}", imported[0]);
-    assert!(!imported[0].contains(r#""user""#), "the profile's own user keeps the profile's password: {}", imported[0]);
+    assert!(
+        !imported[0].contains(r#""user""#),
+        "the profile's own user keeps the profile's password: {}",
+        imported[0]
+    );
     let again = world.run(&INSTALL).assert_exit(0);
     assert_eq!(self::imported(&again), Vec::<String>::new(), "{again}");
 }
@@ -89,10 +93,16 @@ fn retries_an_incomplete_import() {
     let world = world();
     exports(&world, "");
     let run = world.run(&INSTALL).assert_exit(1);
-    assert!(run.stderr.contains("not all definitions were imported; missing: queue `/ orders`"), "{run}");
+    assert!(
+        run.stderr.contains("not all definitions were imported; missing: queue `/ orders`"),
+        "{run}"
+    );
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     let again = world.run(&INSTALL).assert_exit(0);
-    assert!(again.stderr.contains("definitions imported and verified: 1 virtual host, 1 user, 1 queue"), "{again}");
+    assert!(
+        again.stderr.contains("definitions imported and verified: 1 virtual host, 1 user, 1 queue"),
+        "{again}"
+    );
 }
 
 #[test]
@@ -117,7 +127,10 @@ fn rejects_an_invalid_file_before_any_change() {
 #[test]
 fn profile_check_summarizes_the_definitions() {
     let run = world().run(&["profile", "check", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"), "{run}");
+    assert!(
+        run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -126,13 +139,18 @@ fn quotes_the_reason_of_the_broker_and_retries_the_import() {
     exports(&world, r#"{"name": "orders", "vhost": "/"}"#);
     world.refuse_times("*definitions:import", 1, r#"{no_such_exchange,<<"shop">>}"#);
     let run = world.run(&INSTALL).assert_exit(1);
-    let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
+    let error: Vec<&str> =
+        run.stderr.lines().skip_while(|line| !line.starts_with("error")).collect();
     assert_snapshot!(error.join("\n"), @"
     error: install: import definitions: RabbitMQ refuses to import `profiles/prodmq.definitions.json`: no such exchange: `shop`
     hint: correct this in the file, then run the same command again
     steps not run: login as user, compare with profile
     ");
-    assert_eq!(imported(&world.run(&INSTALL).assert_exit(0)).len(), 1, "the boot was not noted yet");
+    assert_eq!(
+        imported(&world.run(&INSTALL).assert_exit(0)).len(),
+        1,
+        "the boot was not noted yet"
+    );
 }
 
 #[test]
@@ -145,10 +163,16 @@ fn inspect_shows_definitions_and_exposed_ports() {
     let page = world.run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
     let fields = page["fields"].as_array().unwrap();
     let passed = |path: &str| {
-        fields.iter().find(|f| f["path"] == path).map(|f| (f["value"].to_string(), f["passedAs"]["kind"].to_string()))
+        fields
+            .iter()
+            .find(|f| f["path"] == path)
+            .map(|f| (f["value"].to_string(), f["passedAs"]["kind"].to_string()))
     };
     let as_service = |value: &str| Some((value.to_owned(), r#""service""#.to_owned()));
-    assert_eq!(passed("definitions"), Some((r#""profiles/shop.json""#.to_owned(), r#""broker""#.to_owned())));
+    assert_eq!(
+        passed("definitions"),
+        Some((r#""profiles/shop.json""#.to_owned(), r#""broker""#.to_owned()))
+    );
     assert_eq!(passed("expose.type"), as_service(r#""LoadBalancer""#));
     assert_eq!(passed("expose.ports"), as_service(r#"["amqp"]"#));
     assert_eq!(passed("expose.ip"), as_service(r#""10.0.0.9""#));
@@ -216,9 +240,17 @@ fn skips_exclusive_queues_and_cluster_identity() {
     let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("1 exchange, 1 queue, 2 bindings; 11 left out"), "{run}");
     let imported = imported(&run).remove(0);
-    for name in
-        ["amq.gen-1", "screen-17", "replies", "status", "closed-client", "old-cluster", "far", "gone", "undefined"]
-    {
+    for name in [
+        "amq.gen-1",
+        "screen-17",
+        "replies",
+        "status",
+        "closed-client",
+        "old-cluster",
+        "far",
+        "gone",
+        "undefined",
+    ] {
         assert!(!imported.contains(name), "{name}: {imported}");
     }
     assert!(world.run(&INSTALL).assert_exit(0).stdout.contains("nothing to change"));
@@ -236,5 +268,8 @@ fn migration_skips_identity_and_exclusive_queues() {
     world.object("definitions.json", &exported);
     let run = world.run(&MOVE).assert_exit(0);
     let imported = imported(&run).remove(0);
-    assert!(imported.contains("bills") && !imported.contains("old-id") && !imported.contains("amq.gen"), "{imported}");
+    assert!(
+        imported.contains("bills") && !imported.contains("old-id") && !imported.contains("amq.gen"),
+        "{imported}"
+    );
 }

@@ -24,7 +24,8 @@ fn declared() -> Value {
 
 /// Most of these entries belong to the profile, to RabbitMQ or to clients.
 fn existing() -> Value {
-    let user = |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
+    let user =
+        |name: &str, tags: &[&str]| json!({"name": name, "password_hash": HASH, "tags": tags});
     let binding = |queue: &str| json!({"vhost": "/", "source": "amq.topic", "destination": queue, "destination_type": "queue", "routing_key": "#"});
     json!({
         "vhosts": [{"name": "/"}, {"name": "old"}, {"name": "busy"}],
@@ -60,7 +61,8 @@ fn with_surplus(counts: &Value) -> World {
 
 /// The brokers have a queue with messages that the file lacks.
 pub fn with_removed_queue() -> World {
-    let world = with_file(&declared(), &json!({"queues": [queue("/", "orders"), queue("/", "mails")]}));
+    let world =
+        with_file(&declared(), &json!({"queues": [queue("/", "orders"), queue("/", "mails")]}));
     answer_counts(&world, 3);
     world
 }
@@ -77,7 +79,12 @@ fn counted_in(vhost: &str, name: &str, counts: &Value) -> Value {
 
 /// The queue `mails` has this many messages.
 pub fn answer_counts(world: &World, messages: u64) {
-    world.respond(COUNTS, 0, &answer(&[0, 1, 2], &[counted("mails", "classic", Some(messages))]), "");
+    world.respond(
+        COUNTS,
+        0,
+        &answer(&[0, 1, 2], &[counted("mails", "classic", Some(messages))]),
+        "",
+    );
 }
 
 #[test]
@@ -107,7 +114,10 @@ fn prune_names_each_entry_and_keeps_what_has_another_owner() {
     ");
     let confirmed = [&PRUNE[..], &["--confirm", "prodmq"]].concat();
     let run = world.run(&confirmed).assert_exit(1);
-    assert!(run.stderr.contains("the brokers still have virtual host `old`, user `clerk`"), "{run}");
+    assert!(
+        run.stderr.contains("the brokers still have virtual host `old`, user `clerk`"),
+        "{run}"
+    );
     world.object("definitions.json", &declared());
     world.answer_once("*definitions:export", &existing());
     assert!(world.run(&confirmed).assert_exit(0).stderr.contains("deleted 1 virtual host, 1 user"));
@@ -125,19 +135,27 @@ fn prune_keeps_a_protected_virtual_host_with_its_entries() {
     let world = with_file(&json!({"vhosts": [vhost("shop")]}), &existing);
     world.respond(COUNTS, 0, &answer(&[0], &[counted_in("shop", "mails", &json!([0, 0]))]), "");
     let plan = world.run(&["definitions", "sync", "prodmq", "--prune", "--dry-run"]).stdout;
-    assert!(plan.contains("virtual host `archive` stays with its content, because it is protected"), "{plan}");
+    assert!(
+        plan.contains("virtual host `archive` stays with its content, because it is protected"),
+        "{plan}"
+    );
     let deleted: Vec<&str> = plan.lines().filter(|line| line.starts_with("- ")).collect();
-    assert_eq!(deleted, ["- user `archive`", "- permission `archive archive`", "- queue `shop mails`"]);
+    assert_eq!(
+        deleted,
+        ["- user `archive`", "- permission `archive archive`", "- queue `shop mails`"]
+    );
 }
 
 #[test]
 fn prune_keeps_the_virtual_hosts_of_users() {
     let world = with_surplus(&json!([0, 0]));
-    let users =
-        "users: [{name: clerk, password: {secret: {name: clerk, key: p}}, permissions: [{vhost: old, read: a}]}]";
+    let users = "users: [{name: clerk, password: {secret: {name: clerk, key: p}}, permissions: [{vhost: old, read: a}]}]";
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n{users}\n"));
     let diff = world.run(&["definitions", "diff", "prodmq"]).assert_exit(2).stdout;
-    assert!(!diff.contains("clerk") && !diff.contains("host `old`") && diff.contains("host `busy`"), "{diff}");
+    assert!(
+        !diff.contains("clerk") && !diff.contains("host `old`") && diff.contains("host `busy`"),
+        "{diff}"
+    );
 }
 
 #[test]
@@ -158,17 +176,25 @@ fn unread_definitions_are_a_warning_and_stop_prune() {
     let world = with_file(&declared(), &existing());
     world.truncate_output("*definitions:export*");
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("warning: `definitions` was not compared with the brokers"), "{run}");
+    assert!(
+        run.stdout.contains("warning: `definitions` was not compared with the brokers"),
+        "{run}"
+    );
     world.run(&["upgrade", "prodmq", "--prune", "--yes"]).assert_exit(69).assert_unchanged();
-    World::installed().run(&["upgrade", "prodmq", "--prune", "--yes"]).assert_exit(65).assert_unchanged();
+    World::installed()
+        .run(&["upgrade", "prodmq", "--prune", "--yes"])
+        .assert_exit(65)
+        .assert_unchanged();
 }
 
 #[test]
 fn never_restricts_the_user_of_the_profile() {
     let vhosts = json!([{"name": "shop"}, {"name": "new"}]);
     let with = |patterns: [&str; 3]| {
-        let permissions =
-            ["/", "shop", "new"].into_iter().zip(patterns).map(|(vhost, all)| permission(vhost, "user", all));
+        let permissions = ["/", "shop", "new"]
+            .into_iter()
+            .zip(patterns)
+            .map(|(vhost, all)| permission(vhost, "user", all));
         json!({"vhosts": vhosts, "permissions": permissions.collect::<Value>()})
     };
     let mut before = with([".*", ".*", ""]);
@@ -178,8 +204,10 @@ fn never_restricts_the_user_of_the_profile() {
     let run = world.run(&SYNC).assert_exit(0);
     let sent: Value = serde_json::from_str(&imported(&run)[0]).unwrap();
     assert_eq!(sent["permissions"], json!([permission("new", "user", "^a")]));
-    for warning in ["mqctl keeps the existing permission `shop user`", "keeps its full access to the virtual host `/`"]
-    {
+    for warning in [
+        "mqctl keeps the existing permission `shop user`",
+        "keeps its full access to the virtual host `/`",
+    ] {
         assert!(run.stderr.contains(warning), "{run}");
     }
 }
@@ -196,7 +224,15 @@ fn policy(name: &str, priority: u32, definition: &Value) -> Value {
 fn declared_with(entries: &Value) -> Value {
     let mut definitions = entries.clone();
     definitions["queues"] = declared()["queues"].clone();
-    for kind in ["users", "permissions", "topic_permissions", "policies", "parameters", "exchanges", "bindings"] {
+    for kind in [
+        "users",
+        "permissions",
+        "topic_permissions",
+        "policies",
+        "parameters",
+        "exchanges",
+        "bindings",
+    ] {
         if definitions[kind].is_null() {
             definitions[kind] = json!([]);
         }
@@ -212,7 +248,11 @@ fn connect(world: &World, user: &str) {
 fn assert_needs_name(world: &World, args: &[&str], reason: &str) {
     let run = world.run(args).assert_exit(64);
     assert!(run.stderr.contains(reason) && run.stderr.contains("--confirm prodmq"), "{run}");
-    assert!(run.calls.iter().all(|call| !call.fits("*definitions:delete") && !call.fits("*definitions:import")));
+    assert!(
+        run.calls
+            .iter()
+            .all(|call| !call.fits("*definitions:delete") && !call.fits("*definitions:import"))
+    );
 }
 
 #[test]
@@ -224,7 +264,10 @@ fn pruning_what_clients_may_use_needs_the_name_of_the_release() {
         (json!({"bindings": [binding]}), "only this binding routes are dropped"),
         (json!({"exchanges": [exchange]}), "- exchange `/ sales`: clients are connected"),
         (json!({"users": [user("clerk", &[])]}), "- user `clerk`: clients are connected"),
-        (json!({"permissions": [permission("/", "clerk", ".*")]}), "- permission `/ clerk`: clients are connected"),
+        (
+            json!({"permissions": [permission("/", "clerk", ".*")]}),
+            "- permission `/ clerk`: clients are connected",
+        ),
         (json!({"parameters": [shovel]}), "stops moving messages"),
     ] {
         let world = with_file(&declared(), &declared_with(&entries));
@@ -254,25 +297,40 @@ fn a_policy_that_can_delete_messages_needs_the_name_of_the_release() {
         "value": {"pattern": ".*", "definition": {"max-length": 5}}});
     for (entries, reason) in [
         (json!({"policies": [ttl]}), "sets message-ttl 1"),
-        (json!({"policies": [policy("few", 0, &json!({"delivery-limit": 1}))]}), "sets delivery-limit 1"),
+        (
+            json!({"policies": [policy("few", 0, &json!({"delivery-limit": 1}))]}),
+            "sets delivery-limit 1",
+        ),
         (json!({"parameters": [operator]}), "sets max-length 5"),
     ] {
         let world = with_file(&declared_with(&entries), &declared_with(&json!({})));
         assert_needs_name(&world, &SYNC, reason);
         assert_needs_name(&world, &["upgrade", "prodmq", "--yes"], reason);
-        assert_needs_name(&world, &["definitions", "import", "prodmq", "--file", "profiles/d.json", "--yes"], reason);
+        assert_needs_name(
+            &world,
+            &["definitions", "import", "prodmq", "--file", "profiles/d.json", "--yes"],
+            reason,
+        );
     }
 }
 
 #[test]
 fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
-    let (ttl, plain) =
-        (policy("short", 0, &json!({"message-ttl": 1})), policy("plain", 9, &json!({"queue-version": 2})));
+    let (ttl, plain) = (
+        policy("short", 0, &json!({"message-ttl": 1})),
+        policy("plain", 9, &json!({"queue-version": 2})),
+    );
     let existing = declared_with(&json!({"policies": [ttl, plain]}));
     let world = with_file(&declared_with(&json!({"policies": [ttl]})), &existing);
-    assert_needs_name(&world, &PRUNE, "- policy `/ plain`: with message-ttl 1, RabbitMQ may drop messages of `orders`");
+    assert_needs_name(
+        &world,
+        &PRUNE,
+        "- policy `/ plain`: with message-ttl 1, RabbitMQ may drop messages of `orders`",
+    );
 
-    let existing = declared_with(&json!({"policies": [policy("dead", 0, &json!({"dead-letter-exchange": "dead"}))]}));
+    let existing = declared_with(
+        &json!({"policies": [policy("dead", 0, &json!({"dead-letter-exchange": "dead"}))]}),
+    );
     let world = with_file(&declared_with(&json!({"policies": [plain]})), &existing);
     assert_needs_name(&world, &SYNC, "policy `/ dead` is replaced: with no dead-letter-exchange");
 }
@@ -280,11 +338,17 @@ fn displacing_a_policy_that_keeps_messages_needs_the_name_of_the_release() {
 #[test]
 fn restricting_a_connected_user_needs_the_name_of_the_release() {
     let with = |pattern| {
-        declared_with(&json!({"users": [user("clerk", &[])], "permissions": [permission("/", "clerk", pattern)]}))
+        declared_with(
+            &json!({"users": [user("clerk", &[])], "permissions": [permission("/", "clerk", pattern)]}),
+        )
     };
     let world = with_file(&with("^a"), &with(".*"));
     connect(&world, "clerk");
-    assert_needs_name(&world, &SYNC, "permission `/ clerk` may allow less than before, and clients are connected");
+    assert_needs_name(
+        &world,
+        &SYNC,
+        "permission `/ clerk` may allow less than before, and clients are connected",
+    );
 
     let world = with_file(&with(".*"), &with("^a"));
     connect(&world, "clerk");
@@ -296,7 +360,8 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
     // More users than a plan lists of other entries.
     let mut users: Vec<Value> = (0..30).map(|number| user(&format!("app{number}"), &[])).collect();
     users.push(user("metrics", &["administrator"]));
-    let file = declared_with(&json!({"users": users, "permissions": [permission("/", "metrics", ".*")]}));
+    let file =
+        declared_with(&json!({"users": users, "permissions": [permission("/", "metrics", ".*")]}));
     let expected = [
         r#"+ user `metrics`: tags ["administrator"]"#,
         r#"+ permission `/ metrics`: configure ".*", write ".*", read ".*""#,
@@ -310,10 +375,13 @@ fn every_form_of_the_plan_shows_what_new_users_may_do() {
     for (world, verb) in [(running, "upgrade"), (new, "install")] {
         let text = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
         let pipeline = world.run(&[verb, "prodmq"]).assert_exit(64).stderr;
-        let plan: Value = serde_json::from_str(&world.run(&["plan", "prodmq", "-o", "json"]).stdout).unwrap();
+        let plan: Value =
+            serde_json::from_str(&world.run(&["plan", "prodmq", "-o", "json"]).stdout).unwrap();
         let steps = plan["steps"].as_array().unwrap();
         let effects =
-            steps.iter().find(|step| step["title"] == "import definitions").unwrap()["effects"].as_array().unwrap();
+            steps.iter().find(|step| step["title"] == "import definitions").unwrap()["effects"]
+                .as_array()
+                .unwrap();
         for line in expected {
             assert!(
                 text.contains(line) && pipeline.contains(line) && effects.contains(&json!(line)),

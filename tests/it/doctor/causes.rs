@@ -28,7 +28,8 @@ const DENIED: &str = "\
 2026-03-02 08:00:01.200000+00:00 [error] <0.210.0>                               [transient_nonexcl_queues]}}
 2026-03-02 08:00:01.200000+00:00 [error] <0.210.0> ";
 
-const PERMIT: &str = "fix:   values: {configuration: deprecated_features.permit.transient_nonexcl_queues = true}";
+const PERMIT: &str =
+    "fix:   values: {configuration: deprecated_features.permit.transient_nonexcl_queues = true}";
 
 #[test]
 fn names_a_denied_feature_and_the_setting_that_permits_it() {
@@ -49,7 +50,8 @@ fn reports_clients_that_need_a_denied_feature() {
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::Deprecated], "{page}");
     assert!(
-        page.contains("is deprecated. By default, this feature is not permitted anymore.") && page.contains(PERMIT),
+        page.contains("is deprecated. By default, this feature is not permitted anymore.")
+            && page.contains(PERMIT),
         "{page}"
     );
 }
@@ -77,20 +79,29 @@ fn reports_consumers_that_a_permitted_global_prefetch_breaks() {
         " operation basic.consume caused a connection exception not_implemented: \"queue 'tasks' in vhost '/' does not support global qos\"",
     ])
     .page();
-    assert!(page.contains("consumers are refused") && page.contains("permit.global_qos = false"), "{page}");
+    assert!(
+        page.contains("consumers are refused") && page.contains("permit.global_qos = false"),
+        "{page}"
+    );
 }
 
 #[test]
 fn ignores_a_denied_feature_that_no_client_uses() {
-    let denial =
-        "Deprecated features: `management_metrics_collection`: Feature `management_metrics_collection` is deprecated.";
-    assert_eq!(with_errors(&[denial, "Its use is not permitted per the configuration"]).codes(), []);
+    let denial = "Deprecated features: `management_metrics_collection`: Feature `management_metrics_collection` is deprecated.";
+    assert_eq!(
+        with_errors(&[denial, "Its use is not permitted per the configuration"]).codes(),
+        []
+    );
 }
 
 #[test]
 fn never_advises_to_permit_a_removed_feature() {
-    let page = crashed(&DENIED.replace("transient_nonexcl_queues", "classic_queue_mirroring")).page();
-    assert!(page.contains("`classic_queue_mirroring`") && !page.contains("deprecated_features.permit"), "{page}");
+    let page =
+        crashed(&DENIED.replace("transient_nonexcl_queues", "classic_queue_mirroring")).page();
+    assert!(
+        page.contains("`classic_queue_mirroring`") && !page.contains("deprecated_features.permit"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -105,7 +116,12 @@ fn reports_the_lock_file_of_a_schema_upgrade() {
     );
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::UpgradeLock], "{page}");
-    assert!(page.contains("Found lock file at /var/lib/rabbitmq/mnesia/rabbit@rmq-2/schema_upgrade_lock"), "{page}");
+    assert!(
+        page.contains(
+            "Found lock file at /var/lib/rabbitmq/mnesia/rabbit@rmq-2/schema_upgrade_lock"
+        ),
+        "{page}"
+    );
     assert!(!page.contains("on its way"), "{page}");
 }
 
@@ -118,7 +134,10 @@ fn quotes_other_startup_errors() {
     );
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
-    assert!(page.contains("log: Error during startup: {error,failed_to_prepare_configuration}"), "{page}");
+    assert!(
+        page.contains("log: Error during startup: {error,failed_to_prepare_configuration}"),
+        "{page}"
+    );
     assert!(page.contains("log: - load_definitions invalid, file does not exist"), "{page}");
     assert!(page.contains("restarts: 7, each start fails"), "{page}");
 }
@@ -133,17 +152,23 @@ fn finds_the_cause_thousands_of_lines_before_the_end() {
     world.write("cluster/probe.prodmq-2", "");
     let state = |n: usize| format!("2026-03-02 08:00:02.3+00:00 [error] <0.9.0>     state: {n}\n");
     let log: String = std::iter::once(format!("{DENIED}\n")).chain((0..5000).map(state)).collect();
-    let log: String = log.lines().flat_map(|line| ["[pod/prodmq-2/rabbitmq] ", line, "\n"]).collect();
+    let log: String =
+        log.lines().flat_map(|line| ["[pod/prodmq-2/rabbitmq] ", line, "\n"]).collect();
     world.write("cluster/log.prodmq-2", &log);
     let run = world.run(&DOCTOR).assert_exit(4);
-    assert!(run.stdout.contains("{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}"), "{run}");
+    assert!(
+        run.stdout.contains("{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}"),
+        "{run}"
+    );
 }
 
 /// The API server rejects a pod with this message.
 fn refused(words: &str) -> String {
     let mut scenario = recorded("healthy-khepri");
     scenario.gone(2);
-    let message = format!("create Pod rmq-2 in StatefulSet rmq failed error: pods \"rmq-2\" is forbidden: {words}");
+    let message = format!(
+        "create Pod rmq-2 in StatefulSet rmq failed error: pods \"rmq-2\" is forbidden: {words}"
+    );
     let time = at(&scenario, -5);
     scenario
         .objects
@@ -159,7 +184,10 @@ const REFUSALS: [(&str, &str); 22] = [
         "unable to validate against any security context constraint: [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: []int64{999}: 999 is not an allowed group, provider restricted-v2: .containers[0].runAsUser: Invalid value: 999: must be in the ranges: [1000500000, 1000509999]]",
         "`values.podSecurityContext`",
     ),
-    ("exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5", "`values.resources`"),
+    (
+        "exceeded quota: small, requested: limits.cpu=2, used: limits.cpu=4, limited: limits.cpu=5",
+        "`values.resources`",
+    ),
     ("exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2", "a larger quota"),
     ("failed quota: small: must specify limits.cpu for: rabbitmq", "`values.resources`"),
     ("maximum memory usage per Container is 768Mi, but limit is 1Gi", "`values.resources`"),
@@ -220,7 +248,10 @@ const REFUSALS: [(&str, &str); 22] = [
         "admission webhook \"validate.kyverno.svc-fail\" denied the request: validate-probes: 'Liveness, readiness, or startup probes are required for all containers.'",
         "`values.livenessProbe`",
     ),
-    (r#"error looking up service account rabbitmq/rmq: serviceaccount "rmq" not found"#, "mqctl upgrade rmq"),
+    (
+        r#"error looking up service account rabbitmq/rmq: serviceaccount "rmq" not found"#,
+        "mqctl upgrade rmq",
+    ),
     (
         r#"Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": connect: connection refused"#,
         "kubectl --namespace rabbitmq get validatingwebhookconfigurations,mutatingwebhookconfigurations     names the Service behind validate.kyverno.svc-fail, which does not answer",
@@ -253,12 +284,18 @@ fn reports_a_container_that_cannot_be_created() {
     waits(&mut scenario, 2, "ContainerCreating", "");
     let (created, now) = (at(&scenario, -150), at(&scenario, -5));
     scenario.pod(2)["metadata"]["creationTimestamp"] = json!(created);
-    let words = "MountVolume.SetUp failed for volume \"configuration\" : secret \"rmq-rabbitmq\" not found";
-    scenario.objects.push(json!({"kind": "Event", "type": "Warning", "reason": "FailedMount", "lastTimestamp": now,
-        "involvedObject": {"kind": "Pod", "name": "rmq-2"}, "message": words}));
+    let words =
+        "MountVolume.SetUp failed for volume \"configuration\" : secret \"rmq-rabbitmq\" not found";
+    scenario.objects.push(
+        json!({"kind": "Event", "type": "Warning", "reason": "FailedMount", "lastTimestamp": now,
+        "involvedObject": {"kind": "Pod", "name": "rmq-2"}, "message": words}),
+    );
     let page = scenario.page();
     assert_eq!(scenario.codes(), [ErrorCode::NotReady], "{page}");
-    assert!(page.contains(&format!("Kubernetes: {words}")) && !page.contains("on its way"), "{page}");
+    assert!(
+        page.contains(&format!("Kubernetes: {words}")) && !page.contains("on its way"),
+        "{page}"
+    );
 }
 
 #[test]

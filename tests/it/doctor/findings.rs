@@ -40,14 +40,17 @@ pub fn unscheduled(scenario: &mut Scenario, n: usize, words: &str, seconds: i64)
     let created = at(scenario, -seconds);
     let pod = scenario.pod(n);
     pod["metadata"]["creationTimestamp"] = json!(created);
-    pod["status"] = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": words}]});
+    pod["status"] =
+        json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": words}]});
 }
 
 /// The broker waits for the tables of its peers, this many seconds after its start.
 pub fn waits_for_tables(scenario: &mut Scenario, n: usize, seconds: i64, left: u32) {
     boots(scenario, n, seconds);
     let time = at(scenario, -2).replace('T', " ").replace('Z', ".000000+00:00");
-    scenario.logs[n] = format!("{time} [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, {left} retries left");
+    scenario.logs[n] = format!(
+        "{time} [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, {left} retries left"
+    );
 }
 
 /// The kubelet kills the container after a failed probe.
@@ -135,7 +138,12 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "no volume",
         "healthy-mnesia",
         |s| {
-            unscheduled(s, 2, "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.", 90);
+            unscheduled(
+                s,
+                2,
+                "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.",
+                90,
+            );
             s.object("PersistentVolumeClaim", "data-rmq-2")["status"]["phase"] = json!("Pending");
         },
         &[ErrorCode::PvcPending],
@@ -154,7 +162,12 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         },
         &[ErrorCode::Ephemeral],
     ),
-    ("no image", "healthy-mnesia", |s| waits(s, 2, "ImagePullBackOff", "not found"), &[ErrorCode::Img]),
+    (
+        "no image",
+        "healthy-mnesia",
+        |s| waits(s, 2, "ImagePullBackOff", "not found"),
+        &[ErrorCode::Img],
+    ),
     (
         "no image for three pods",
         "healthy-mnesia",
@@ -174,7 +187,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "healthy-mnesia",
         |s| {
             boots(s, 2, 300);
-            s.logs[2] = "[error] <0.234.0>     reason: {bad_return_value,{badmatch,{error,enospc}}}".into();
+            s.logs[2] =
+                "[error] <0.234.0>     reason: {bad_return_value,{badmatch,{error,enospc}}}".into();
         },
         &[ErrorCode::DiskAlarm],
     ),
@@ -189,7 +203,9 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "healthy-mnesia",
         |s| {
             boots(s, 2, 300);
-            s.logs[2] = "Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only".into();
+            s.logs[2] =
+                "Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only"
+                    .into();
         },
         &[ErrorCode::Cookie],
     ),
@@ -212,7 +228,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "healthy-mnesia",
         |s| {
             (0..2).for_each(|n| waits_for_tables(s, n, 200, 3));
-            s.probes[0] = recorded("healthy-mnesia").probes[0].replace("\"running\":true", "\"running\":false");
+            s.probes[0] = recorded("healthy-mnesia").probes[0]
+                .replace("\"running\":true", "\"running\":false");
             s.gone(2);
             s.without("PersistentVolumeClaim", "data-rmq-2");
         },
@@ -269,7 +286,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "two clusters",
         "healthy-mnesia",
         |s| {
-            let node = |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
+            let node =
+                |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
             let all = [node(0), node(1), node(2)].join(",");
             s.probes[2] = s.probes[2].replace(&all, &node(2));
         },
@@ -279,9 +297,11 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "members that do not see each other",
         "healthy-mnesia",
         |s| {
-            let node = |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
-            let up =
-                |nodes: &[u32]| format!("\"up\":[{}]", nodes.iter().map(|n| node(*n)).collect::<Vec<_>>().join(","));
+            let node =
+                |n: u32| format!("\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"");
+            let up = |nodes: &[u32]| {
+                format!("\"up\":[{}]", nodes.iter().map(|n| node(*n)).collect::<Vec<_>>().join(","))
+            };
             for (n, seen) in [(0, [0, 1]), (2, [1, 2])] {
                 let answer = s.probes[n].replace(&up(&[0, 1, 2]), &up(&seen));
                 assert_ne!(answer, s.probes[n]);
@@ -297,7 +317,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
             let at = at(s, -300);
             let status = &mut s.pod(0)["status"]["containerStatuses"][0];
             status["restartCount"] = json!(1);
-            status["lastState"] = json!({"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": at}});
+            status["lastState"] =
+                json!({"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": at}});
         },
         &[ErrorCode::Mem],
     ),
@@ -305,7 +326,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
         "a broker that counts on the machine's memory",
         "healthy-mnesia",
         |s| {
-            s.probes[0] = s.probes[0].replace("\"memoryLimit\":429496729", "\"memoryLimit\":8589934592");
+            s.probes[0] =
+                s.probes[0].replace("\"memoryLimit\":429496729", "\"memoryLimit\":8589934592");
         },
         &[ErrorCode::Mem],
     ),
@@ -374,7 +396,8 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
         waits(&mut gone, n, "ImagePullBackOff", "Back-off pulling image");
     }
     assert!(
-        !gone.page().contains("mqctl migrate") && gone.page().contains("a registry that has this image"),
+        !gone.page().contains("mqctl migrate")
+            && gone.page().contains("a registry that has this image"),
         "{}",
         gone.page()
     );

@@ -1,9 +1,9 @@
 //! Remaining force boot settings and killed containers, as the doctor reports them.
 
 use insta::assert_snapshot;
+use mqctl::commands::recover::strategy::{Strategy, StrategyDetails};
 use mqctl::error::code::ErrorCode;
-use mqctl::recovery::in_progress::RecoveryInProgress;
-use mqctl::recovery::strategy::{Strategy, StrategyDetails};
+use mqctl::release::state::recovery_note::RecoveryInProgress;
 use serde_json::{Value, json};
 
 use crate::doctor::findings::{boots, changed, killed};
@@ -19,8 +19,10 @@ fn template(scenario: &mut Scenario) -> &mut Value {
 /// Returns the lines of the finding.
 fn told(scenario: &Scenario) -> String {
     let page = scenario.page();
-    let lines =
-        page.lines().skip_while(|line| !line.contains("FORCEBOOT-ON")).take_while(|line| line.starts_with("  "));
+    let lines = page
+        .lines()
+        .skip_while(|line| !line.contains("FORCEBOOT-ON"))
+        .take_while(|line| line.starts_with("  "));
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -29,7 +31,8 @@ const STABLE: &str = "if [ -d \"$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME\" ]; th
 
 #[test]
 fn finds_the_force_boot_setting_in_the_statefulset() {
-    let stable = changed("healthy-mnesia", |s| template(s)["command"] = json!(["sh", "-ec", STABLE]));
+    let stable =
+        changed("healthy-mnesia", |s| template(s)["command"] = json!(["sh", "-ec", STABLE]));
     assert_snapshot!(told(&stable), @"
     ‼ FORCEBOOT-ON  a force boot is still enabled for rmq-0, rmq-1, rmq-2: the next start ignores newer metadata of the other brokers
         the setting in the StatefulSet
@@ -38,7 +41,8 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
         see:   mqctl explain FORCEBOOT-ON
     ");
     let bitnami = |value: &str| {
-        let mut scenario = changed("healthy-mnesia", |s| template(s)["args"] = json!(["sh", "-ec", STABLE]));
+        let mut scenario =
+            changed("healthy-mnesia", |s| template(s)["args"] = json!(["sh", "-ec", STABLE]));
         template(&mut scenario)["env"] = json!([{"name": "RABBITMQ_FORCE_BOOT", "value": value}]);
         scenario
     };
@@ -50,7 +54,8 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
 fn by_us(scenario: &mut Scenario) {
     let forced = "if [ \"$(hostname)\" = rmq-1 ] && ! [ -e /tmp/mqctl-forced ]; then rabbitmqctl force_boot \
         && touch /tmp/mqctl-forced; fi; exec \"$@\"";
-    template(scenario)["command"] = json!(["sh", "-c", forced, "sh", "docker-entrypoint.sh", "rabbitmq-server"]);
+    template(scenario)["command"] =
+        json!(["sh", "-c", forced, "sh", "docker-entrypoint.sh", "rabbitmq-server"]);
 }
 
 #[test]
@@ -58,7 +63,7 @@ fn reports_an_interrupted_force_boot() {
     let mut scenario = changed("healthy-mnesia", by_us);
     let noted = RecoveryInProgress {
         strategy: Strategy::ForceBoot,
-        way: StrategyDetails::default(),
+        details: StrategyDetails::default(),
         stateful_set: json!({}),
         by_chart: false,
         copies: false,
@@ -96,7 +101,11 @@ fn exit_code_alone_does_not_prove_a_failed_probe() {
     assert_eq!(codes(0, at("2026-11-22T15:02:40Z")), [ErrorCode::ProbeKill], "it obeyed");
     assert_eq!(codes(137, at("2026-11-22T15:02:40Z")), [ErrorCode::ProbeKill], "it was too slow");
     assert_eq!(codes(137, None), [ErrorCode::NotReady], "who killed it is not known");
-    assert_eq!(codes(137, at("2026-11-22T14:59:00Z")), [ErrorCode::NotReady], "that was the container before");
+    assert_eq!(
+        codes(137, at("2026-11-22T14:59:00Z")),
+        [ErrorCode::NotReady],
+        "that was the container before"
+    );
     assert_eq!(
         codes(143, Some(killed("rmq-1", "2026-11-22T15:02:40Z"))),
         [ErrorCode::NotReady],
@@ -127,6 +136,7 @@ fn reads_events_if_a_container_restarts_repeatedly() {
         risk:  none; each interrupted boot makes the next one longer
         see:   mqctl explain PROBE-KILL
     ");
-    let events = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "events")).count();
+    let events =
+        run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "events")).count();
     assert_eq!(events, 1, "{run}");
 }

@@ -1,4 +1,5 @@
-//! A client without an account writes into the log with the name of its user. That changes no verdict and no finding.
+//! A client without an account writes into the log with the name of its user. That changes no
+//! verdict and no finding.
 
 use serde_json::json;
 
@@ -37,12 +38,11 @@ fn refused_login(time: &str, user: &str) -> String {
         .concat()
 }
 
-/// Returns logs of a refused login that contain the message: within a line, on lines of its own, at the beginning of
-/// the last 400 lines, and in the JSON format.
+/// Returns logs of a refused login that contain the message: within a line, on lines of its own, at
+/// the beginning of the last 400 lines, and in the JSON format.
 fn forgeries(time: &str, message: &str) -> [String; 4] {
     let text = format!("PLAIN login refused: user '\n{message}\n' - invalid credentials");
-    let object =
-        json!({"time": format!("2026-11-22 {time}+00:00"), "level": "error", "msg": text, "pid": "<0.9753.0>"});
+    let object = json!({"time": format!("2026-11-22 {time}+00:00"), "level": "error", "msg": text, "pid": "<0.9753.0>"});
     [
         refused_login(time, &message.replace('\n', " ")),
         refused_login(time, &format!("\n{message}\n")),
@@ -59,14 +59,23 @@ fn forgeries(time: &str, message: &str) -> [String; 4] {
 /// The title of each finding, and the state of each broker.
 fn diagnosis(scenario: &Scenario) -> Vec<String> {
     let snapshot = scenario.picture();
-    let titles = mqctl::doctor::rules::findings(&snapshot).into_iter().map(|(_, finding)| finding.title);
-    titles.chain(snapshot.brokers.iter().map(mqctl::doctor::snapshot::BrokerSnapshot::state)).collect()
+    let titles = mqctl::commands::doctor::rules::findings(&snapshot)
+        .into_iter()
+        .map(|(_, finding)| finding.title);
+    titles
+        .chain(
+            snapshot.brokers.iter().map(mqctl::commands::doctor::snapshot::BrokerSnapshot::state),
+        )
+        .collect()
 }
 
 #[test]
 fn refused_logins_change_no_finding() {
-    let states: [fn(&mut Scenario); 3] =
-        [|_| (), |scenario| boots(scenario, 0, 900), |scenario| waits(scenario, 0, "CrashLoopBackOff", "")];
+    let states: [fn(&mut Scenario); 3] = [
+        |_| (),
+        |scenario| boots(scenario, 0, 900),
+        |scenario| waits(scenario, 0, "CrashLoopBackOff", ""),
+    ];
 
     for state in states {
         let with_log = |log: &str| {
@@ -121,7 +130,8 @@ fn a_setting_of_a_protocol_is_no_text_from_a_client() {
 fn an_excerpt_keeps_no_line_without_the_beginning_of_its_event() {
     let mut scenario = recorded("healthy-mnesia");
     boots(&mut scenario, 0, 900);
-    let name = format!("\nWaiting for Mnesia tables for 30000 ms, 2 retries left{}", "\nx".repeat(500));
+    let name =
+        format!("\nWaiting for Mnesia tables for 30000 ms, 2 retries left{}", "\nx".repeat(500));
     let event = refused_login("14:50:00.000001", &name).replace("[error]", "[info]");
     scenario.logs[0] = event.replace("PLAIN login refused: user", "client-provided name:");
 
@@ -150,9 +160,12 @@ fn stopped_in_order(has_old_member_lists: bool, log: &str) -> World {
 #[test]
 fn refused_logins_do_not_change_the_newest_broker() {
     for (n, has_old_member_lists) in [(0, true), (1, false), (2, true), (3, false)] {
-        let forged = |peer: &str, time| forgeries(time, &format!("rabbit on node 'rabbit@{peer}' down"))[n].clone();
+        let forged = |peer: &str, time| {
+            forgeries(time, &format!("rabbit on node 'rabbit@{peer}' down"))[n].clone()
+        };
         let log = if n == 2 { String::new() } else { forged("prodmq-1", "08:53:10.000001") };
-        let world = stopped_in_order(has_old_member_lists, &(log + &forged("prodmq-2", "08:53:11.000001")));
+        let world =
+            stopped_in_order(has_old_member_lists, &(log + &forged("prodmq-2", "08:53:11.000001")));
 
         let run = world.run(&RECOVER).assert_exit(0);
         assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
@@ -164,7 +177,10 @@ fn refused_logins_do_not_break_a_tie() {
     for n in 0..4 {
         let forged = &forgeries("08:54:10.000001", "rabbit on node 'rabbit@prodmq-1' down")[n];
         let world = stopped_in_order(true, "");
-        world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[("prodmq-0", 1_795_337_600)], ""));
+        world.write(
+            "cluster/probe.prodmq-2",
+            &probe("prodmq-2", &PODS, &[("prodmq-0", 1_795_337_600)], ""),
+        );
         world.write("cluster/previous.prodmq-2", &logged("prodmq-2", forged));
 
         let run = world.run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
@@ -174,11 +190,16 @@ fn refused_logins_do_not_break_a_tie() {
 
 #[test]
 fn a_log_never_overrules_the_volumes() {
-    let line =
-        |time: &str, what: &str| format!("2026-11-22 {time}.000001+00:00 [info] <0.465.0> rabbit on node {what}\n");
-    let stops = line("08:53:10", "'rabbit@prodmq-1' down") + &line("08:53:11", "'rabbit@prodmq-2' down");
+    let line = |time: &str, what: &str| {
+        format!("2026-11-22 {time}.000001+00:00 [info] <0.465.0> rabbit on node {what}\n")
+    };
+    let stops =
+        line("08:53:10", "'rabbit@prodmq-1' down") + &line("08:53:11", "'rabbit@prodmq-2' down");
     let world = stopped_in_order(true, &stops);
-    world.write("cluster/previous.prodmq-2", &logged("prodmq-2", &line("08:54:30", "'rabbit@prodmq-1' up")));
+    world.write(
+        "cluster/previous.prodmq-2",
+        &logged("prodmq-2", &line("08:54:30", "'rabbit@prodmq-1' up")),
+    );
 
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
@@ -186,6 +207,7 @@ fn a_log_never_overrules_the_volumes() {
 
 #[test]
 fn explain_sees_only_a_refused_login() {
-    let run = World::new().run(&["explain", &refused_login("08:53:10.000001", "Forcing node to start...")]);
+    let run = World::new()
+        .run(&["explain", &refused_login("08:53:10.000001", "Forcing node to start...")]);
     assert!(run.stdout.contains("CRED-PVC") && !run.stdout.contains("FORCEBOOT-ON"), "{run}");
 }

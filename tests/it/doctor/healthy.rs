@@ -21,7 +21,12 @@ const HEALTHY: [(&str, &str, Change); 29] = [
     ("no log can be read", "healthy-mnesia", |s| s.logs = vec![String::new(); 3]),
     ("just installed: pods are being placed", "healthy-mnesia", |s| {
         (0..3).for_each(|n| {
-            unscheduled(s, n, "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.", 4);
+            unscheduled(
+                s,
+                n,
+                "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.",
+                4,
+            );
         });
         s.object("PersistentVolumeClaim", "data-rmq-0")["status"]["phase"] = json!("Pending");
     }),
@@ -37,16 +42,22 @@ const HEALTHY: [(&str, &str, Change); 29] = [
         (1..3).for_each(|n| boots(s, n, 12));
         s.answers("\"queues\":7", "\"queues\":0");
     }),
-    ("just installed, slowly: others join the first one while all are asked", "healthy-mnesia", |s| {
-        let answer = s.probes[1].clone();
-        (1..3).for_each(|n| boots(s, n, 200));
-        s.probes[1] = answer;
-        s.logs[1] = "2026-11-22 15:00:00.000000+00:00 [info] <0.1.0> Peer discovery: configured backend".into();
-        let last = [1, 2].map(|n| format!(",\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\"")).concat();
-        assert!(s.probes[0].contains(&last));
-        s.probes[0] = s.probes[0].replace(&last, "");
-        s.answers("\"queues\":7", "\"queues\":0");
-    }),
+    (
+        "just installed, slowly: others join the first one while all are asked",
+        "healthy-mnesia",
+        |s| {
+            let answer = s.probes[1].clone();
+            (1..3).for_each(|n| boots(s, n, 200));
+            s.probes[1] = answer;
+            s.logs[1] = "2026-11-22 15:00:00.000000+00:00 [info] <0.1.0> Peer discovery: configured backend".into();
+            let last = [1, 2]
+                .map(|n| format!(",\"rabbit@rmq-{n}.rmq-headless.rabbitmq.svc.cluster.local\""))
+                .concat();
+            assert!(s.probes[0].contains(&last));
+            s.probes[0] = s.probes[0].replace(&last, "");
+            s.answers("\"queues\":7", "\"queues\":0");
+        },
+    ),
     ("a slow boot recovers queues", "healthy-mnesia", |s| {
         boots(s, 2, 900);
         s.logs[2] =
@@ -62,7 +73,9 @@ const HEALTHY: [(&str, &str, Change); 29] = [
         let answer = s.probes[2].clone();
         boots(s, 2, 200);
         s.probes[2] = answer;
-        s.logs[2] = "2026-11-22 15:00:00.000000+00:00 [info] <0.1.0> Peer discovery: configured backend".into();
+        s.logs[2] =
+            "2026-11-22 15:00:00.000000+00:00 [info] <0.1.0> Peer discovery: configured backend"
+                .into();
         let last = ",\"rabbit@rmq-2.rmq-headless.rabbitmq.svc.cluster.local\"";
         s.probes[..2].iter_mut().for_each(|probe| *probe = probe.replace(last, ""));
     }),
@@ -83,13 +96,18 @@ const HEALTHY: [(&str, &str, Change); 29] = [
                     .into();
         }
     }),
-    ("a restart, Khepri, where the VM itself took more than a minute to start", "healthy-khepri", |s| {
-        let probe = s.probes[1].replace("\"running\":true", "\"running\":false");
-        boots(s, 1, 100);
-        s.probes[1] = probe;
-        let time = at(s, -20).replace('T', " ").replace('Z', ".000000+00:00");
-        s.logs[1] = format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
-    }),
+    (
+        "a restart, Khepri, where the VM itself took more than a minute to start",
+        "healthy-khepri",
+        |s| {
+            let probe = s.probes[1].replace("\"running\":true", "\"running\":false");
+            boots(s, 1, 100);
+            s.probes[1] = probe;
+            let time = at(s, -20).replace('T', " ").replace('Z', ".000000+00:00");
+            s.logs[1] =
+                format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
+        },
+    ),
     ("a rolling restart: one stops", "healthy-mnesia", |s| {
         let now = at(s, 0);
         s.silent(2);
@@ -107,12 +125,12 @@ const HEALTHY: [(&str, &str, Change); 29] = [
     ("upgraded a moment ago: two revisions, all ready", "healthy-mnesia", |s| {
         s.object("StatefulSet", "rmq")["status"]["updateRevision"] = json!("rmq-new");
         let began = at(s, -40);
-        s.pod(2)["status"]["containerStatuses"][0]["state"] = json!({"running": {"startedAt": began}});
+        s.pod(2)["status"]["containerStatuses"][0]["state"] =
+            json!({"running": {"startedAt": began}});
     }),
     ("a helm is at work", "healthy-mnesia", |s| {
         let updated = at(s, -60).replace('T', " ").replace('Z', ".5 +0000 UTC");
-        s.release =
-            json!({"revision": "2", "status": "pending-upgrade", "chart": "mqctl-rabbitmq-1.1.0", "updated": updated});
+        s.release = json!({"revision": "2", "status": "pending-upgrade", "chart": "mqctl-rabbitmq-1.1.0", "updated": updated});
     }),
     ("an alarm was raised and cleared", "healthy-mnesia", |s| {
         s.logs[0].push_str("\n2026-11-22 15:00:00.0+00:00 [warning] <0.1.0> memory resource limit alarm set on node 'rabbit@rmq-0'.\n2026-11-22 15:00:09.0+00:00 [warning] <0.1.0> memory resource limit alarm cleared on node 'rabbit@rmq-0'.");
@@ -120,10 +138,11 @@ const HEALTHY: [(&str, &str, Change); 29] = [
     ("a restart long ago", "healthy-mnesia", |s| {
         let status = &mut s.pod(0)["status"]["containerStatuses"][0];
         status["restartCount"] = json!(1);
-        status["lastState"] =
-            json!({"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": "2026-11-20T00:00:00Z"}});
+        status["lastState"] = json!({"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": "2026-11-20T00:00:00Z"}});
     }),
-    ("a command runs in a container", "healthy-mnesia", |s| s.answers("300 1\n", "300 1\n12 977\n")),
+    ("a command runs in a container", "healthy-mnesia", |s| {
+        s.answers("300 1\n", "300 1\n12 977\n");
+    }),
     ("force boot on Khepri has no effect", "healthy-khepri", |s| {
         s.answers("@@ clean", "1795358244 force_load\n@@ clean");
     }),

@@ -1,4 +1,5 @@
-//! Problems of a running release that affect later operations: its Helm record, the next stop, and pending deletions.
+//! Problems of a running release that affect later operations: its Helm record, the next stop, and
+//! pending deletions.
 
 use insta::assert_snapshot;
 use mqctl::error::code::ErrorCode;
@@ -49,7 +50,10 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
     (
         "ten seconds to stop",
         "healthy-mnesia",
-        |s| s.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(10),
+        |s| {
+            s.object("StatefulSet", "rmq")["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] =
+                json!(10);
+        },
         &[ErrorCode::Grace],
     ),
     (
@@ -91,7 +95,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
         "healthy-mnesia",
         |s| {
             let due = at(s, -5);
-            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] = json!(due);
+            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] =
+                json!(due);
         },
         &[ErrorCode::Terminating],
     ),
@@ -100,7 +105,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
         "healthy-mnesia",
         |s| {
             let due = at(s, -5);
-            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] = json!(due);
+            s.object("PersistentVolumeClaim", "data-rmq-1")["metadata"]["deletionTimestamp"] =
+                json!(due);
             let ends = json!({"name": "rabbitmq", "deletionTimestamp": due});
             s.objects.push(json!({"kind": "Namespace", "metadata": ends}));
         },
@@ -116,7 +122,8 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 14] = [
         "two releases of one StatefulSet",
         "healthy-mnesia",
         |s| {
-            s.object("StatefulSet", "rmq")["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "other"});
+            s.object("StatefulSet", "rmq")["metadata"]["annotations"] =
+                json!({"meta.helm.sh/release-name": "other"});
         },
         &[ErrorCode::Ownership],
     ),
@@ -250,7 +257,8 @@ fn reports_a_helm_record_with_a_removed_api() {
     let world = probed(helm_records::broken("deployed"));
     let run = world.run(&DOCTOR).assert_exit(0);
     run.assert_unchanged();
-    let warned: Vec<&str> = run.stdout.lines().skip_while(|line| !line.contains("RECORD-API")).take(5).collect();
+    let warned: Vec<&str> =
+        run.stdout.lines().skip_while(|line| !line.contains("RECORD-API")).take(5).collect();
     assert_snapshot!(warned.join("\n"), @"
     ‼ RECORD-API  Helm's record contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve
         revision 4: Helm can neither upgrade nor uninstall the release

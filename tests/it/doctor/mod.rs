@@ -10,7 +10,10 @@ mod remedies;
 pub mod scenarios;
 
 use insta::assert_snapshot;
+use mqctl::commands::doctor::finding::Layer;
+use mqctl::commands::doctor::rules::RULES;
 use serde_json::{Value, json};
+use strum::VariantArray as _;
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
@@ -34,12 +37,14 @@ pub fn probe(pod: &str, running: bool) -> String {
     )
 }
 
-/// Returns the impaired queues of three brokers, of which these run. Each queue has a name, a type and members. No
-/// queue has a leader, and no classic queue runs.
+/// Returns the impaired queues of three brokers, of which these run. Each queue has a name, a type
+/// and members. No queue has a leader, and no classic queue runs.
 pub fn impaired(release: &str, running: &[u32], queues: &[(&str, &str, &[u32])]) -> Value {
-    let brokers = |all: &[u32]| all.iter().map(|n| format!("rabbit@{release}-{n}.h")).collect::<Vec<_>>();
+    let brokers =
+        |all: &[u32]| all.iter().map(|n| format!("rabbit@{release}-{n}.h")).collect::<Vec<_>>();
     let queue = |&(name, kind, members): &(&str, &str, &[u32])| {
-        let online: Vec<u32> = members.iter().copied().filter(|n| kind != "classic" && running.contains(n)).collect();
+        let online: Vec<u32> =
+            members.iter().copied().filter(|n| kind != "classic" && running.contains(n)).collect();
         json!({"vhost": "/", "name": name, "type": kind, "members": brokers(members), "online": brokers(&online), "joining": []})
     };
     let queues: Vec<Value> = queues.iter().map(queue).collect();
@@ -58,7 +63,10 @@ pub fn probed(world: World) -> World {
     world.object("statefulset.prodmq", &set);
     for pod in PODS {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, true));
-        world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+        world.write(
+            &format!("cluster/log.{pod}"),
+            &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+        );
     }
     world
 }
@@ -68,8 +76,10 @@ pub fn without_image() -> World {
     let world = healthy();
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
     world.write("cluster/probe.prodmq-2", "");
-    let queues =
-        format!("\"login\":true,\"impaired\":{}", impaired("prodmq", &[0, 1], &[("orders", "quorum", &[1, 2])]));
+    let queues = format!(
+        "\"login\":true,\"impaired\":{}",
+        impaired("prodmq", &[0, 1], &[("orders", "quorum", &[1, 2])])
+    );
     let text = probe("prodmq-0", true).replace("\"login\":true", &queues);
     world.write("cluster/probe.prodmq-0", &text);
     world
@@ -83,17 +93,17 @@ fn needs_three_processes_and_one_per_pod() {
     $ mqctl doctor prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
     stdout | 
-    stdout | client and helm        √ 5 checks
-    stdout | release                √ 8 checks
-    stdout | admission              √ 1 check
-    stdout | scheduling, volumes    √ 4 checks
-    stdout | image                  √ 2 checks
-    stdout | container start        √ 9 checks
-    stdout | boot                   √ 8 checks
-    stdout | cluster                √ 2 checks
-    stdout | broker                 √ 4 checks
-    stdout | access                 √ 4 checks
-    stdout | deletion               √ 4 checks
+    stdout | client and helm        √ N checks
+    stdout | release                √ N checks
+    stdout | admission              √ N checks
+    stdout | scheduling, volumes    √ N checks
+    stdout | image                  √ N checks
+    stdout | container start        √ N checks
+    stdout | boot                   √ N checks
+    stdout | cluster                √ N checks
+    stdout | broker                 √ N checks
+    stdout | access                 √ N checks
+    stdout | deletion               √ N checks
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
@@ -115,8 +125,9 @@ fn reads_the_previous_log_only_of_a_pod_that_is_not_ready() {
         world.object("pod.prodmq-1", &objects::pod("prodmq-1", &status));
         world.run(&DOCTOR)
     };
-    let reads_previous_log =
-        |run: Transcript| run.calls.iter().any(|call| call.args.iter().any(|arg| arg == "--previous"));
+    let reads_previous_log = |run: Transcript| {
+        run.calls.iter().any(|call| call.args.iter().any(|arg| arg == "--previous"))
+    };
     assert!(!reads_previous_log(restarted(true).assert_exit(0)));
     assert!(reads_previous_log(restarted(false)));
 }
@@ -132,9 +143,28 @@ fn reads_the_log_of_a_container_that_ends_during_the_check() {
     world.write("cluster/log.prodmq-1", "");
     let run = world.run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("next: mqctl doctor prodmq --wait"), "{run}");
-    world.write("cluster/previous.prodmq-1", "[pod/prodmq-1/rabbitmq] exit:timeout_waiting_for_leader\n");
+    world.write(
+        "cluster/previous.prodmq-1",
+        "[pod/prodmq-1/rabbitmq] exit:timeout_waiting_for_leader\n",
+    );
     let run = world.run(&DOCTOR).assert_exit(4);
     assert!(run.stdout.contains("KHEPRI-LEADER"), "{run}");
+}
+
+/// Transcripts hide these numbers, so this test reads the output itself.
+#[test]
+fn prints_the_number_of_rules_of_each_layer() {
+    let world = healthy();
+    let page = String::from_utf8(world.command(&DOCTOR).output().unwrap().stdout).unwrap();
+
+    for layer in Layer::VARIANTS {
+        let rules = RULES.iter().filter(|(other, _)| other == layer).count();
+        let checks = if rules == 1 { "check" } else { "checks" };
+        assert!(page.contains(&format!("\n{layer:<22} √ {rules} {checks}\n")), "{layer}:\n{page}");
+    }
+
+    let json = world.run(&[&DOCTOR[..], &["-o", "json"]].concat()).json();
+    assert_eq!(json["checks"], RULES.len());
 }
 
 #[test]
@@ -145,10 +175,10 @@ fn shows_the_cause_and_its_consequences() {
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
-    client and helm        √ 5 checks
-    release                √ 8 checks
-    admission              √ 1 check
-    scheduling, volumes    √ 4 checks
+    client and helm        √ N checks
+    release                √ N checks
+    admission              √ N checks
+    scheduling, volumes    √ N checks
     image
       × IMG  prodmq-2 cannot pull its image rabbitmq:4.3.6-management
           image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
@@ -156,12 +186,12 @@ fn shows_the_cause_and_its_consequences() {
           fix:   correct `image` in the profile, then: mqctl install prodmq
           risk:  none
           see:   mqctl explain IMG
-    container start        √ 9 checks
-    boot                   √ 8 checks
-    cluster                √ 2 checks
+    container start        √ N checks
+    boot                   √ N checks
+    cluster                √ N checks
     broker                 - 1 consequence, listed above
-    access                 √ 4 checks
-    deletion               √ 4 checks
+    access                 √ N checks
+    deletion               √ N checks
     "#);
 }
 
@@ -174,7 +204,8 @@ fn without_names() -> World {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
     };
     PODS.iter().for_each(|pod| address(pod, *pod != "prodmq-2"));
-    let mut service = serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}});
+    let mut service =
+        serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}});
     service["spec"] = serde_json::json!({"clusterIP": "None", "publishNotReadyAddresses": true});
     world.object("service.prodmq-headless", &service);
     let host = |pod: &str| format!("{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
@@ -190,22 +221,22 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
-    client and helm        √ 5 checks
-    release                √ 8 checks
-    admission              √ 1 check
-    scheduling, volumes    √ 4 checks
-    image                  √ 2 checks
+    client and helm        √ N checks
+    release                √ N checks
+    admission              √ N checks
+    scheduling, volumes    √ N checks
+    image                  √ N checks
     container start
       × DNS  prodmq-2 cannot resolve the host names of other brokers
           prodmq-2 finds no address for prodmq-0, whose pod has 10.42.0.0
           fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
           risk:  none: the brokers continue by themselves when DNS works again
           see:   mqctl explain DNS
-    boot                   √ 8 checks
-    cluster                √ 2 checks
-    broker                 √ 4 checks
-    access                 √ 4 checks
-    deletion               √ 4 checks
+    boot                   √ N checks
+    cluster                √ N checks
+    broker                 √ N checks
+    access                 √ N checks
+    deletion               √ N checks
     ");
 }
 
@@ -290,19 +321,25 @@ fn warnings_fail_only_with_strict() {
 #[test]
 fn stops_waiting_at_the_timeout_or_when_healthy() {
     healthy().run(&[&DOCTOR[..], &["--wait"]].concat()).assert_exit(0);
-    let run = without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).assert_exit(4);
+    let run =
+        without_image().run(&[&DOCTOR[..], &["--wait", "--timeout", "1s"]].concat()).assert_exit(4);
     assert!(run.stdout.contains("× IMG"), "{run}");
 }
 
 #[test]
 fn shows_no_secrets() {
     let world = healthy();
-    world.write("cluster/log.prodmq-0", &format!("[pod/prodmq-0/rabbitmq] cookie {COOKIE}, password {PASSWORD}\n"));
+    world.write(
+        "cluster/log.prodmq-0",
+        &format!("[pod/prodmq-0/rabbitmq] cookie {COOKIE}, password {PASSWORD}\n"),
+    );
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
     world.write("cluster/probe.prodmq-0", "");
     let run = world.run(&[&DOCTOR[..], &["-vv", "--timeout", "5s"]].concat());
     assert!(run.stdout.contains("cookie (Erlang cookie), password (password)"), "{run}");
-    for text in [&run.stdout, &run.stderr, &run.calls.iter().map(|call| call.args.join(" ")).collect()] {
+    for text in
+        [&run.stdout, &run.stderr, &run.calls.iter().map(|call| call.args.join(" ")).collect()]
+    {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
             assert!(!text.contains(canary), "{text}");
         }

@@ -1,5 +1,5 @@
-//! What the doctor reports for failed starts, and for pods without an image, a node or a volume: cause, evidence and
-//! fix.
+//! What the doctor reports for failed starts, and for pods without an image, a node or a volume:
+//! cause, evidence and fix.
 
 use mqctl::error::code::ErrorCode;
 use serde_json::json;
@@ -10,13 +10,17 @@ use crate::doctor::scenarios::{Scenario, recorded};
 
 /// Checks the only finding: the end of its title, its first evidence, and its fix.
 fn told(scenario: &Scenario, code: ErrorCode, case: [&str; 3]) {
-    let found = mqctl::doctor::rules::findings(&scenario.picture());
+    let found = mqctl::commands::doctor::rules::findings(&scenario.picture());
     let [(_, finding)] = &found[..] else { panic!("{case:?}: {}", scenario.page()) };
     let [title, proof, fix] = case;
     assert_eq!(finding.code, code, "{case:?}");
     assert!(finding.title.ends_with(title), "{title}: {}", finding.title);
-    assert!(finding.evidence.iter().any(|line| line.ends_with(proof)), "{proof}: {:?}", finding.evidence);
-    assert_eq!(finding.fix, fix, "{title}");
+    assert!(
+        finding.evidence.iter().any(|line| line.ends_with(proof)),
+        "{proof}: {:?}",
+        finding.evidence
+    );
+    assert_eq!(finding.fix.to_string(), fix, "{title}");
 }
 
 /// Logs with the expected findings.
@@ -160,24 +164,36 @@ fn suggests_how_to_return_from_a_version_that_is_too_new() {
 
 #[test]
 fn reports_a_rejected_cookie_from_the_log() {
-    let words = "** Connection attempt from node 'rabbit@rmq-2' rejected. Invalid challenge reply. **";
+    let words =
+        "** Connection attempt from node 'rabbit@rmq-2' rejected. Invalid challenge reply. **";
     let rejected = |node: &str| {
-        let mut scenario = crashed("2026-11-22 15:00:00.1+00:00 [info] <0.1.0> Starting RabbitMQ 4.0.5 on Erlang 27");
+        let mut scenario = crashed(
+            "2026-11-22 15:00:00.1+00:00 [info] <0.1.0> Starting RabbitMQ 4.0.5 on Erlang 27",
+        );
         let time = at(&scenario, -2).replace('T', " ").replace('Z', ".1+00:00");
         let words = words.replace("rabbit@rmq-2", node);
         scenario.logs[0] += &["\n", &time, " [error] <0.7.0> ", &words].concat();
         scenario
     };
-    let case =
-        ["rmq-2 cannot connect to the other brokers: different Erlang cookie", words, "mqctl credentials verify rmq"];
+    let case = [
+        "rmq-2 cannot connect to the other brokers: different Erlang cookie",
+        words,
+        "mqctl credentials verify rmq",
+    ];
     told(&rejected("rabbit@rmq-2"), ErrorCode::Cookie, case);
-    assert_eq!(rejected("rabbitmqcli-12-rabbit@rmq-2").codes(), [ErrorCode::NotReady], "a CLI is no broker");
+    assert_eq!(
+        rejected("rabbitmqcli-12-rabbit@rmq-2").codes(),
+        [ErrorCode::NotReady],
+        "a CLI is no broker"
+    );
 }
 
 fn event(scenario: &mut Scenario, kind: &str, name: &str, message: &str) {
     let time = at(scenario, -5);
-    scenario.objects.push(json!({"kind": "Event", "type": "Warning", "reason": "Failed", "lastTimestamp": time,
-        "involvedObject": {"kind": kind, "name": name}, "message": message}));
+    scenario.objects.push(
+        json!({"kind": "Event", "type": "Warning", "reason": "Failed", "lastTimestamp": time,
+        "involvedObject": {"kind": kind, "name": name}, "message": message}),
+    );
 }
 
 const IMAGES: [(&str, &str); 4] = [
@@ -204,7 +220,12 @@ const IMAGES: [(&str, &str); 4] = [
 fn quotes_the_registry_error_of_an_image() {
     for (answer, fix) in IMAGES {
         let mut scenario = recorded("healthy-khepri");
-        waits(&mut scenario, 2, "ImagePullBackOff", "Back-off pulling image \"rabbitmq:4.0.5-management\"");
+        waits(
+            &mut scenario,
+            2,
+            "ImagePullBackOff",
+            "Back-off pulling image \"rabbitmq:4.0.5-management\"",
+        );
         event(&mut scenario, "Pod", "rmq-2", answer);
         event(&mut scenario, "Pod", "rmq-2", "Error: ImagePullBackOff");
         told(&scenario, ErrorCode::Img, ["rabbitmq:4.0.5-management", answer, fix]);
@@ -213,9 +234,15 @@ fn quotes_the_registry_error_of_an_image() {
 
 #[test]
 fn quotes_the_registry_error_only_once() {
-    let (image, answer) = ("\"rabbitmq:4.0.5-management\"", "failed to resolve reference: not found");
+    let (image, answer) =
+        ("\"rabbitmq:4.0.5-management\"", "failed to resolve reference: not found");
     let mut scenario = recorded("healthy-khepri");
-    waits(&mut scenario, 2, "ImagePullBackOff", &format!("Back-off pulling image {image}: ErrImagePull: {answer}"));
+    waits(
+        &mut scenario,
+        2,
+        "ImagePullBackOff",
+        &format!("Back-off pulling image {image}: ErrImagePull: {answer}"),
+    );
     event(&mut scenario, "Pod", "rmq-2", &format!("Failed to pull image {image}: {answer}"));
     assert_eq!(scenario.page().matches(answer).count(), 1, "{}", scenario.page());
 }
@@ -269,7 +296,11 @@ fn quotes_the_provisioner_of_an_unbound_claim() {
 }
 
 const CONTAINERS: [(&str, &str, &str); 3] = [
-    ("secret \"rmq-rabbitmq\" not found", "a Secret that it needs does not exist", "mqctl recover rmq"),
+    (
+        "secret \"rmq-rabbitmq\" not found",
+        "a Secret that it needs does not exist",
+        "mqctl recover rmq",
+    ),
     (
         "container has runAsNonRoot and image will run as root",
         "Kubernetes cannot confirm that its user is not root",
@@ -337,6 +368,7 @@ fn finds_a_missing_khepri_leader_from_the_log_alone() {
     let mut scenario = recorded("healthy-khepri");
     boots(&mut scenario, 2, 400);
     let time = at(&scenario, -390).replace('T', " ").replace('Z', ".1+00:00");
-    scenario.logs[2] = format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
+    scenario.logs[2] =
+        format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
     assert_eq!(scenario.codes(), [ErrorCode::KhepriLeader], "{}", scenario.page());
 }

@@ -2,22 +2,23 @@
 
 use std::path::Path;
 
-use mqctl::cluster::ClusterState;
-use mqctl::doctor::finding::Severity;
-use mqctl::doctor::page::{CodeFilter, Page};
-use mqctl::doctor::read_nodes::{PodOutput, ProbeOutput};
-use mqctl::doctor::snapshot::{Snapshot, SnapshotInput};
+use mqctl::commands::doctor;
+use mqctl::commands::doctor::finding::Severity;
+use mqctl::commands::doctor::page::{CodeFilter, Diagnosis};
+use mqctl::commands::doctor::read_brokers::{PodOutput, ProbeOutput};
+use mqctl::commands::doctor::snapshot::{Snapshot, SnapshotInput};
 use mqctl::error::code::ErrorCode;
-use mqctl::profile::{self, Profile};
-use mqctl::tools::secret::SecretStore;
-use mqctl::tools::target;
-use mqctl::tools::target::Target;
-use mqctl::tools::timestamp::Timestamp;
-use mqctl::tools::verdict::FailedRead;
-use mqctl::{chart, doctor};
+use mqctl::kube::target;
+use mqctl::kube::target::Target;
+use mqctl::profile::Profile;
+use mqctl::release::state::ClusterState;
+use mqctl::release::verdict::FailedRead;
+use mqctl::system::secret::SecretStore;
+use mqctl::system::timestamp::Timestamp;
+use mqctl::{chart, profile};
 use serde_json::{Value, json};
 
-use crate::harness::world::World;
+use crate::harness::world::{World, without_check_counts};
 
 pub const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/doctor");
 
@@ -104,7 +105,8 @@ impl Scenario {
     pub fn picture(&self) -> Snapshot {
         let profile = self.profile();
         let names = profile.names();
-        let objects: Vec<Value> = self.objects.iter().chain([&self.lease]).filter(|o| !o.is_null()).cloned().collect();
+        let objects: Vec<Value> =
+            self.objects.iter().chain([&self.lease]).filter(|o| !o.is_null()).cloned().collect();
         let failure = FailedRead::new("kubectl exec", "no such container");
         let said = |text: &String| ProbeOutput { text: text.clone(), failure: failure.clone() };
         let outputs = PodOutput {
@@ -113,7 +115,8 @@ impl Scenario {
             probes: self.probes.iter().take(self.replicas).map(|text| Some(said(text))).collect(),
         };
         let release = serde_json::from_value(self.release.clone()).ok();
-        let state = ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
+        let state =
+            ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
         Snapshot::new(
             SnapshotInput { state, objects, outputs, now: self.now },
             &profile,
@@ -125,14 +128,21 @@ impl Scenario {
     /// Returns a fake cluster in this state, with the profile `rmq`.
     pub fn world(&self) -> World {
         let world = World::new();
-        world.profile("rmq", &format!("format: 1\nnamespace: rabbitmq\nreplicas: {}\n", self.replicas));
+        world.profile(
+            "rmq",
+            &format!("format: 1\nnamespace: rabbitmq\nreplicas: {}\n", self.replicas),
+        );
         world.object("release", &self.release);
         for object in self.objects.iter().chain([&self.lease]).filter(|object| !object.is_null()) {
-            let (kind, name) = (object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap_or("a"));
+            let (kind, name) = (
+                object["kind"].as_str().unwrap(),
+                object["metadata"]["name"].as_str().unwrap_or("a"),
+            );
             world.object(&format!("{}.{name}", kind.to_lowercase()), object);
         }
         for n in 0..3 {
-            let of_pod = |logs: &[String]| lines(&[vec![String::new(); n], vec![logs[n].clone()]].concat());
+            let of_pod =
+                |logs: &[String]| lines(&[vec![String::new(); n], vec![logs[n].clone()]].concat());
             world.write(&format!("cluster/probe.rmq-{n}"), &self.probes[n]);
             world.write(&format!("cluster/log.rmq-{n}"), &of_pod(&self.logs));
             world.write(&format!("cluster/previous.rmq-{n}"), &of_pod(&self.previous));
@@ -153,13 +163,15 @@ impl Scenario {
             container: chart::CONTAINER.to_owned(),
         };
         let picture = self.picture();
-        Page::new(&target, &picture, &CodeFilter::default()).to_text()
+        let page = Diagnosis::new(&target, &picture, &CodeFilter::default()).page();
+        without_check_counts(&page.to_string())
     }
 
     /// Returns the codes of errors and warnings, including their consequences.
     pub fn codes(&self) -> Vec<ErrorCode> {
         let found = doctor::rules::findings(&self.picture());
-        let serious = found.into_iter().filter(|(_, finding)| finding.severity > Severity::Information);
+        let serious =
+            found.into_iter().filter(|(_, finding)| finding.severity > Severity::Information);
         serious.map(|(_, finding)| finding.code).collect()
     }
 }

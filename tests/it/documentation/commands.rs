@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use mqctl::cli;
-
 use crate::cli::help::{page, pages};
 use crate::harness::world::World;
 use crate::program::REPOSITORY;
@@ -16,11 +14,11 @@ fn block(page: &str) -> String {
 }
 
 fn reference() -> String {
-    let mut parts = vec![format!("# Commands\n\n<!-- Generated from src/cli by: {UPDATE} -->\n")];
+    let mut parts = vec![format!("# Commands\n\n<!-- Generated from the help by: {UPDATE} -->\n")];
     parts.push(block(&page(&[], "--help")));
     parts.push("## Global flags\n".to_owned());
     parts.push(block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout));
-    let mut commands = pages(&cli::command(), &[]).split_off(1);
+    let mut commands = pages(&mqctl::app::command(), &[]).split_off(1);
     commands.sort();
     for path in commands {
         parts.push(format!("#{} mqctl {}\n", "#".repeat(path.len()), path.join(" ")));

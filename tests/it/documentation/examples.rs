@@ -15,8 +15,12 @@ use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 /// These pages have their own tests.
-const TESTED_ELSEWHERE: [&str; 4] =
-    ["docs/tour.md", "docs/from-a-makefile.md", "docs/from-a-runbook.md", "docs/reference/commands.md"];
+const TESTED_ELSEWHERE: [&str; 4] = [
+    "docs/tour.md",
+    "docs/from-a-makefile.md",
+    "docs/from-a-runbook.md",
+    "docs/reference/commands.md",
+];
 
 /// Returns a shell with mqctl on PATH, in which every plan is confirmed.
 fn shell(world: &World, command: &str) -> Command {
@@ -24,13 +28,18 @@ fn shell(world: &World, command: &str) -> Command {
         symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     }
     let mut shell = world.shell(command, &[]);
-    shell.env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display())).env("MQCTL_YES", "true");
+    shell
+        .env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display()))
+        .env("MQCTL_YES", "true");
     shell
 }
 
 /// Checks the exit code of a command, and the output that the page shows.
 pub fn run_example(world: &World, stop: &Stop) {
-    let expected = stop.command.split_once("exit code ").map_or("0", |(_, rest)| rest.split(' ').next().unwrap());
+    let expected = stop
+        .command
+        .split_once("exit code ")
+        .map_or("0", |(_, rest)| rest.split(' ').next().unwrap());
     let (seen, code) = stop.at_terminal(shell(world, &stop.command), Duration::from_secs(60));
     assert_eq!(code.to_string(), expected, "`{}`: {seen}", stop.command);
     let seen = seen.replace("test / rabbitmq", &format!("{CONTEXT} / rabbitmq"));
@@ -53,8 +62,7 @@ fn run_download(command: &str) {
     for is_intact in [true, false] {
         let world = World::new();
         let damage = if is_intact { "true" } else { "echo damaged >>$f" };
-        let publish =
-            "mkdir dist && cd dist && f=mqctl-linux-$(uname -m) && cp /bin/true $f && sha256sum $f >$f.sha256";
+        let publish = "mkdir dist && cd dist && f=mqctl-linux-$(uname -m) && cp /bin/true $f && sha256sum $f >$f.sha256";
         assert!(shell(&world, &format!("{publish} && {damage}")).status().unwrap().success());
         let release = format!("file://{}", world.path("work/dist").display());
         let output = shell(&world, command).env("MQCTL_RELEASE", release).output().unwrap();
@@ -67,7 +75,8 @@ fn run_command(world: &World, stop: &Stop) {
     let program = stop.command.split(' ').next().unwrap();
     if program.starts_with("tests/") {
         // These scripts start a cluster, or this test.
-        let output = Command::new(Path::new(REPOSITORY).join(program)).arg("--help").output().unwrap();
+        let output =
+            Command::new(Path::new(REPOSITORY).join(program)).arg("--help").output().unwrap();
         assert!(output.status.success(), "{output:?}");
     } else if program == "kubectl" {
         // The fake kubectl reads its input to the end, so it gets no terminal.
@@ -83,13 +92,17 @@ fn run_command(world: &World, stop: &Stop) {
 
 /// Returns the commands of a fenced block, whose first line is its language.
 fn commands(block: &str) -> Vec<Stop> {
-    let with_any_output = |line: &str| Stop { command: line.to_owned(), shown: vec!["...".to_owned()] };
+    let with_any_output =
+        |line: &str| Stop { command: line.to_owned(), shown: vec!["...".to_owned()] };
     match block.split_once('\n').unwrap() {
         ("sh", text) => text.replace("\\\n", " ").lines().map(with_any_output).collect(),
         ("console", _) => Page(format!("\n```{block}")).stops(),
         (_, text) => {
             let is_command = |line: &str| line.starts_with("mqctl ") || line.starts_with("$ ");
-            assert!(!text.lines().any(is_command), "commands belong in a sh or console block: {text}");
+            assert!(
+                !text.lines().any(is_command),
+                "commands belong in a sh or console block: {text}"
+            );
             Vec::new()
         }
     }

@@ -1,5 +1,5 @@
-//! Runs the documented steps from a Makefile to mqctl with fake versions of helm and kubectl, and compares the output
-//! with the page.
+//! Runs the documented steps from a Makefile to mqctl with fake versions of helm and kubectl, and
+//! compares the output with the page.
 
 use std::os::unix::fs::symlink;
 use std::time::Duration;
@@ -19,30 +19,39 @@ use crate::recover::stateful_set;
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 const MINE: &str = "prodmq-mqctl-credentials";
-const WAITING: &str =
-    "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
+const WAITING: &str = "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
 
 /// Returns the rendered chart with the probe that mqctl sets.
 fn rendered(nodes: usize) -> String {
     let rendered: Value = serde_json::from_str(include_str!("../rendered/stable.json")).unwrap();
-    let manifest =
-        rendered["manifest"].as_str().unwrap().replace("initialDelaySeconds: 120", "initialDelaySeconds: 600");
+    let manifest = rendered["manifest"]
+        .as_str()
+        .unwrap()
+        .replace("initialDelaySeconds: 120", "initialDelaySeconds: 600");
     manifest.replace("replicas: 3", &format!("replicas: {nodes}"))
 }
 
 /// Returns the objects of the Makefile, with the Secret and the probe of the chart.
 fn by_hand() -> String {
-    let manifest = rendered(2).replace(MINE, "prodmq").replace("initialDelaySeconds: 600", "initialDelaySeconds: 120");
+    let manifest = rendered(2)
+        .replace(MINE, "prodmq")
+        .replace("initialDelaySeconds: 600", "initialDelaySeconds: 120");
     format!("---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: prodmq\n{manifest}")
 }
 
 /// Adapts the text to RabbitMQ 4.0 with Mnesia and this number of brokers.
 fn of(nodes: usize, text: &str) -> String {
     let text = text.replace("4.3.6", "4.0.5").replace("\"khepri\":true", "\"khepri\":false");
-    let count = |text: String, key: &str| text.replace(&format!("\"{key}\":3"), &format!("\"{key}\":{nodes}"));
+    let count = |text: String, key: &str| {
+        text.replace(&format!("\"{key}\":3"), &format!("\"{key}\":{nodes}"))
+    };
     let text = ["replicas", "readyReplicas", "updatedReplicas"].into_iter().fold(text, count);
     let third = "rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local";
-    if nodes == 3 { text } else { text.replace(&format!(",\"{third}\""), "").replace(&format!(",'{third}'"), "") }
+    if nodes == 3 {
+        text
+    } else {
+        text.replace(&format!(",\"{third}\""), "").replace(&format!(",'{third}'"), "")
+    }
 }
 
 /// Returns the current StatefulSet of the chart.
@@ -57,9 +66,14 @@ fn set(family: &Family, policy: &str) -> Value {
 /// Sets this number of running brokers, now or with the next revision.
 fn nodes(world: &World, folder: &str, count: usize) {
     for pod in &PODS[..count] {
-        world
-            .write(&format!("{folder}/pod.{pod}"), &of(count, &objects::pod(pod, &objects::running(true)).to_string()));
-        world.write(&format!("{folder}/answer.{pod}"), &of(count, &objects::broker_status(pod).to_string()));
+        world.write(
+            &format!("{folder}/pod.{pod}"),
+            &of(count, &objects::pod(pod, &objects::running(true)).to_string()),
+        );
+        world.write(
+            &format!("{folder}/answer.{pod}"),
+            &of(count, &objects::broker_status(pod).to_string()),
+        );
         let claim = format!("data-{pod}");
         world.object(&format!("persistentvolumeclaim.{claim}"), &objects::claim(&claim));
     }
@@ -69,12 +83,16 @@ fn nodes(world: &World, folder: &str, count: usize) {
 fn world(family: &Family) -> World {
     let world = plain(family);
     for folder in ["cluster", "chart"] {
-        ["pod.prodmq-2", "answer.prodmq-2"].iter().for_each(|file| world.remove(&format!("{folder}/{file}")));
+        ["pod.prodmq-2", "answer.prodmq-2"]
+            .iter()
+            .for_each(|file| world.remove(&format!("{folder}/{file}")));
         nodes(&world, folder, 2);
     }
-    for file in
-        ["cluster/persistentvolumeclaim.data-prodmq-2", "chart/persistentvolumeclaim.data-prodmq-2", "work/charts"]
-    {
+    for file in [
+        "cluster/persistentvolumeclaim.data-prodmq-2",
+        "chart/persistentvolumeclaim.data-prodmq-2",
+        "work/charts",
+    ] {
         world.remove(file);
     }
     std::fs::create_dir(world.path("work/charts")).unwrap();
@@ -92,7 +110,12 @@ fn world(family: &Family) -> World {
     world.write("cluster/manifest", &by_hand());
     world.object("next", &json!({"manifest": rendered(2)}));
     // `init` first renders the release with its own values.
-    world.respond("helm upgrade * --dry-run=server*", 0, &json!({"manifest": by_hand()}).to_string(), "");
+    world.respond(
+        "helm upgrade * --dry-run=server*",
+        0,
+        &json!({"manifest": by_hand()}).to_string(),
+        "",
+    );
     world.write("balancer", BALANCER);
     world
 }
@@ -105,7 +128,10 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
         "mqctl doctor prodmq" => {
             for pod in &PODS[..2] {
                 world.write(&format!("cluster/probe.{pod}"), &of(2, &doctor::probe(pod, true)));
-                world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+                world.write(
+                    &format!("cluster/log.{pod}"),
+                    &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+                );
             }
         }
         "mqctl upgrade prodmq --yes" if !first => {
@@ -131,7 +157,10 @@ fn in_parallel() -> String {
 fn stopped(world: &World) {
     world.remove("cluster/pod.prodmq-1");
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
-    world.write("cluster/statefulset.prodmq", &of(2, &stateful_set("OrderedReady", false).to_string()));
+    world.write(
+        "cluster/statefulset.prodmq",
+        &of(2, &stateful_set("OrderedReady", false).to_string()),
+    );
     let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-headless", &headless);
     world.write("cluster/log.prodmq-0", &logged("prodmq-0", WAITING));
@@ -143,7 +172,8 @@ fn stopped(world: &World) {
 #[test]
 fn documented_commands_print_the_documented_output() {
     let mut family = stable();
-    (family.given["replicas"], family.given["image"]["tag"]) = (2.into(), "4.0.5-management".into());
+    (family.given["replicas"], family.given["image"]["tag"]) =
+        (2.into(), "4.0.5-management".into());
     let world = world(&family);
     let mut seen_before: Vec<String> = Vec::new();
     for stop in Page::makefile_guide().stops() {
@@ -160,7 +190,11 @@ fn documented_commands_print_the_documented_output() {
         shell.env("PATH", format!("{}:/usr/bin:/bin", world.path("bin").display()));
         let (seen, code) = stop.at_terminal(shell, Duration::from_secs(60));
         assert_eq!(code != 0, stop.is_refused(), "`{}` ended with {code}: {seen}", stop.command);
-        assert!(![COOKIE, PASSWORD].iter().any(|secret| seen.contains(secret)), "`{}`: {seen}", stop.command);
+        assert!(
+            ![COOKIE, PASSWORD].iter().any(|secret| seen.contains(secret)),
+            "`{}`: {seen}",
+            stop.command
+        );
         let seen = seen.replace("test / rabbitmq", &format!("{CONTEXT} / rabbitmq"));
         let seen = seen.replace("--context test ", &format!("--context {CONTEXT} "));
         stop.assert_shown(&seen.replace(&*world.path("home").to_string_lossy(), HOME));

@@ -31,7 +31,11 @@ fn has_heading(text: &str, anchor: &str) -> bool {
 #[test]
 fn links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
-    for file in all_pages().into_iter().chain(["CONTRIBUTING.md".into(), "CHANGELOG.md".into()]) {
+    for file in all_pages().into_iter().chain([
+        "CONTRIBUTING.md".into(),
+        "tests/README.md".into(),
+        "CHANGELOG.md".into(),
+    ]) {
         let source = Path::new(REPOSITORY).join(&file);
         for link in links(&Page::read(&file)).filter(|link| !link.starts_with("https://")) {
             let (path, anchor) = link.split_once('#').unwrap_or((link, ""));

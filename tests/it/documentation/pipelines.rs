@@ -11,7 +11,8 @@ use crate::scripts::{TEMPLATES, example, script};
 fn repository() -> World {
     let world = World::new();
     symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
-    let credentials = "credentials: {password: {env: RABBITMQ_PASSWORD}, erlangCookie: {env: RABBITMQ_COOKIE}}\n";
+    let credentials =
+        "credentials: {password: {env: RABBITMQ_PASSWORD}, erlangCookie: {env: RABBITMQ_COOKIE}}\n";
     world.profile("prodmq", &format!("{PROFILE}{credentials}"));
     world
 }
@@ -54,9 +55,15 @@ fn plan_job(template: &str, before: &str, code: i32) -> String {
 fn templates_report_changes_and_errors() {
     for template in TEMPLATES {
         let changes = plan_job(template, "", 0);
-        assert!(changes.contains("the merge changes the cluster") && changes.contains("helm install"), "{changes}");
+        assert!(
+            changes.contains("the merge changes the cluster") && changes.contains("helm install"),
+            "{changes}"
+        );
         let error = plan_job(template, "echo 'replicaz: 3' >> profiles/prodmq.yaml", 65);
-        assert!(error.contains("failed with exit code 65") && error.contains("replicaz"), "{error}");
+        assert!(
+            error.contains("failed with exit code 65") && error.contains("replicaz"),
+            "{error}"
+        );
     }
 }
 

@@ -12,7 +12,7 @@ const FILE: &str = "docs/reference/profile.md";
 const TABLE: &str = "| field | type | default | example | meaning |\n|---|---|---|---|---|";
 const INTRODUCTION: &str = "# Profile
 
-<!-- Generated from src/profile/schema.json: MQCTL_UPDATE_DOCS=1 cargo test --test it reference -->
+<!-- Generated from `mqctl profile schema`: MQCTL_UPDATE_DOCS=1 cargo test --test it reference -->
 
 These are all fields of a profile. [Write a profile](../write-a-profile.md) shows how to begin.
 Sizes are like `8Gi`, `500Mi` or `1.5Ti`. Times are like `90s`, `10m` or `1h30m`.
@@ -32,7 +32,9 @@ fn type_name(field: &Value) -> String {
     }
     match field["type"].as_str().or(field["type"][0].as_str()) {
         _ if field["$ref"] == "#/$defs/source" => "[source](#sources)".into(),
-        _ if field["maximum"].is_number() => format!("{} to {}", field["minimum"], field["maximum"]),
+        _ if field["maximum"].is_number() => {
+            format!("{} to {}", field["minimum"], field["maximum"])
+        }
         Some("object") => "mapping".into(),
         Some("array") => "list".into(),
         Some(other) => other.into(),
@@ -44,12 +46,18 @@ fn type_name(field: &Value) -> String {
 fn rows(mapping: &Value, prefix: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (key, field) in mapping["properties"].as_object().into_iter().flatten() {
-        let is_required = mapping["required"].as_array().is_some_and(|keys| keys.iter().any(|name| name == key));
+        let is_required =
+            mapping["required"].as_array().is_some_and(|keys| keys.iter().any(|name| name == key));
         let default = if is_required { "required".into() } else { as_code(&field["default"]) };
         let (kind, example) = (type_name(field), as_code(&field["examples"][0]));
-        let meaning = field["description"].as_str().unwrap_or_else(|| panic!("{prefix}{key} has no description"));
+        let meaning = field["description"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{prefix}{key} has no description"));
         assert!(!kind.is_empty(), "{prefix}{key} has no type");
-        assert!(!example.is_empty() || field["properties"].is_object(), "{prefix}{key} has no example");
+        assert!(
+            !example.is_empty() || field["properties"].is_object(),
+            "{prefix}{key} has no example"
+        );
         assert!(kind != "string" || field["pattern"].is_string(), "{prefix}{key} has no pattern");
         lines.push(format!("| `{prefix}{key}` | {kind} | {default} | {example} | {meaning} |"));
         lines.extend(rows(field, &format!("{prefix}{key}.")));

@@ -11,7 +11,8 @@ use crate::shown::Page;
 #[test]
 fn ready_profiles_pass_without_warnings() {
     let files = with_ending("profiles", "yaml");
-    let mut names: Vec<&str> = files.iter().map(|file| file.file_stem().unwrap().to_str().unwrap()).collect();
+    let mut names: Vec<&str> =
+        files.iter().map(|file| file.file_stem().unwrap().to_str().unwrap()).collect();
     names.retain(|name| !name.contains(".secrets"));
     assert!(names.len() >= 4, "{names:?}");
     for name in names {
@@ -43,7 +44,9 @@ fn yaml_blocks_are_valid_profiles() {
     }
     for file in all_pages() {
         // Blocks with an API version are Kubernetes objects.
-        for block in Page::read(&file).blocks("yaml").filter(|block| !block.starts_with("apiVersion:")) {
+        for block in
+            Page::read(&file).blocks("yaml").filter(|block| !block.starts_with("apiVersion:"))
+        {
             let required = if block.starts_with("format:") { "" } else { PROFILE };
             world.profile("prodmq", &format!("{required}{block}\n"));
             let run = world.run(&["profile", "check", "prodmq", "--no-sources"]);

@@ -36,7 +36,8 @@ pub fn given(state: &str) -> World {
 fn ready_to_install() -> World {
     let world = World::new();
     let mut class = objects::named("StorageClass", "standard");
-    class["metadata"]["annotations"] = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+    class["metadata"]["annotations"] =
+        json!({"storageclass.kubernetes.io/is-default-class": "true"});
     world.object("storageclass.standard", &class);
     world
 }
@@ -52,7 +53,10 @@ pub fn running() -> World {
         let mut status = objects::running(true);
         status["hostIP"] = "127.0.0.1".into();
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
-        world.write(&format!("cluster/said.{pod}.1"), "2026-01-01T00:00:00.000000000Z Server startup complete\n");
+        world.write(
+            &format!("cluster/said.{pod}.1"),
+            "2026-01-01T00:00:00.000000000Z Server startup complete\n",
+        );
     }
     world
 }
@@ -70,7 +74,8 @@ fn installed_by_helm() -> World {
 /// Adds ports to the client Service in this folder of the world.
 fn connectable(world: World, folder: &str) -> World {
     let mut service = objects::named("Service", "prodmq");
-    service["spec"]["ports"] = json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
+    service["spec"]["ports"] =
+        json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
     world.write(&format!("{folder}/service.prodmq"), &service.to_string());
     // `connect --ui` must not reach the real browser and clipboard.
     for program in ["open", "xdg-open", "pbcopy"] {

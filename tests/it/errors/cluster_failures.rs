@@ -1,4 +1,5 @@
-//! Problems of the cluster: a terminating namespace, rejected objects, an unavailable API server, and wrong clocks.
+//! Problems of the cluster: a terminating namespace, rejected objects, an unavailable API server,
+//! and wrong clocks.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -16,8 +17,7 @@ const LOOK: &str = "kubectl * get statefulsets,pods *";
 
 /// The namespace was deleted, but a finalizer of an object blocks the deletion.
 pub fn with_an_ending_namespace(world: &World) -> &World {
-    let message =
-        "Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances";
+    let message = "Some content in the namespace has finalizers remaining: kubernetes.io/pvc-protection in 1 resource instances";
     let namespace = json!({
         "kind": "Namespace",
         "metadata": {"name": "rabbitmq", "deletionTimestamp": "2026-11-22T09:00:00Z"},
@@ -40,10 +40,18 @@ fn rejects_a_terminating_namespace() {
     hint: kubectl --context test --namespace rabbitmq wait --for=delete namespace/rabbitmq --timeout=5m   # then the same command again
     see: mqctl explain NAMESPACE
     ");
-    let refused_too: [&[&str]; 5] =
-        [&["upgrade", "prodmq", "--yes"], &["plan", "prodmq"], &["expose", "prodmq", "--yes"], &ROTATE, &ADOPT];
+    let refused_too: [&[&str]; 5] = [
+        &["upgrade", "prodmq", "--yes"],
+        &["plan", "prodmq"],
+        &["expose", "prodmq", "--yes"],
+        &ROTATE,
+        &ADOPT,
+    ];
     for verb in refused_too {
-        assert!(refused(&world.run(verb), 75).contains("error: namespace `rabbitmq` is being deleted (Some content"));
+        assert!(
+            refused(&world.run(verb), 75)
+                .contains("error: namespace `rabbitmq` is being deleted (Some content")
+        );
     }
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
@@ -70,7 +78,11 @@ fn init_warns_about_a_terminating_namespace() {
     let world = crate::init::world();
     with_an_ending_namespace(&world);
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("warning: namespace `rabbitmq` is being deleted; wait until it is gone"), "{run}");
+    assert!(
+        run.stdout
+            .contains("warning: namespace `rabbitmq` is being deleted; wait until it is gone"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -118,7 +130,11 @@ fn masks_secrets_in_policy_messages() {
     );
     world.respond("kubectl * create * <*Lease*", 1, "", &words);
     let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(78);
-    assert!(!run.stderr.contains(&base64(PASSWORD)) && run.stderr.contains("{\"password\":\"(password)=\"}"), "{run}");
+    assert!(
+        !run.stderr.contains(&base64(PASSWORD))
+            && run.stderr.contains("{\"password\":\"(password)=\"}"),
+        "{run}"
+    );
 }
 
 /// The StatefulSet cannot create pods for this reason.
@@ -129,16 +145,14 @@ fn without_pods(reason: &str) -> Transcript {
         world.remove(&format!("chart/pod.{pod}"));
     }
     let message = format!("create Pod prodmq-0 in StatefulSet prodmq failed error: {reason}");
-    let event =
-        json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": "2026-11-22T09:00:00Z", "message": message});
+    let event = json!({"kind": "Event", "reason": "FailedCreate", "lastTimestamp": "2026-11-22T09:00:00Z", "message": message});
     world.object("event.1", &event);
     world.run(&["install", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75)
 }
 
 #[test]
 fn reports_a_quota_that_rejects_pods() {
-    let reason =
-        "pods \"prodmq-0\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0";
+    let reason = "pods \"prodmq-0\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=0, limited: pods=0";
     assert_snapshot!(without_pods(reason).stderr, @r#"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
@@ -162,7 +176,10 @@ fn reports_a_quota_that_rejects_pods() {
 fn prints_the_whole_policy_message_for_rejected_pods() {
     let reason = "admission webhook \"w\" denied the request: \n\nteam-label:\n  check: a label `team` is wanted\n";
     let run = without_pods(reason);
-    assert!(run.stderr.contains("denied the request: team-label: check: a label `team` is wanted\n"), "{run}");
+    assert!(
+        run.stderr.contains("denied the request: team-label: check: a label `team` is wanted\n"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -212,22 +229,29 @@ fn handles_an_api_server_outage_while_pods_stop() {
     assert!(run.stderr.contains("the API server answers again"), "{run}");
 }
 
-/// All timestamps of the cluster are in the next century, because its clock or the local one is wrong.
+/// All timestamps of the cluster are in the next century, because its clock or the local one is
+/// wrong.
 fn in_the_future(world: &World) {
     for (file, bytes) in world.files_below("cluster") {
         let text = String::from_utf8(bytes).unwrap().replace("2026-11-22", "2126-11-22");
         world.write(
             &file,
-            &text.replace("\"metadata\":{", "\"metadata\":{\"creationTimestamp\":\"2126-11-22T09:00:00Z\","),
+            &text.replace(
+                "\"metadata\":{",
+                "\"metadata\":{\"creationTimestamp\":\"2126-11-22T09:00:00Z\",",
+            ),
         );
     }
 }
 
 #[test]
 fn ignores_differences_between_clocks() {
-    for args in
-        [&["status", "prodmq"][..], &["install", "prodmq"], &["plan", "prodmq"], &["credentials", "verify", "prodmq"]]
-    {
+    for args in [
+        &["status", "prodmq"][..],
+        &["install", "prodmq"],
+        &["plan", "prodmq"],
+        &["credentials", "verify", "prodmq"],
+    ] {
         let (right, wrong) = (World::installed(), World::installed());
         in_the_future(&wrong);
         let (right, wrong) = (right.run(args).assert_exit(0), wrong.run(args).assert_exit(0));

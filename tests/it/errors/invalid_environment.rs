@@ -1,4 +1,5 @@
-//! Invalid environments: flags and variables, kubeconfigs, old programs, and leftovers of killed runs.
+//! Invalid environments: flags and variables, kubeconfigs, old programs, and leftovers of killed
+//! runs.
 
 use insta::assert_snapshot;
 
@@ -15,7 +16,10 @@ fn rejects_invalid_timeouts() {
         let variable = World::new().run_with(("MQCTL_TIMEOUT", time), &INSTALL);
         for run in [flag, variable] {
             let said = refused_at_once(&run, 64);
-            assert!(said.contains(&format!("invalid value '{time}' for '--timeout <TIME>': expected ")), "{said}");
+            assert!(
+                said.contains(&format!("invalid value '{time}' for '--timeout <TIME>': expected ")),
+                "{said}"
+            );
         }
     }
 }
@@ -44,8 +48,14 @@ fn rejects_invalid_values_in_environment_variables() {
 
 #[test]
 fn ignores_empty_environment_variables() {
-    for name in ["MQCTL_TIMEOUT", "MQCTL_NAMESPACE", "MQCTL_PROFILE", "MQCTL_KUBECONFIG", "MQCTL_CONTEXT", "MQCTL_YES"]
-    {
+    for name in [
+        "MQCTL_TIMEOUT",
+        "MQCTL_NAMESPACE",
+        "MQCTL_PROFILE",
+        "MQCTL_KUBECONFIG",
+        "MQCTL_CONTEXT",
+        "MQCTL_YES",
+    ] {
         let run = World::with_secrets().run_with((name, ""), &["plan", "prodmq"]).assert_exit(0);
         assert_eq!(run.stdout, World::with_secrets().run(&["plan", "prodmq"]).stdout, "{name}");
     }
@@ -67,7 +77,8 @@ fn reports_a_missing_kubeconfig() {
     error: no kubeconfig; looked for ~/home/kubeconfig
     hint: pass --kubeconfig PATH, or set KUBECONFIG
     ");
-    let in_a_pod = world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).assert_exit(0);
+    let in_a_pod =
+        world.run_with(("KUBERNETES_SERVICE_HOST", "10.0.0.1"), &["plan", "prodmq"]).assert_exit(0);
     assert!(in_a_pod.stdout.starts_with("in-cluster / rabbitmq / prodmq"), "{in_a_pod}");
     world.run(&["inspect", "prodmq"]).assert_exit(0);
 }
@@ -119,8 +130,15 @@ fn rejects_old_versions_of_helm_and_kubectl() {
         "Error: unknown flag: --validate\nSee 'kubectl create --help' for usage.",
     );
     let run = world.run(&INSTALL).assert_exit(69);
-    assert_eq!((run.changing_verbs(), run.wrote.len()), (vec!["create"], 0), "nothing came of it: {run}");
-    assert!(run.stderr.contains("hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later"), "{run}");
+    assert_eq!(
+        (run.changing_verbs(), run.wrote.len()),
+        (vec!["create"], 0),
+        "nothing came of it: {run}"
+    );
+    assert!(
+        run.stderr.contains("hint: mqctl needs helm 3.8 or later and kubectl 1.22 or later"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -128,7 +146,11 @@ fn removes_leftovers_of_a_killed_chart_export() {
     let world = World::new();
     std::fs::create_dir_all(world.path("work/.mq.mqctl-new-4194305/templates")).unwrap();
     let run: Transcript = world.run(&["chart", "export", "mq"]).assert_exit(0);
-    assert!(!world.path("work/.mq.mqctl-new-4194305").exists() && world.path("work/mq/Chart.yaml").exists(), "{run}");
+    assert!(
+        !world.path("work/.mq.mqctl-new-4194305").exists()
+            && world.path("work/mq/Chart.yaml").exists(),
+        "{run}"
+    );
 }
 
 fn run_in_read_only_checkout(world: &World, args: &[&str]) -> Transcript {
@@ -146,7 +168,10 @@ fn run_in_read_only_checkout(world: &World, args: &[&str]) -> Transcript {
 fn installs_without_a_writable_secrets_file() {
     let world = World::new();
     let run = run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
-    assert!(run.stderr.contains("; the credentials are only in the Secret in the cluster"), "{run}");
+    assert!(
+        run.stderr.contains("; the credentials are only in the Secret in the cluster"),
+        "{run}"
+    );
     assert_eq!(run.stderr.matches("cannot write `profiles/").count(), 1, "{run}");
     run_in_read_only_checkout(&world, &INSTALL).assert_exit(0);
 }
@@ -157,8 +182,11 @@ fn refuses_a_rotation_without_a_writable_secrets_file() {
     let world = World::installed();
     world.remove(crate::harness::world::SECRETS_FILE);
     for what in [&["--cookie"][..], &[]] {
-        let run = run_in_read_only_checkout(&world, &[&["credentials", "rotate", "prodmq", "--yes"], what].concat())
-            .assert_exit(1);
+        let run = run_in_read_only_checkout(
+            &world,
+            &[&["credentials", "rotate", "prodmq", "--yes"], what].concat(),
+        )
+        .assert_exit(1);
         run.assert_unchanged();
         assert_eq!(run.stderr.matches("cannot write").count(), 1, "{run}");
         assert!(run.stderr.contains("nothing was changed"), "{run}");

@@ -1,4 +1,5 @@
-//! Invalid input: profiles in other formats, invalid secrets, and volumes that differ from the profile.
+//! Invalid input: profiles in other formats, invalid secrets, and volumes that differ from the
+//! profile.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -42,11 +43,23 @@ fn rejects_files_that_are_not_utf8_yaml() {
     let with_mark = [&[0xff, 0xfe], &utf16(PROFILE)[..]].concat();
     for (bytes, words) in [
         (&with_mark[..], "  1:1   not UTF-8; save the file as UTF-8"),
-        (&utf16(PROFILE), "  1:2   control character U+0000; if the file is UTF-16, save it as UTF-8"),
-        (format!("\u{feff}{PROFILE}").as_bytes(), "  1:1   byte order mark; save the file as UTF-8 without one"),
+        (
+            &utf16(PROFILE),
+            "  1:2   control character U+0000; if the file is UTF-16, save it as UTF-8",
+        ),
+        (
+            format!("\u{feff}{PROFILE}").as_bytes(),
+            "  1:1   byte order mark; save the file as UTF-8 without one",
+        ),
         (b"format: 1\nnamespace: r\xe9seau\n", "  2:13  not UTF-8; save the file as UTF-8"),
-        (b"format: 1\nnamespace: rabbitmq\nstorage:\n\tsize: 8Gi\n", "  4:2   tabs disallowed within this context"),
-        (b"format = 1\nnamespace = \"rabbitmq\"\n", "expected `key: value` lines, found a single value"),
+        (
+            b"format: 1\nnamespace: rabbitmq\nstorage:\n\tsize: 8Gi\n",
+            "  4:2   tabs disallowed within this context",
+        ),
+        (
+            b"format = 1\nnamespace = \"rabbitmq\"\n",
+            "expected `key: value` lines, found a single value",
+        ),
         (b"<profile/>\n", "expected `key: value` lines, found a single value"),
         (b"", "the file is empty"),
         (b"# nothing yet\n", "the file is empty"),
@@ -59,8 +72,16 @@ fn rejects_files_that_are_not_utf8_yaml() {
 #[test]
 fn accepts_json_and_crlf() {
     let crlf = PROFILE.replace('\n', "\r\n");
-    for text in [crlf.as_str(), r#"{"format": 1, "namespace": "rabbitmq"}"#, "---\nformat: 1\nnamespace: rabbitmq"] {
-        assert_eq!(read_as(text.as_bytes()).assert_exit(0).stdout, read_as(PROFILE.as_bytes()).stdout, "{text:?}");
+    for text in [
+        crlf.as_str(),
+        r#"{"format": 1, "namespace": "rabbitmq"}"#,
+        "---\nformat: 1\nnamespace: rabbitmq",
+    ] {
+        assert_eq!(
+            read_as(text.as_bytes()).assert_exit(0).stdout,
+            read_as(PROFILE.as_bytes()).stdout,
+            "{text:?}"
+        );
     }
 }
 
@@ -82,36 +103,55 @@ fn rejects_yaml_anchors_tags_and_other_formats() {
 
 #[test]
 fn names_both_lines_of_a_duplicate_key() {
-    let text =
-        format!("{PROFILE}values: {{podLabels: {{a: b}}}}\nvalues: {{resources: {{limits: {{memory: 2Gi}}}}}}\n");
+    let text = format!(
+        "{PROFILE}values: {{podLabels: {{a: b}}}}\nvalues: {{resources: {{limits: {{memory: 2Gi}}}}}}\n"
+    );
     let said = refused_at_once(&read_as(text.as_bytes()), 65);
-    assert!(said.contains("duplicate key in lines 3 and 4; merge both under one `values:`"), "{said}");
+    assert!(
+        said.contains("duplicate key in lines 3 and 4; merge both under one `values:`"),
+        "{said}"
+    );
 }
 
 #[test]
 fn rejects_names_that_are_too_long_or_invalid() {
     let long = "a".repeat(64);
     for (text, words) in [
-        (format!("format: 1\nnamespace: {long}\n"), "`namespace`   expected 1 to 63 of a-z, 0-9 and `-`"),
-        (format!("{PROFILE}release: {}\n", &long[..41]), "`release`   expected 1 to 40 of a-z, 0-9 and `-`"),
-        (format!("{PROFILE}storage: {{size: 8 GB}}\n"), "`storage.size`   expected a size such as 8Gi, found `8 GB`"),
+        (
+            format!("format: 1\nnamespace: {long}\n"),
+            "`namespace`   expected 1 to 63 of a-z, 0-9 and `-`",
+        ),
+        (
+            format!("{PROFILE}release: {}\n", &long[..41]),
+            "`release`   expected 1 to 40 of a-z, 0-9 and `-`",
+        ),
+        (
+            format!("{PROFILE}storage: {{size: 8 GB}}\n"),
+            "`storage.size`   expected a size such as 8Gi, found `8 GB`",
+        ),
         (format!("{PROFILE}replicas: 0\n"), "`replicas`   expected 1 to 9 brokers, found `0`"),
-        (format!("{PROFILE}replicas: three\n"), "`replicas`   expected a whole number, found `three`"),
+        (
+            format!("{PROFILE}replicas: three\n"),
+            "`replicas`   expected a whole number, found `three`",
+        ),
         ("format: 1\n".to_owned(), "`namespace`   missing; for example `namespace: rabbitmq`"),
     ] {
         let said = refused_at_once(&read_as(text.as_bytes()), 65);
         assert!(said.contains(words), "{said}");
     }
     let run = World::new().run(&["plan", "prodmq", "--namespace", "Rabbit_MQ"]);
-    assert!(refused_at_once(&run, 64).contains("error: `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`"));
+    assert!(
+        refused_at_once(&run, 64)
+            .contains("error: `--namespace`: expected 1 to 63 of a-z, 0-9 and `-`")
+    );
 }
 
 #[test]
 fn warns_about_an_even_number_of_brokers() {
     let run = read_as(format!("{PROFILE}replicas: 2\n").as_bytes()).assert_exit(0);
-    assert!(
-        run.stdout.ends_with("warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n")
-    );
+    assert!(run.stdout.ends_with(
+        "warning: `replicas`: 2 brokers tolerate no more failures than 1; use an odd number\n"
+    ));
 }
 
 /// Writes a secrets file with this text.
@@ -126,14 +166,26 @@ fn secrets(text: &str) -> World {
 fn rejects_cookies_that_erlang_or_a_shell_changes() {
     for (line, words) in [
         ("erlangCookie: ''", "1:15 `erlangCookie`: expected a non-empty string in quotes"),
-        ("erlangCookie: 'CANARY '", "1:15 `erlangCookie`: it contains a space or a non-ASCII character"),
-        ("erlangCookie: 'CANARYé'", "1:15 `erlangCookie`: it contains a space or a non-ASCII character"),
-        ("erlangCookie: 'CANARY$HOME'", "1:15 `erlangCookie`: it contains a quote, a backslash, a backtick or a `$`"),
+        (
+            "erlangCookie: 'CANARY '",
+            "1:15 `erlangCookie`: it contains a space or a non-ASCII character",
+        ),
+        (
+            "erlangCookie: 'CANARYé'",
+            "1:15 `erlangCookie`: it contains a space or a non-ASCII character",
+        ),
+        (
+            "erlangCookie: 'CANARY$HOME'",
+            "1:15 `erlangCookie`: it contains a quote, a backslash, a backtick or a `$`",
+        ),
         (
             "erlangCookie: \"CANARY\\ttab\"",
             "1:15 `erlangCookie`: it contains a line break or another control character",
         ),
-        ("password: \"CANARY\\nline\"", "1:11 `password`: it contains a line break or another control character"),
+        (
+            "password: \"CANARY\\nline\"",
+            "1:11 `password`: it contains a line break or another control character",
+        ),
     ] {
         let said = refused_at_once(&secrets(&format!("{line}\n")).run(&INSTALL), 65);
         assert!(said.contains(&format!("`profiles/prodmq.secrets.yaml`: {words}")), "{said}");
@@ -157,7 +209,10 @@ fn rejects_invalid_cookies_from_a_source() {
     error: `credentials.erlangCookie`: profiles/cookie.txt contains no usable value: it contains a space or a non-ASCII character, which Erlang does not accept
     ");
     let run = sourced("{env: COOKIE}").run_with(("COOKIE", "CANARY\nCANARY"), &INSTALL);
-    assert!(refused_at_once(&run, 65).contains("$COOKIE contains no usable value: it contains a line break"));
+    assert!(
+        refused_at_once(&run, 65)
+            .contains("$COOKIE contains no usable value: it contains a line break")
+    );
 }
 
 #[test]
@@ -171,7 +226,8 @@ fn ignores_trailing_line_breaks_in_secrets() {
         let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
         assert!(run.changes()[0].stdin.contains(&applied), "{source}: {run}");
     }
-    let world = secrets(&format!("erlangCookie: \"{COOKIE}\\n\"\npassword: \"{PASSWORD}\\r\\n\"\n"));
+    let world =
+        secrets(&format!("erlangCookie: \"{COOKIE}\\n\"\npassword: \"{PASSWORD}\\r\\n\"\n"));
     let applied = format!("\"erlang-cookie\":\"{}\"", objects::base64(COOKIE));
     assert!(world.run(&INSTALL).assert_exit(0).changes()[0].stdin.contains(&applied));
 }
@@ -190,7 +246,8 @@ fn reports_source_commands_that_hang_or_are_killed() {
     $ mqctl install prodmq --yes --timeout 1s --allow-commands   [exit 75]
     error: `credentials.erlangCookie`: source command `/bin/sleep` did not end in time
     ");
-    let run = sourced("{command: [/bin/sh, -c, 'kill -9 $$']}").run(&[&INSTALL[..], &["--allow-commands"]].concat());
+    let run = sourced("{command: [/bin/sh, -c, 'kill -9 $$']}")
+        .run(&[&INSTALL[..], &["--allow-commands"]].concat());
     assert!(refused_at_once(&run, 65).contains("source command `/bin/sh` failed (by a signal)"));
 }
 
@@ -257,6 +314,9 @@ fn plan_mentions_reused_volumes() {
 
 #[test]
 fn rejects_storage_changes_of_an_existing_statefulset() {
-    let said = refused(&crate::upgrade::changed(&crate::upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL), 78);
+    let said = refused(
+        &crate::upgrade::changed(&crate::upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL),
+        78,
+    );
     assert!(said.contains("hint: mqctl upgrade prodmq --recreate-statefulset"), "{said}");
 }

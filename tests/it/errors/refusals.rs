@@ -19,11 +19,14 @@ fn refused(run: &Transcript, code: i32) -> String {
 
 #[test]
 fn reports_missing_helm_and_kubectl() {
-    for verb in [&INSTALL[..], &["plan", "prodmq"], &["status", "prodmq"], &["delete", "prodmq", "--yes"]] {
+    for verb in
+        [&INSTALL[..], &["plan", "prodmq"], &["status", "prodmq"], &["delete", "prodmq", "--yes"]]
+    {
         let world = World::installed();
         world.remove("bin/kubectl");
         assert!(
-            refused(&world.run(verb), 69).contains("error: `kubectl` is not on PATH\nhint: install kubectl: https://")
+            refused(&world.run(verb), 69)
+                .contains("error: `kubectl` is not on PATH\nhint: install kubectl: https://")
         );
     }
     let world = World::new();
@@ -56,7 +59,9 @@ fn reports_an_unreachable_cluster() {
         "helm *",
         1,
         "",
-        &format!("Error: Kubernetes cluster unreachable: Get \"https://10.0.0.1:6443/version\": {words}"),
+        &format!(
+            "Error: Kubernetes cluster unreachable: Get \"https://10.0.0.1:6443/version\": {words}"
+        ),
     );
     world.respond(
         "kubectl *",
@@ -82,7 +87,12 @@ fn reports_an_unreachable_cluster() {
 #[test]
 fn rejects_an_unknown_context() {
     let world = World::new();
-    world.respond("helm *", 1, "", "Error: Kubernetes cluster unreachable: context \"other\" does not exist");
+    world.respond(
+        "helm *",
+        1,
+        "",
+        "Error: Kubernetes cluster unreachable: context \"other\" does not exist",
+    );
     world.respond("kubectl *", 1, "", "error: context \"other\" does not exist");
     let run = world.run(&["install", "prodmq", "--yes", "--context", "other"]);
     assert_snapshot!(refused(&run, 78), @r#"
@@ -115,10 +125,12 @@ fn rejects_a_context_that_the_profile_excludes() {
 fn names_missing_permissions_with_verb_and_resource() {
     let world = World::new();
     let denied = |verb: &str, resource: &str, subresource: &str| {
-        let attributes = format!(r#"{{"verb":"{verb}","resource":"{resource}","subresource":"{subresource}"}}"#);
+        let attributes =
+            format!(r#"{{"verb":"{verb}","resource":"{resource}","subresource":"{subresource}"}}"#);
         format!(r#"{{"spec":{{"resourceAttributes":{attributes}}},"status":{{"allowed":false}}}}"#)
     };
-    let answers = [denied("create", "statefulsets", ""), denied("create", "pods", "exec")].join("\n");
+    let answers =
+        [denied("create", "statefulsets", ""), denied("create", "pods", "exec")].join("\n");
     world.respond("kubectl * create *", 0, &answers, "");
     assert_snapshot!(refused(&world.run(&INSTALL), 77), @r"
     $ mqctl install prodmq --yes   [exit 77]
@@ -163,7 +175,9 @@ fn rejects_an_unknown_storage_class() {
     hint: available: fast, standard
     see: mqctl explain STORAGE-CLASS
     ");
-    ["storageclass.fast", "storageclass.standard"].iter().for_each(|f| world.remove(&format!("cluster/{f}")));
+    ["storageclass.fast", "storageclass.standard"]
+        .iter()
+        .for_each(|f| world.remove(&format!("cluster/{f}")));
     assert!(refused(&world.run(&INSTALL), 78).contains("hint: available: none"));
 }
 
@@ -185,8 +199,14 @@ fn rejects_a_release_name_used_by_another_chart() {
 #[test]
 fn rejects_changes_that_existing_volumes_prevent() {
     for (change, words) in [
-        ("image: {tag: 4.0.5-management}", "`image.tag`: the volumes of `prodmq` were written by 4.3.6-management"),
-        ("credentials: {username: other}", "the release was installed with the user `user`, the profile wants `other`"),
+        (
+            "image: {tag: 4.0.5-management}",
+            "`image.tag`: the volumes of `prodmq` were written by 4.3.6-management",
+        ),
+        (
+            "credentials: {username: other}",
+            "the release was installed with the user `user`, the profile wants `other`",
+        ),
     ] {
         let world = World::installed();
         world.profile("prodmq", &format!("{PROFILE}{change}\n"));
@@ -262,7 +282,12 @@ fn treats_a_closed_stdin_as_non_interactive() {
 
 #[test]
 fn ignores_a_closed_output_pipe() {
-    for args in [&["status", "prodmq"][..], &["status", "prodmq", "-o", "json"], &["install", "--help"], &["version"]] {
+    for args in [
+        &["status", "prodmq"][..],
+        &["status", "prodmq", "-o", "json"],
+        &["install", "--help"],
+        &["version"],
+    ] {
         let world = World::installed();
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);

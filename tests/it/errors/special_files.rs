@@ -15,7 +15,14 @@ fn block(world: &World, what: &str, file: &str) {
     if what == "device" {
         symlink("/dev/zero", world.path(file)).unwrap();
     } else {
-        assert!(Command::new("mkfifo").args(["-m", "600"]).arg(world.path(file)).status().unwrap().success());
+        assert!(
+            Command::new("mkfifo")
+                .args(["-m", "600"])
+                .arg(world.path(file))
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 }
 
@@ -23,7 +30,8 @@ fn block(world: &World, what: &str, file: &str) {
 fn rejects_pipes_and_devices_as_input_files() {
     let sources = format!("{PROFILE}credentials: {{password: {{file: blocking}}}}\n");
     let definitions = format!("{PROFILE}definitions: blocking\n");
-    let chart = format!("{PROFILE}chart: {{ref: ./blocking.tgz}}\nimage: {{repository: a, tag: 4.2.0}}\n");
+    let chart =
+        format!("{PROFILE}chart: {{ref: ./blocking.tgz}}\nimage: {{repository: a, tag: 4.2.0}}\n");
     let cases = [
         (PROFILE, "work/profiles/prodmq.yaml", 65),
         (PROFILE, SECRETS_FILE, 65),
@@ -44,7 +52,10 @@ fn rejects_pipes_and_devices_as_input_files() {
             assert_eq!(output.status.code(), Some(code), "{file}: {stderr}");
             assert!(world.calls().iter().all(Call::is_read), "{file}: something was changed");
             assert!(stderr.contains("not a regular file"), "{what}: {stderr}");
-            assert!(stderr.contains(file.rsplit('/').next().unwrap()), "the file is named: {stderr}");
+            assert!(
+                stderr.contains(file.rsplit('/').next().unwrap()),
+                "the file is named: {stderr}"
+            );
         }
     }
 }
@@ -60,6 +71,7 @@ fn rejects_a_password_file_that_is_too_large() {
 
 #[test]
 fn accepts_dev_null_as_an_empty_kubeconfig() {
-    let run = World::with_secrets().run_with(("KUBECONFIG", "/dev/null"), &["install", "prodmq", "--dry-run"]);
+    let run = World::with_secrets()
+        .run_with(("KUBECONFIG", "/dev/null"), &["install", "prodmq", "--dry-run"]);
     assert!(!run.stderr.contains("/dev/null"), "{run}");
 }

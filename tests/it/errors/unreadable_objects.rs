@@ -3,8 +3,7 @@
 use crate::harness::world::{SECRETS_FILE, World};
 
 const EXPIRED: &str = "error: You must be logged in to the server (Unauthorized)";
-const REFUSED: &str =
-    "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
+const REFUSED: &str = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
 
 #[test]
 fn credentials_show_does_not_report_an_unread_secret_as_missing() {
@@ -12,8 +11,13 @@ fn credentials_show_does_not_report_an_unread_secret_as_missing() {
         let world = World::new();
         world.respond("kubectl * get *", 1, "", words);
         let run = world.run(&["credentials", "show", "prodmq"]).assert_exit(code);
-        assert!(run.stdout.contains("Secret in the cluster      unknown") && !run.stderr.contains("install"), "{run}");
-        let json = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(code).json();
+        assert!(
+            run.stdout.contains("Secret in the cluster      unknown")
+                && !run.stderr.contains("install"),
+            "{run}"
+        );
+        let json =
+            world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(code).json();
         assert!(json["cluster"].is_null() && json["error"].is_string(), "{json:#}");
     }
 }
@@ -23,7 +27,11 @@ fn init_does_not_report_unread_storage_classes_as_missing() {
     let world = crate::init::world();
     world.respond("kubectl *", 1, r#"{"items":[]}"#, EXPIRED);
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert!(run.stderr.contains("warning: cannot read the cluster") && !run.stderr.contains("StorageClass"), "{run}");
+    assert!(
+        run.stderr.contains("warning: cannot read the cluster")
+            && !run.stderr.contains("StorageClass"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -32,7 +40,10 @@ fn does_not_call_an_unlisted_storage_class_the_only_one() {
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nstorage: {class: fast}\n");
     world.respond("kubectl * get storageclasses *", 1, "", REFUSED);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-    assert!(run.stderr.contains("hint: kubectl get storageclasses") && !run.stderr.contains("none"), "{run}");
+    assert!(
+        run.stderr.contains("hint: kubectl get storageclasses") && !run.stderr.contains("none"),
+        "{run}"
+    );
 }
 
 /// Without the old manifest, mqctl cannot know whether pods restart.
@@ -69,7 +80,10 @@ fn unreadable_definitions_stop_plan_but_not_status() {
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\ndefinitions: none.json\n");
     world.run(&["plan", "prodmq"]).assert_exit(65);
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert!(run.stderr.contains("file not found; mqctl did not compare the brokers with this file"), "{run}");
+    assert!(
+        run.stderr.contains("file not found; mqctl did not compare the brokers with this file"),
+        "{run}"
+    );
 }
 
 /// As in a pipeline: the Secret in the cluster contains the password.
@@ -88,7 +102,12 @@ fn checks_the_password_without_a_secrets_file() {
 #[test]
 fn does_not_confirm_credentials_without_an_answer() {
     let world = World::installed();
-    world.respond("kubectl * exec *", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden");
+    world.respond(
+        "kubectl * exec *",
+        1,
+        "",
+        "Error from server (Forbidden): pods \"prodmq-0\" is forbidden",
+    );
     let run = world.run(&["credentials", "verify", "prodmq", "-o", "json"]).assert_exit(69);
     assert!(run.json()["agree"].is_null(), "{run}");
 }

@@ -1,22 +1,27 @@
-//! The part of a call that runs in a broker's container, in a real shell with stand-ins for the container's programs.
+//! The part of a call that runs in a broker's container, in a real shell with stand-ins for the
+//! container's programs.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use mqctl::tools::rabbitmq::broker::Function;
-use mqctl::tools::secret::SecretStore;
-use mqctl::tools::target::Target;
+use mqctl::kube::target::Target;
+use mqctl::rabbitmq::broker::Function;
+use mqctl::system::secret::SecretStore;
 
 const ANSWERS: &str = r#"printf 'mqctl "by erl_call"\n{ok, ok}'"#;
 
-/// Returns the exit code and all output. `erl_call` is the script that gets the call; the test of the connection before it
-/// exits with the variable `CONNECTS`.
+/// Returns the exit code and all output. `erl_call` is the script that gets the call; the test of
+/// the connection before it exits with the variable `CONNECTS`.
 fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     let container = tempfile::tempdir().unwrap();
     let cli = r#"echo 'RABBITMQ_ERLANG_COOKIE env variable support is deprecated'; echo 'mqctl "by the CLI"'; echo ok"#;
     for (name, script) in [("erl_call", erl_call), ("rabbitmqctl", cli)] {
         let file = container.path().join(name);
-        std::fs::write(&file, format!("#!/bin/sh\ngrep -q mqctl_request || exit $CONNECTS\n{script}\n")).unwrap();
+        std::fs::write(
+            &file,
+            format!("#!/bin/sh\ngrep -q mqctl_request || exit $CONNECTS\n{script}\n"),
+        )
+        .unwrap();
         std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
     std::fs::write(container.path().join(".erlang.cookie"), "OFTHEFILE").unwrap();
@@ -24,14 +29,26 @@ fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     let stdin = Function::ListClients.without_input().on(&Target::default(), "q-0").stdin;
     // Other tests on this machine may run brokers with TLS.
     let script = String::from_utf8(stdin.fill(&SecretStore::default()).unwrap().to_vec()).unwrap();
-    std::fs::write(container.path().join("script"), script.replace("/proc/[0-9]*/cmdline", "/proc/$$/environ"))
-        .unwrap();
+    std::fs::write(
+        container.path().join("script"),
+        script.replace("/proc/[0-9]*/cmdline", "/proc/$$/environ"),
+    )
+    .unwrap();
 
     let mut shell = Command::new("sh");
-    shell.arg(container.path().join("script")).env_clear().env("CONNECTS", "0").envs(variables.iter().copied());
-    shell.env("HOME", container.path()).env("PATH", format!("{}:/usr/bin:/bin", container.path().display()));
+    shell
+        .arg(container.path().join("script"))
+        .env_clear()
+        .env("CONNECTS", "0")
+        .envs(variables.iter().copied());
+    shell
+        .env("HOME", container.path())
+        .env("PATH", format!("{}:/usr/bin:/bin", container.path().display()));
     let output = shell.output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    (
+        output.status.code().unwrap(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 #[test]
@@ -43,8 +60,14 @@ fn passes_on_only_the_answer() {
 
 #[test]
 fn asks_the_cli_where_erl_call_cannot_connect() {
-    for variable in [("CONNECTS", "1"), ("RABBITMQ_ERLANG_COOKIE", "OTHER"), ("FLAGS", "-proto_dist inet6_tls")] {
-        assert_eq!(call(ANSWERS, &[variable]), (0, "mqctl \"by the CLI\"\n".to_owned()), "{variable:?}");
+    for variable in
+        [("CONNECTS", "1"), ("RABBITMQ_ERLANG_COOKIE", "OTHER"), ("FLAGS", "-proto_dist inet6_tls")]
+    {
+        assert_eq!(
+            call(ANSWERS, &[variable]),
+            (0, "mqctl \"by the CLI\"\n".to_owned()),
+            "{variable:?}"
+        );
     }
 }
 

@@ -27,7 +27,8 @@ fn hangs(world: &World, program: &str) {
     fs::set_permissions(world.path(&path), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// Returns whether the process has ended. It remains a zombie until its new parent has read its status.
+/// Returns whether the process has ended. It remains a zombie until its new parent has read its
+/// status.
 pub fn has_ended(pid: &str) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']))
@@ -53,7 +54,8 @@ fn helm_and_kubectl_end_with_mqctl() {
 fn asks_to_retry_during_another_helm_operation() {
     let world = World::installed();
     world.profile("prodmq", "format: 1\nnamespace: rabbitmq\nvalues: {podLabels: {a: b}}\n");
-    let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
+    let words =
+        "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
     world.respond("helm upgrade * --dry-run *", 1, "", words);
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(75);
     run.assert_unchanged();

@@ -1,4 +1,5 @@
-//! Kills mqctl at each of its changes and runs it again. The result and the credentials are the same.
+//! Kills mqctl at each of its changes and runs it again. The result and the credentials are the
+//! same.
 
 use crate::harness::objects::PODS;
 use crate::harness::transcript::Transcript;
@@ -16,7 +17,10 @@ fn finishes_the_install(world: &World) {
     assert!(after.starts_with(&before), "the secrets file was rewritten\n{run}");
     for line in after.lines().filter(|line| !line.starts_with('#')) {
         let secret = line.split('"').nth(1).unwrap();
-        assert!(secret_in_cluster(world).contains(&crate::harness::objects::base64(secret)), "{run}");
+        assert!(
+            secret_in_cluster(world).contains(&crate::harness::objects::base64(secret)),
+            "{run}"
+        );
     }
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     world.run(&["status", "prodmq"]).assert_exit(0);
@@ -37,7 +41,10 @@ fn next_run_completes_a_killed_delete() {
             assert!(!left.contains_key(&format!("cluster/{object}")), "{object} is left");
         }
         for pod in PODS {
-            assert!(!left.contains_key(&format!("cluster/persistentvolumeclaim.data-{pod}")), "{pod}'s volume");
+            assert!(
+                !left.contains_key(&format!("cluster/persistentvolumeclaim.data-{pod}")),
+                "{pod}'s volume"
+            );
         }
         world.run(&purge).assert_exit(0).assert_unchanged();
     });
@@ -58,7 +65,10 @@ fn install_restores_a_release_after_a_killed_delete() {
 fn next_run_completes_a_killed_upgrade() {
     let changed = || {
         let world = World::installed();
-        world.profile("prodmq", &format!("{PROFILE}protected: true\nvalues: {{podLabels: {{team: shop}}}}\n"));
+        world.profile(
+            "prodmq",
+            &format!("{PROFILE}protected: true\nvalues: {{podLabels: {{team: shop}}}}\n"),
+        );
         world
     };
     let upgrade = ["upgrade", "prodmq", "--yes"];

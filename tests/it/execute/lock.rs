@@ -23,7 +23,11 @@ fn is_given_back(world: &World) {
 }
 
 /// Changes the cluster while mqctl runs, as soon as this file exists.
-fn once(there: &Path, happens: impl FnOnce() + Send, run: impl FnOnce() -> Transcript) -> Transcript {
+fn once(
+    there: &Path,
+    happens: impl FnOnce() + Send,
+    run: impl FnOnce() -> Transcript,
+) -> Transcript {
     std::thread::scope(|scope| {
         scope.spawn(move || {
             let begun = Instant::now();
@@ -52,12 +56,19 @@ fn killed() -> World {
 #[test]
 fn replaces_the_lease_of_a_dead_process_at_once() {
     let world = killed();
-    let left: serde_json::Value = serde_json::from_str(&fs::read_to_string(world.path(LEASE)).unwrap()).unwrap();
+    let left: serde_json::Value =
+        serde_json::from_str(&fs::read_to_string(world.path(LEASE)).unwrap()).unwrap();
     let holder = left["spec"]["holderIdentity"].as_str().unwrap();
     let pid = left["metadata"]["annotations"]["mqctl/pid"].as_str().unwrap();
-    assert!(holder.starts_with("ci@") && holder.ends_with(&format!(" pid {pid} install")), "{left}");
+    assert!(
+        holder.starts_with("ci@") && holder.ends_with(&format!(" pid {pid} install")),
+        "{left}"
+    );
     let words = world.run(&["status", "prodmq"]).stdout;
-    assert!(words.contains(", install), since ") && words.contains("this process has ended"), "{words}");
+    assert!(
+        words.contains(", install), since ") && words.contains("this process has ended"),
+        "{words}"
+    );
     assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["lockedBy"]["dead"], true);
     // Helm was cut short as well, a moment ago: that one is known to be dead.
     let mut release = objects::release("pending-install", "1");
@@ -65,7 +76,10 @@ fn replaces_the_lease_of_a_dead_process_at_once() {
     world.object("release", &release);
     let run = world.run(&INSTALL).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["uninstall", "upgrade", "annotate"], "{run}");
-    assert!(run.stderr.contains("took over the lock of ci@") && !run.stderr.contains("is locked by"), "{run}");
+    assert!(
+        run.stderr.contains("took over the lock of ci@") && !run.stderr.contains("is locked by"),
+        "{run}"
+    );
     is_given_back(&world);
 }
 
@@ -80,26 +94,32 @@ fn removes_the_lease_of_a_dead_process_if_nothing_changes() {
             world.run(looks).assert_exit(0).assert_unchanged();
         }
         let run = world.run(args).assert_exit(0);
-        assert!(run.stdout.contains("nothing to change") && run.stderr.contains("removed the lock of ci@"), "{run}");
+        assert!(
+            run.stdout.contains("nothing to change")
+                && run.stderr.contains("removed the lock of ci@"),
+            "{run}"
+        );
         is_given_back(&world);
     }
 }
 
 #[test]
 fn names_a_running_holder_without_waiting() {
-    let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["expose", "prodmq", "--yes"]].map(|args| {
-        let world = World::installed();
-        world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
-        let renew = || {
-            let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
-            fs::write(world.path("new"), renewed).unwrap();
-            fs::rename(world.path("new"), world.path(LEASE)).unwrap();
-        };
-        let run = once(&world.path(SECOND_LOOK), renew, || world.run(args)).assert_exit(75);
-        run.assert_unchanged();
-        assert!(world.path(LEASE).exists());
-        run.stderr
-    });
+    let said = [&INSTALL[..], &["delete", "prodmq", "--yes"], &["expose", "prodmq", "--yes"]].map(
+        |args| {
+            let world = World::installed();
+            world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
+            let renew = || {
+                let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
+                fs::write(world.path("new"), renewed).unwrap();
+                fs::rename(world.path("new"), world.path(LEASE)).unwrap();
+            };
+            let run = once(&world.path(SECOND_LOOK), renew, || world.run(args)).assert_exit(75);
+            run.assert_unchanged();
+            assert!(world.path(LEASE).exists());
+            run.stderr
+        },
+    );
     assert!(said.iter().all(|words| *words == said[0]), "{said:?}");
     assert_snapshot!(said[0], @r"
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 45 s
@@ -117,7 +137,10 @@ fn reads_the_release_again_after_waiting_for_the_lease() {
     let leaves = || fs::remove_file(world.path(LEASE)).unwrap();
     let run = once(&world.path(SECOND_LOOK), leaves, || world.run(&INSTALL)).assert_exit(0);
     run.assert_unchanged();
-    assert!(run.stdout.contains("nothing to change") && run.stderr.contains("is locked by ci@runner-1"), "{run}");
+    assert!(
+        run.stdout.contains("nothing to change") && run.stderr.contains("is locked by ci@runner-1"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -146,19 +169,25 @@ fn read_only_commands_do_not_wait_for_the_lease() {
     dry.assert_unchanged();
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
     plan.assert_unchanged();
-    let words =
-        "another mqctl process is changing this release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC";
+    let words = "another mqctl process is changing this release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC";
     assert!(plan.stdout.contains(words), "{plan}");
     let status = world.run(&["status", "prodmq"]).assert_exit(0).stdout;
     assert!(
-        status.contains("locked        by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC\n"),
+        status.contains(
+            "locked        by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC\n"
+        ),
         "{status}"
     );
 }
 
 /// mqctl reads an empty cluster and then tries to create objects that exist by now.
 fn nothing_is_seen(world: &World) {
-    world.respond("kubectl * get --ignore-not-found * statefulset/prodmq * lease/*", 0, r#"{"items":[]}"#, "");
+    world.respond(
+        "kubectl * get --ignore-not-found * statefulset/prodmq * lease/*",
+        0,
+        r#"{"items":[]}"#,
+        "",
+    );
 }
 
 #[test]
@@ -207,7 +236,10 @@ fn uses_a_secret_that_another_install_created() {
     see: mqctl explain CRED-MISMATCH
     steps not run: helm install, 3 brokers booted, login as user, compare with profile
     ");
-    assert_eq!(fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(), secret);
+    assert_eq!(
+        fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap(),
+        secret
+    );
     is_given_back(&world);
 }
 
@@ -216,23 +248,31 @@ fn uses_a_secret_that_another_install_created() {
 fn parallel_first_installs_use_the_same_secrets() {
     let world = World::new();
     fs::create_dir_all(world.path("home/elsewhere/profiles")).unwrap();
-    fs::copy(world.path("work/profiles/prodmq.yaml"), world.path("home/elsewhere/profiles/prodmq.yaml")).unwrap();
+    fs::copy(
+        world.path("work/profiles/prodmq.yaml"),
+        world.path("home/elsewhere/profiles/prodmq.yaml"),
+    )
+    .unwrap();
     let elsewhere = |args: &[&str]| {
         let mut command = world.command(args);
         command.current_dir(world.path("home/elsewhere"));
         command
     };
     let mut commands = [world.command(&INSTALL), elsewhere(&INSTALL)];
-    let running =
-        commands.each_mut().map(|command| command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap());
+    let running = commands
+        .each_mut()
+        .map(|command| command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap());
     let ended = running.map(|child| child.wait_with_output().unwrap());
     let said = ended.each_ref().map(|output| String::from_utf8_lossy(&output.stderr));
     let codes = ended.each_ref().map(|output| output.status.code().unwrap());
-    assert!(codes.contains(&0) && codes.iter().all(|code| [0, 75].contains(code)), "{codes:?} {said:?}");
+    assert!(
+        codes.contains(&0) && codes.iter().all(|code| [0, 75].contains(code)),
+        "{codes:?} {said:?}"
+    );
     world.run(&INSTALL).assert_exit(0);
     world.transcribe(&INSTALL, &mut elsewhere(&INSTALL)).assert_exit(0);
-    let [one, other] =
-        [SECRETS_FILE, "home/elsewhere/profiles/prodmq.secrets.yaml"].map(|file| fs::read(world.path(file)).unwrap());
+    let [one, other] = [SECRETS_FILE, "home/elsewhere/profiles/prodmq.secrets.yaml"]
+        .map(|file| fs::read(world.path(file)).unwrap());
     assert!(one == other, "{said:?}");
     is_given_back(&world);
 }
@@ -257,9 +297,11 @@ fn stops_after_losing_the_lease() {
         world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
         world.object("statefulset.prodmq", &objects::stateful_set(3, &world.digest()));
     };
-    let run = once(&world.path("cluster/statefulset.prodmq"), taken_away, || world.run(&INSTALL)).assert_exit(75);
+    let run = once(&world.path("cluster/statefulset.prodmq"), taken_away, || world.run(&INSTALL))
+        .assert_exit(75);
     assert_eq!(run.changing_verbs(), ["create", "upgrade"], "{run}");
-    let lines: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
+    let lines: Vec<&str> =
+        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(lines.join("\n"), @"
     error: install: 3 brokers booted: lost the lock on `prodmq`: another process removed or acquired it; remaining steps were skipped
     hint: mqctl status prodmq
@@ -277,7 +319,10 @@ fn names_missing_permissions_for_leases() {
     for args in [&INSTALL[..], &["delete", "prodmq", "--yes"], &["unlock", "prodmq", "--yes"]] {
         let run = world.run(args).assert_exit(77);
         run.assert_unchanged();
-        assert!(run.stderr.contains("not permitted in namespace `rabbitmq`: create leases"), "{run}");
+        assert!(
+            run.stderr.contains("not permitted in namespace `rabbitmq`: create leases"),
+            "{run}"
+        );
     }
 }
 
@@ -310,7 +355,10 @@ fn unlock_removes_the_lease_and_the_pending_release() {
     let world = World::installed();
     let run = world.run(&["unlock", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
-    assert_eq!(run.stdout, "test / rabbitmq / prodmq     nothing to unlock: no process holds a lock\n");
+    assert_eq!(
+        run.stdout,
+        "test / rabbitmq / prodmq     nothing to unlock: no process holds a lock\n"
+    );
 
     world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     world.object("release", &pending());
@@ -343,4 +391,19 @@ fn unlock_removes_the_lease_and_the_pending_release() {
     is_given_back(&world);
     world.run(&["unlock", "prodmq"]).assert_exit(0).assert_unchanged();
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn next_run_completes_a_killed_unlock() {
+    let unlock = ["unlock", "prodmq", "--yes"];
+    let interrupted = || {
+        let world = World::installed();
+        world.object("release", &pending());
+        world
+    };
+
+    World::after_each_kill(interrupted, &unlock, |world| {
+        world.assert_completes(&unlock);
+        is_given_back(world);
+    });
 }

@@ -15,8 +15,8 @@ use crate::recover::trap;
 const NAME_PROMPT: &str = "Type the name of the release to continue";
 const CHANGED: &str = "has changed since the plan was made (";
 
-/// Agrees to the plan after `meanwhile` has run. Checks that the plan does not run, and returns what mqctl names as
-/// changed.
+/// Agrees to the plan after `meanwhile` has run. Checks that the plan does not run, and returns
+/// what mqctl names as changed.
 #[track_caller]
 fn agree_too_late(world: &World, args: &[&str], meanwhile: impl FnOnce()) -> String {
     let mut session = at_terminal(world, args);
@@ -72,7 +72,11 @@ fn no_command_runs_its_plan_on_a_release_that_was_scaled() {
 #[test]
 fn a_purge_spares_a_volume_that_was_created_meanwhile() {
     let world = World::installed();
-    let replace = || edit(&world, "persistentvolumeclaim.data-prodmq-1", |claim| claim["metadata"]["uid"] = json!("b"));
+    let replace = || {
+        edit(&world, "persistentvolumeclaim.data-prodmq-1", |claim| {
+            claim["metadata"]["uid"] = json!("b")
+        });
+    };
     let changed = agree_too_late(&world, &["delete", "prodmq", "--purge"], replace);
     assert_eq!(changed, "PersistentVolumeClaim data-prodmq-1");
 }
@@ -159,7 +163,10 @@ fn a_new_status_of_an_object_is_no_change() {
 /// Lets the next answers of `helm list` name these revisions.
 fn list_revisions(world: &World, revisions: impl Iterator<Item = u32>) {
     for revision in revisions {
-        world.respond_once("helm list*", &json!([objects::release("deployed", &revision.to_string())]).to_string());
+        world.respond_once(
+            "helm list*",
+            &json!([objects::release("deployed", &revision.to_string())]).to_string(),
+        );
     }
 }
 
@@ -169,7 +176,8 @@ fn plans_again_in_a_pipeline() {
     list_revisions(&world, 2..3);
 
     let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
-    let notice = "`prodmq` has changed since the plan was made (the Helm release); that plan did not run";
+    let notice =
+        "`prodmq` has changed since the plan was made (the Helm release); that plan did not run";
     assert!(run.stderr.contains(notice), "{run}");
     assert_eq!(run.stderr.matches("prodmq: stop: ").count(), 2, "{run}");
 }

@@ -8,7 +8,8 @@ use crate::recover::prompts::{majority_lost, one_volume_lost};
 /// Returns the calls of the plan as one text, without quotes.
 fn planned_calls(world: &World, args: &[&str]) -> String {
     let plan = world.run(&[args, &["--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
-    let calls = plan["steps"].as_array().unwrap().iter().flat_map(|step| step["calls"].as_array().unwrap());
+    let calls =
+        plan["steps"].as_array().unwrap().iter().flat_map(|step| step["calls"].as_array().unwrap());
     calls.map(|call| call.as_str().unwrap().replace('\'', "")).collect::<Vec<_>>().join("\n")
 }
 
@@ -26,7 +27,8 @@ fn json_contains_every_call_that_the_run_makes() {
         (majority_lost(), &["recover", "prodmq", "--strategy", "khepri-standalone"]),
     ];
     for (world, args) in cases {
-        let consent: &[&str] = if args[0] == "migrate" { &["--yes"] } else { &["--confirm", "prodmq"] };
+        let consent: &[&str] =
+            if args[0] == "migrate" { &["--yes"] } else { &["--confirm", "prodmq"] };
         if args[0] == "recover" {
             // A dry run starts no helper pods, so it plans from the saved evidence.
             world.run(&["recover", "prodmq", "--evidence-only", "--yes"]);
@@ -34,10 +36,13 @@ fn json_contains_every_call_that_the_run_makes() {
         let planned = planned_calls(&world, args);
 
         let run = world.run(&[args, consent].concat()).assert_exit(0);
-        let is_reading_volumes = |text: &str| text.contains("-mqctl-reader-") || text.contains("evidence.json");
+        let is_reading_volumes =
+            |text: &str| text.contains("-mqctl-reader-") || text.contains("evidence.json");
         for call in run.plan_changes() {
             let line = format!("{} {}", call.program, call.args.join(" "));
-            let is_planned = planned.contains(&line) || is_reading_volumes(&line) || is_reading_volumes(&call.stdin);
+            let is_planned = planned.contains(&line)
+                || is_reading_volumes(&line)
+                || is_reading_volumes(&call.stdin);
             assert!(is_planned, "{args:?} ran\n{line}\nbut planned\n{planned}");
         }
     }
@@ -47,15 +52,23 @@ fn json_contains_every_call_that_the_run_makes() {
 fn json_shows_the_code_that_runs_in_a_broker_without_its_secrets() {
     let calls = planned_calls(&World::installed(), &["credentials", "rotate", "prodmq"]);
     assert!(calls.contains("change_password"), "{calls}");
-    assert!(!calls.contains(&crate::harness::objects::base64(crate::harness::objects::PASSWORD)), "{calls}");
+    assert!(
+        !calls.contains(&crate::harness::objects::base64(crate::harness::objects::PASSWORD)),
+        "{calls}"
+    );
 }
 
 #[test]
 fn hints_in_a_plan_name_the_context_once() {
     let world = World::installed();
-    world.profile("prodmq", &format!("{PROFILE}values: {{networkPolicy: {{clients: [{{podSelector: {{}}}}]}}}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}values: {{networkPolicy: {{clients: [{{podSelector: {{}}}}]}}}}\n"),
+    );
     for output in ["text", "json"] {
-        let run = world.run(&["expose", "prodmq", "--dry-run", "--context", "test", "-o", output]).assert_exit(0);
+        let run = world
+            .run(&["expose", "prodmq", "--dry-run", "--context", "test", "-o", output])
+            .assert_exit(0);
         assert!(run.stdout.contains("`mqctl --context test upgrade`"), "{run}");
     }
 }

@@ -16,7 +16,8 @@ fn kubeconfig(server: &str) -> String {
     )
 }
 
-/// Fake programs that save which cluster they use. The kubeconfig is replaced after the first command.
+/// Fake programs that save which cluster they use. The kubeconfig is replaced after the first
+/// command.
 fn on_staging() -> World {
     let world = World::installed();
     world.write("home/kubeconfig", &kubeconfig("staging"));
@@ -53,9 +54,14 @@ fn uses_one_cluster_if_the_context_changes() {
     assert_eq!(servers(&world), ["https://staging"], "{run}");
     let world = on_staging();
     let file = world.path("home/kubeconfig");
-    let run = world.run(&["delete", "prodmq", "--yes", "-v", "--kubeconfig", file.to_str().unwrap()]).assert_exit(0);
+    let run = world
+        .run(&["delete", "prodmq", "--yes", "-v", "--kubeconfig", file.to_str().unwrap()])
+        .assert_exit(0);
     assert_eq!(servers(&world), ["https://staging"], "{run}");
-    assert!(run.stderr.contains("+ kubectl --kubeconfig ~/home/kubeconfig "), "printed commands can be pasted: {run}");
+    assert!(
+        run.stderr.contains("+ kubectl --kubeconfig ~/home/kubeconfig "),
+        "printed commands can be pasted: {run}"
+    );
 }
 
 #[test]
@@ -69,7 +75,11 @@ fn rejects_another_cluster_with_the_same_context_name() {
     let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(78);
     run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
-    let note = fs::read_dir(world.path("home/.local/state/mqctl/.clusters")).unwrap().next().unwrap().unwrap();
+    let note = fs::read_dir(world.path("home/.local/state/mqctl/.clusters"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap();
     assert_snapshot!(run.output().replace(note.file_name().to_str().unwrap(), "NOTE"), @"
     $ mqctl delete prodmq --purge --dry-run   [exit 78]
     error: kube context `admin@kubernetes` leads to another cluster than when mqctl last changed `prodmq`; nothing was changed

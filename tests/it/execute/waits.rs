@@ -20,6 +20,9 @@ fn a_damaged_answer_does_not_show_that_a_pod_is_gone() {
     world.respond_once(READ_POD, r#"{"kind":"Pod","metadata":{"name":"prod"#);
 
     let run = world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
-    let reads = run.calls.iter().filter(|call| call.verb() == "get" && call.args.last().unwrap() == "pod/prodmq-2");
+    let reads = run
+        .calls
+        .iter()
+        .filter(|call| call.verb() == "get" && call.args.last().unwrap() == "pod/prodmq-2");
     assert_eq!(reads.count(), 2, "{run}");
 }

@@ -175,9 +175,19 @@ fn fails_if_the_service_gets_another_address() {
 fn warns_if_the_load_balancer_does_not_answer() {
     let world = World::installed();
     world.write("balancer", BALANCER);
-    let flags =
-        ["--ip", BALANCER, "--port", "amqp,management", "--source-range", "10.0.0.0/8", "--annotation", "a/b=c"];
-    let run = world.run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat()).assert_exit(0);
+    let flags = [
+        "--ip",
+        BALANCER,
+        "--port",
+        "amqp,management",
+        "--source-range",
+        "10.0.0.0/8",
+        "--annotation",
+        "a/b=c",
+    ];
+    let run = world
+        .run(&[&["expose", "prodmq", "--yes", "--timeout", "1s"], &flags[..]].concat())
+        .assert_exit(0);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl expose prodmq --yes --timeout 1s --ip 127.83.0.1 --port amqp,management --source-range 10.0.0.0/8 --annotation 'a/b=c'   [exit 0]
     stdout | external address: amqp://user@127.83.0.1:5672   http://127.83.0.1:15672
@@ -322,7 +332,9 @@ fn plan_lists_manual_changes_of_the_service() {
 fn prints_the_report_as_json() {
     let world = on_this_machine();
     let port = broker(&world);
-    let run = world.run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"]).assert_exit(0);
+    let run = world
+        .run(&["expose", "prodmq", "--type", "NodePort", "--yes", "-o", "json"])
+        .assert_exit(0);
     let report = run.json();
     assert_snapshot!(without(port, &serde_json::to_string_pretty(&report["exposed"]).unwrap()), @r#"
     {
@@ -342,7 +354,10 @@ fn prints_the_report_as_json() {
       "type": "NodePort"
     }
     "#);
-    let plan = world.run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"]).assert_exit(0).json();
+    let plan = world
+        .run(&["expose", "prodmq", "--port", "mqtt", "--dry-run", "-o", "json"])
+        .assert_exit(0)
+        .json();
     assert_snapshot!(serde_json::to_string_pretty(&plan["steps"]).unwrap(), @r#"
     [
       {

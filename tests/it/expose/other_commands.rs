@@ -46,7 +46,9 @@ fn status_shows_the_external_address() {
     };
     let world = World::installed();
     assert_eq!(line(&world), "");
-    world.run(&["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"]).assert_exit(75);
+    world
+        .run(&["expose", "prodmq", "--source-range", "10.0.0.0/8", "--yes", "--timeout", "1s"])
+        .assert_exit(75);
     assert_eq!(line(&world), "  exposed       LoadBalancer, no address yet  (10.0.0.0/8)");
     let mut service = live(&world);
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.168.1.39"}]}});

@@ -1,7 +1,7 @@
 //! Shortens the passages that many snapshots share. `abbreviations.txt` lists them.
 //!
-//! Only an exact match is replaced, so a snapshot with abbreviations checks as much as a complete one. Search for
-//! secrets in the complete text.
+//! Only an exact match is replaced, so a snapshot with abbreviations checks as much as a complete
+//! one. Search for secrets in the complete text.
 
 use std::fmt::Display;
 

@@ -26,7 +26,8 @@ pub fn stateful_set(ready: usize, digest: &str) -> Value {
 }
 
 pub fn pod(name: &str, status: &Value) -> Value {
-    let broker = json!({"name": "rabbitmq", "image": format!("rabbitmq:{}", mqctl::profile::Image::TAG)});
+    let broker =
+        json!({"name": "rabbitmq", "image": format!("rabbitmq:{}", mqctl::profile::Image::TAG)});
     json!({"kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [broker]}, "status": status})
 }
 
@@ -87,8 +88,8 @@ pub fn secret(cookie: &str, password: &str) -> Value {
     json!({"kind": "Secret", "metadata": metadata, "data": data})
 }
 
-/// Sets the credentials of the brokers if they differ from the Secret. Without a cookie, the brokers use that of the
-/// Secret.
+/// Sets the credentials of the brokers if they differ from the Secret. Without a cookie, the
+/// brokers use that of the Secret.
 pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &str) -> Value {
     let mut runs = json!({"password": base64(password), "started-with": base64(started_with)});
     if let Some(cookie) = cookie {
@@ -97,7 +98,8 @@ pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &s
     runs
 }
 
-/// Returns the answer of a healthy broker. The fake kubectl adds the hash of the cookie and the result of the login.
+/// Returns the answer of a healthy broker. The fake kubectl adds the hash of the cookie and the
+/// result of the login.
 pub fn broker_status(pod: &str) -> Value {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
     json!({

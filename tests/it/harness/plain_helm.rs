@@ -82,9 +82,11 @@ impl Family {
 
     /// Returns a pod template that takes both secrets from this Secret.
     pub fn template(&self, secret: &str) -> Value {
-        let taken =
-            |name: &str, key: &str| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}});
-        let env = [taken(self.password, "rabbitmq-password"), taken(self.cookie, "rabbitmq-erlang-cookie")];
+        let taken = |name: &str, key: &str| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}});
+        let env = [
+            taken(self.password, "rabbitmq-password"),
+            taken(self.cookie, "rabbitmq-erlang-cookie"),
+        ];
         json!({"spec": {"containers": [{"name": "rabbitmq", "image": "docker.io/library/rabbitmq:4.3.6-management", "env": env}]}})
     }
 
@@ -103,11 +105,13 @@ impl Family {
 
     fn own_secret() -> Value {
         let data = json!({"rabbitmq-password": base64(PASSWORD), "rabbitmq-erlang-cookie": base64(COOKIE)});
-        let metadata = json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});
+        let metadata =
+            json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});
         json!({"kind": "Secret", "metadata": metadata, "data": data})
     }
 
-    /// Returns the manifest of a revision whose pods use this Secret. Includes the Secret of the chart if it is used.
+    /// Returns the manifest of a revision whose pods use this Secret. Includes the Secret of the
+    /// chart if it is used.
     pub fn manifest(&self, secret: &str) -> String {
         let own = (secret == "prodmq").then(Self::own_secret);
         let objects = own.into_iter().chain([self.stateful_set(secret)]);

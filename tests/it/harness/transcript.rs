@@ -15,7 +15,8 @@ pub struct Transcript {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
-    /// The processes in the order of their start. Adjacent reads are sorted, because they may run in parallel.
+    /// The processes in the order of their start. Adjacent reads are sorted, because they may run
+    /// in parallel.
     pub calls: Vec<Call>,
     /// New and changed files.
     pub wrote: Vec<String>,
@@ -42,14 +43,16 @@ impl Transcript {
         self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
-    /// Leaves out the second reading of the state, which precedes the first change of every plan. It has tests of its own.
+    /// Leaves out the second reading of the state, which precedes the first change of every plan.
+    /// It has tests of its own.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
 
         let mut shown = Vec::new();
         for (position, call) in self.calls.iter().enumerate() {
-            let is_repeated =
-                position < first_change && ["list", "get"].contains(&call.verb()) && shown.contains(&call);
+            let is_repeated = position < first_change
+                && ["list", "get"].contains(&call.verb())
+                && shown.contains(&call);
             if !is_repeated {
                 shown.push(call);
             }
@@ -59,8 +62,10 @@ impl Transcript {
 
     /// Returns the pods in which a command ran, each once.
     pub fn asked_pods(&self) -> Vec<&str> {
-        let arguments = self.calls.iter().filter(|call| call.verb() == "exec").flat_map(|call| &call.args);
-        let pods: BTreeSet<&str> = arguments.map(String::as_str).filter(|word| PODS.contains(word)).collect();
+        let arguments =
+            self.calls.iter().filter(|call| call.verb() == "exec").flat_map(|call| &call.args);
+        let pods: BTreeSet<&str> =
+            arguments.map(String::as_str).filter(|word| PODS.contains(word)).collect();
         pods.into_iter().collect()
     }
 
@@ -101,7 +106,12 @@ impl fmt::Display for Transcript {
             text.lines().try_for_each(|line| writeln!(f, "{name} | {line}").map(drop))?;
         }
         for (number, call) in self.shown_calls().iter().enumerate() {
-            writeln!(f, "{}. {} {call}", number + 1, if call.is_read() { "reads" } else { "CHANGES" })?;
+            writeln!(
+                f,
+                "{}. {} {call}",
+                number + 1,
+                if call.is_read() { "reads" } else { "CHANGES" }
+            )?;
         }
         self.wrote.iter().try_for_each(|file| writeln!(f, "wrote {file}"))
     }

@@ -1,5 +1,5 @@
-//! The environment of one run: a home folder, a working folder, and fake versions of helm and kubectl with a small
-//! cluster.
+//! The environment of one run: a home folder, a working folder, and fake versions of helm and
+//! kubectl with a small cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +21,8 @@ pub struct World {
 }
 
 /// The digest of the built-in chart, which changes with each build. It is calculated once.
-static CHART_DIGEST: LazyLock<String> = LazyLock::new(|| mqctl::chart::EmbeddedChart::Builtin.digest());
+static CHART_DIGEST: LazyLock<String> =
+    LazyLock::new(|| mqctl::chart::EmbeddedChart::Builtin.digest());
 
 /// The default profile of the tests.
 pub const PROFILE: &str = "format: 1\nnamespace: rabbitmq\n";
@@ -33,7 +34,8 @@ impl World {
     /// Creates an empty cluster and the profile `prodmq`, without secrets.
     pub fn new() -> Self {
         let world = Self { root: tempfile::tempdir().unwrap() };
-        for folder in ["home", "work/profiles", "bin", "calls", "rules", "cluster", "chart", "kill"] {
+        for folder in ["home", "work/profiles", "bin", "calls", "rules", "cluster", "chart", "kill"]
+        {
             fs::create_dir_all(world.path(folder)).unwrap();
         }
         ["helm", "kubectl"].iter().for_each(|name| world.program(name));
@@ -67,12 +69,16 @@ impl World {
     pub fn installed() -> Self {
         let world = Self::with_secrets();
         world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
-        world.object("secret.prodmq-mqctl-credentials", &objects::secret(objects::COOKIE, objects::PASSWORD));
+        world.object(
+            "secret.prodmq-mqctl-credentials",
+            &objects::secret(objects::COOKIE, objects::PASSWORD),
+        );
         let digest = world.digest();
         for (file, bytes) in world.files_below("chart") {
             let text = String::from_utf8(bytes).unwrap();
             let text = text.replace("REVISION", "1").replace("DIGEST", &digest);
-            fs::write(world.path("cluster").join(file.strip_prefix("chart/").unwrap()), text).unwrap();
+            fs::write(world.path("cluster").join(file.strip_prefix("chart/").unwrap()), text)
+                .unwrap();
         }
         world
     }
@@ -101,7 +107,10 @@ impl World {
     }
 
     pub fn secrets_file(&self, cookie: &str, password: &str) {
-        self.write(SECRETS_FILE, &format!("erlangCookie: \"{cookie}\"\npassword: \"{password}\"\n"));
+        self.write(
+            SECRETS_FILE,
+            &format!("erlangCookie: \"{cookie}\"\npassword: \"{password}\"\n"),
+        );
         fs::set_permissions(self.path(SECRETS_FILE), fs::Permissions::from_mode(0o600)).unwrap();
     }
 
@@ -201,12 +210,14 @@ impl World {
         self.transcribe(args, self.command(args).env(variable.0, variable.1))
     }
 
-    /// Waits until mqctl and all its child processes have ended, because all of them keep the pipe open.
+    /// Waits until mqctl and all its child processes have ended, because all of them keep the pipe
+    /// open.
     pub fn run_with_children(&self, args: &[&str]) -> Transcript {
         self.transcribe(args, &mut self.shell("\"$0\" \"$@\" 9>&1 >/dev/null", args))
     }
 
-    /// Runs mqctl and kills it at the first matching command. `moment` is `kill/before` or `kill/after`.
+    /// Runs mqctl and kills it at the first matching command. `moment` is `kill/before` or
+    /// `kill/after`.
     #[track_caller]
     pub fn run_killed(&self, moment: &str, pattern: &str, args: &[&str]) -> Transcript {
         self.write(moment, &format!("{pattern}\n"));
@@ -215,7 +226,8 @@ impl World {
         run
     }
 
-    /// Kills a command before and after each of its changes, each time in a new world, and then calls `check`.
+    /// Kills a command before and after each of its changes, each time in a new world, and then
+    /// calls `check`.
     pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
         let changes = new().run(args).assert_exit(0).plan_changes().len();
         assert!(changes > 0, "{args:?} changes nothing");
@@ -258,7 +270,9 @@ impl World {
     pub fn calls(&self) -> Vec<Call> {
         let folder = self.path("calls");
         let count = fs::read_dir(&folder).unwrap().count();
-        let read = |number: usize| serde_json::from_slice(&fs::read(folder.join(number.to_string())).unwrap()).unwrap();
+        let read = |number: usize| {
+            serde_json::from_slice(&fs::read(folder.join(number.to_string())).unwrap()).unwrap()
+        };
         let calls = (1..=count).map(|number| self.normalize_call(read(number))).collect();
         fs::remove_dir_all(&folder).unwrap();
         fs::create_dir(&folder).unwrap();
@@ -267,13 +281,18 @@ impl World {
 
     fn normalize_call(&self, call: Call) -> Call {
         let normalize = |text: &String| self.normalize(text.as_bytes());
-        Call { args: call.args.iter().map(normalize).collect(), stdin: normalize(&call.stdin), ..call }
+        Call {
+            args: call.args.iter().map(normalize).collect(),
+            stdin: normalize(&call.stdin),
+            ..call
+        }
     }
 
     /// Removes everything that differs between runs and builds.
     fn normalize(&self, bytes: &[u8]) -> String {
-        let text = String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
-        let text = text.replace(&*CHART_DIGEST, "CHART");
+        let text =
+            String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
+        let text = without_check_counts(&text.replace(&*CHART_DIGEST, "CHART"));
         let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
         let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")
@@ -294,16 +313,36 @@ const VARYING_FIELDS: [(&str, &str); 7] = [
 fn without_varying_fields(line: &str) -> String {
     VARYING_FIELDS.iter().fold(line.to_owned(), |line, (key, word)| {
         let before = format!("\"{key}\":\"");
-        match line.split_once(&before).and_then(|(head, tail)| Some((head, tail.split_once('"')?.1))) {
+        match line
+            .split_once(&before)
+            .and_then(|(head, tail)| Some((head, tail.split_once('"')?.1)))
+        {
             Some((head, tail)) => format!("{head}{before}{word}\"{tail}"),
             None => line,
         }
     })
 }
 
+/// Replaces the number in the doctor's `√ N checks`, which changes with each new rule.
+pub fn without_check_counts(text: &str) -> String {
+    let mut lines = Vec::new();
+    for line in text.split('\n') {
+        lines.push(match line.split_once(" √ ") {
+            Some((layer, count)) if count.ends_with(" check") || count.ends_with(" checks") => {
+                format!("{layer} √ N checks")
+            }
+            _ => line.to_owned(),
+        });
+    }
+    lines.join("\n")
+}
+
 /// Removes the date from the name of a backup.
 fn without_date(line: &str) -> String {
-    match line.split_once("state/mqctl/prodmq/").and_then(|(head, tail)| Some((head, tail.split_once("Z.json")?.1))) {
+    match line
+        .split_once("state/mqctl/prodmq/")
+        .and_then(|(head, tail)| Some((head, tail.split_once("Z.json")?.1)))
+    {
         Some((head, tail)) => format!("{head}state/mqctl/prodmq/DATE.json{tail}"),
         None => line.to_owned(),
     }

@@ -1,4 +1,5 @@
-//! What `mqctl init` reports as missing, and what it rejects: cluster, programs, permissions, flags and names.
+//! What `mqctl init` reports as missing, and what it rejects: cluster, programs, permissions, flags
+//! and names.
 
 use insta::assert_snapshot;
 
@@ -76,10 +77,17 @@ fn told(pattern: &str, code: u8, stdout: &str, stderr: &str, flags: &[&str]) -> 
 #[test]
 fn reports_what_an_install_would_need() {
     let old = told("helm version *", 0, "v2.17.0+ga690bad", "", &[]);
-    assert!(old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"), "{old}");
+    assert!(
+        old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"),
+        "{old}"
+    );
     let none = told("kubectl * namespaces,storageclasses *", 0, r#"{"items":[]}"#, "", &[]);
-    assert!(none.stdout.contains("the cluster has no default StorageClass; available: none"), "{none}");
-    let class = world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).assert_exit(0);
+    assert!(
+        none.stdout.contains("the cluster has no default StorageClass; available: none"),
+        "{none}"
+    );
+    let class =
+        world().run(&["init", "prodmq", "--dry-run", "--storage-class", "quick"]).assert_exit(0);
     let said = "warning: `storage.class`: the cluster has no StorageClass `quick`; available: fast, standard";
     assert!(class.stdout.contains(said), "{class}");
     let even = world().run(&["init", "prodmq", "--dry-run", "--replicas", "2"]).assert_exit(0);
@@ -110,8 +118,9 @@ fn reports_missing_permissions() {
 
 #[test]
 fn reports_all_invalid_flags() {
-    let run =
-        world().run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"]).assert_exit(64);
+    let run = world()
+        .run(&["init", "prodmq", "--yes", "--replicas", "12", "--size", "8GB", "-n", "A_b"])
+        .assert_exit(64);
     run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
     assert_snapshot!(run.output(), @"
@@ -129,7 +138,10 @@ fn rejects_invalid_names() {
     for name in ["Prod", "../prodmq", "prodmq.yaml", "", "a/b"] {
         let run = world().run(&["init", name, "--yes"]).assert_exit(64);
         run.assert_unchanged();
-        assert!(run.stderr.contains("cannot be the name of a profile: expected 1 to 40 of a-z"), "{run}");
+        assert!(
+            run.stderr.contains("cannot be the name of a profile: expected 1 to 40 of a-z"),
+            "{run}"
+        );
     }
     let run = world().run(&["init", "--yes"]).assert_exit(64);
     assert_snapshot!(run.output(), @r"
@@ -143,11 +155,16 @@ fn rejects_invalid_names() {
 fn requires_yes_without_a_terminal() {
     let run = world().run(&["init", "prodmq"]).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("init needs confirmation, but mqctl runs non-interactively"), "{run}");
+    assert!(
+        run.stderr.contains("init needs confirmation, but mqctl runs non-interactively"),
+        "{run}"
+    );
 }
 
 #[test]
 fn rejects_a_context_that_contradicts_the_flag() {
-    let run = world().run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"]).assert_exit(78);
+    let run = world()
+        .run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"])
+        .assert_exit(78);
     run.assert_unchanged();
 }

@@ -10,13 +10,18 @@ fn whole_file(chart: &str, changes: &Value) -> Value {
     fn merge(into: &mut Value, changes: &Value) {
         match (into, changes) {
             (Value::Object(into), Value::Object(changes)) => {
-                changes.iter().for_each(|(key, value)| merge(into.entry(key.clone()).or_insert(Value::Null), value));
+                changes.iter().for_each(|(key, value)| {
+                    merge(into.entry(key.clone()).or_insert(Value::Null), value);
+                });
             }
             (into, changes) => *into = changes.clone(),
         }
     }
-    let text =
-        std::fs::read_to_string(format!("{}/{chart}-like/values.yaml", crate::charts::external::CHARTS)).unwrap();
+    let text = std::fs::read_to_string(format!(
+        "{}/{chart}-like/values.yaml",
+        crate::charts::external::CHARTS
+    ))
+    .unwrap();
     let mut values = serde_yaml::from_str(&text).unwrap();
     merge(&mut values, changes);
     values
@@ -35,7 +40,8 @@ fn keeps_only_the_changed_lines_of_a_whole_values_file() {
     family.given = whole_file("stable", &family.given);
     assert_eq!(values(&family, &STABLE), changed);
     let mut family = bitnami();
-    let init = STABLE.map(|word| if word == "./charts/stable-like" { "./charts/bitnami-like" } else { word });
+    let init = STABLE
+        .map(|word| if word == "./charts/stable-like" { "./charts/bitnami-like" } else { word });
     let changed = values(&family, &init);
     family.given = whole_file("bitnami", &family.given);
     assert_eq!(values(&family, &init), changed);

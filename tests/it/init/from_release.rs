@@ -1,4 +1,5 @@
-//! `mqctl init NAME --from-release RELEASE` creates a profile for a release of plain Helm, and confirms its secrets.
+//! `mqctl init NAME --from-release RELEASE` creates a profile for a release of plain Helm, and
+//! confirms its secrets.
 
 use insta::assert_snapshot;
 use serde_json::Value;
@@ -7,7 +8,9 @@ use crate::charts::external::release;
 use crate::credentials::leaks::nowhere;
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{FILE, SECRET, STABLE, answers, bare, bitnami, history, plain, stable, text};
+use crate::harness::plain_helm::{
+    FILE, SECRET, STABLE, answers, bare, bitnami, history, plain, stable, text,
+};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -24,7 +27,10 @@ fn canaries(world: &World, run: &Transcript) {
     for secret in [PASSWORD, COOKIE] {
         nowhere(secret, run);
         let profile = text(world, FILE);
-        assert!(!profile.contains(secret) && !profile.contains(base64(secret).trim_end_matches('=')), "{profile}");
+        assert!(
+            !profile.contains(secret) && !profile.contains(base64(secret).trim_end_matches('=')),
+            "{profile}"
+        );
         assert!(text(world, SECRETS_FILE).contains(&format!(": \"{secret}\"\n")), "{run}");
         assert!(text(world, SECRET).contains(&base64(secret)), "{run}");
     }
@@ -296,7 +302,16 @@ fn creates_a_profile_from_a_stable_release() {
 #[test]
 fn creates_a_profile_from_a_bitnami_release() {
     let world = plain(&bitnami());
-    let init = ["init", "prodmq", "--from-release", "prodmq", "-n", "rabbitmq", "--chart", "./charts/bitnami-like"];
+    let init = [
+        "init",
+        "prodmq",
+        "--from-release",
+        "prodmq",
+        "-n",
+        "rabbitmq",
+        "--chart",
+        "./charts/bitnami-like",
+    ];
     let dry = world.run(&[&init[..], &["--dry-run"]].concat()).assert_exit(0);
     dry.assert_unchanged();
     assert_snapshot!(dry.output(), @"
@@ -371,12 +386,19 @@ fn ignores_values_of_a_failed_revision() {
         release
     });
     let chart = "rabbitmq-6.18.2";
-    answers(&world, &stable(), &history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]));
+    answers(
+        &world,
+        &stable(),
+        &history(&[("superseded", chart), ("deployed", chart), ("failed", "rabbitmq-9.0.0")]),
+    );
     let run = world.run(&STABLE).assert_exit(0);
-    let revision = |call: &&stand_in::Call| call.args.windows(2).any(|two| two == ["--revision", "2"]);
-    let gets: Vec<_> = run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
+    let revision =
+        |call: &&stand_in::Call| call.args.windows(2).any(|two| two == ["--revision", "2"]);
+    let gets: Vec<_> =
+        run.calls.iter().filter(|call| call.program == "helm" && call.verb() == "get").collect();
     assert!(gets.len() == 3 && gets.iter().all(revision), "{run}");
-    let said = "warning: revision 3 has failed; the profile describes revision 2, which is deployed\n";
+    let said =
+        "warning: revision 3 has failed; the profile describes revision 2, which is deployed\n";
     assert!(run.stderr.contains(said), "{run}");
 }
 
@@ -415,13 +437,15 @@ fn reports_credentials_that_no_broker_can_confirm() {
     let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(
-        run.stderr.contains("warning: no broker has booted yet, so mqctl could not test the adopted credentials\n"),
+        run.stderr.contains(
+            "warning: no broker has booted yet, so mqctl could not test the adopted credentials\n"
+        ),
         "{run}"
     );
 }
 
-/// The path of the chart is relative to the current folder on the command line, and relative to the profile in the
-/// profile.
+/// The path of the chart is relative to the current folder on the command line, and relative to the
+/// profile in the profile.
 #[test]
 fn creates_the_profile_folder() {
     let world = plain(&stable());
@@ -436,7 +460,17 @@ fn creates_the_profile_folder() {
 #[test]
 fn accepts_a_chart_folder_without_a_leading_dot() {
     let world = plain(&stable());
-    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", "charts/stable-like", "--yes"]).assert_exit(0);
+    world
+        .run(&[
+            "init",
+            "prodmq",
+            "--from-release",
+            "prodmq",
+            "--chart",
+            "charts/stable-like",
+            "--yes",
+        ])
+        .assert_exit(0);
     assert!(fields(&world).contains("ref: ../charts/stable-like\n"), "{}", fields(&world));
 }
 
@@ -446,14 +480,23 @@ fn detects_the_family_of_a_packed_chart_from_release_values() {
     world.write("work/rabbitmq-16.0.16.tgz", "");
     world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.16\n");
     world.write("shown.values", "");
-    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./rabbitmq-16.0.16.tgz", "--yes"];
+    let init = [
+        "init",
+        "prodmq",
+        "--from-release",
+        "prodmq",
+        "--chart",
+        "./rabbitmq-16.0.16.tgz",
+        "--yes",
+    ];
     world.run(&init).assert_exit(0);
-    assert!(
-        fields(&world).contains("chart:\n  ref: ../rabbitmq-16.0.16.tgz\n  version: 16.0.16\n  dialect: bitnami\n")
-    );
+    assert!(fields(&world).contains(
+        "chart:\n  ref: ../rabbitmq-16.0.16.tgz\n  version: 16.0.16\n  dialect: bitnami\n"
+    ));
 }
 
-/// The StatefulSet was recreated as `Parallel` after the last revision, so the profile must contain it.
+/// The StatefulSet was recreated as `Parallel` after the last revision, so the profile must contain
+/// it.
 #[test]
 fn keeps_parallel_pod_management() {
     let world = plain(&stable());
@@ -466,7 +509,8 @@ fn keeps_parallel_pod_management() {
 #[test]
 fn accepts_a_profile_name_other_than_the_release() {
     let world = plain(&stable());
-    let init = ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
+    let init =
+        ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/stable-like", "--yes"];
     let run = world.run(&init).assert_exit(0);
     assert!(text(&world, "work/profiles/shop.yaml").contains("\nrelease: prodmq "), "{run}");
     assert_eq!(

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use crate::charts::external::release;
 use crate::credentials::leaks::nowhere;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
-use crate::harness::plain_helm::{FILE, STABLE, answers, bare, bitnami, history, plain, stable, text};
+use crate::harness::plain_helm::{
+    FILE, STABLE, answers, bare, bitnami, history, plain, stable, text,
+};
 use crate::harness::world::{SECRETS_FILE, World};
 
 #[track_caller]
@@ -26,7 +28,8 @@ fn rejects_an_external_chart_for_a_new_release() {
 #[test]
 fn rejects_a_missing_release() {
     let world = plain(&stable());
-    let init = ["init", "prodmq", "--from-release", "rabbit", "--chart", "./charts/stable-like", "--yes"];
+    let init =
+        ["init", "prodmq", "--from-release", "rabbit", "--chart", "./charts/stable-like", "--yes"];
     world.respond("helm history rabbit *", 1, "", "Error: release: not found");
     assert_snapshot!(refused(&world, &init, 78), @"
     error: no Helm release `rabbit` in namespace `rabbitmq`; existing releases: prodmq; nothing was changed
@@ -71,7 +74,9 @@ fn rejects_a_cluster_of_the_operator() {
     let world = bare(&stable());
     answers(&world, &stable(), &history(&[("deployed", "my-queue-1.0.0")]));
     world.write("cluster/manifest", "---\nkind: RabbitmqCluster\nmetadata: {name: prodmq}\n");
-    assert!(refused(&world, &STABLE, 78).contains("is a RabbitmqCluster that mqctl has not created"));
+    assert!(
+        refused(&world, &STABLE, 78).contains("is a RabbitmqCluster that mqctl has not created")
+    );
 }
 
 #[test]
@@ -89,7 +94,10 @@ fn rejects_a_pending_release() {
     pending["status"] = "pending-install".into();
     world.object("release", &pending);
     let said = refused(&world, &STABLE, 75);
-    assert!(said.contains("`prodmq` is pending-install since") && !said.contains("rollback"), "{said}");
+    assert!(
+        said.contains("`prodmq` is pending-install since") && !said.contains("rollback"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -118,8 +126,13 @@ fn rejects_a_missing_or_different_chart() {
     error: --chart is required: `prodmq` was installed with rabbitmq-6.18.2; nothing was changed
     hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
     ");
-    let with =
-        |chart: &str| refused(&world, &["init", "prodmq", "--from-release", "prodmq", "--chart", chart, "--yes"], 78);
+    let with = |chart: &str| {
+        refused(
+            &world,
+            &["init", "prodmq", "--from-release", "prodmq", "--chart", chart, "--yes"],
+            78,
+        )
+    };
     assert_snapshot!(with("./charts/bitnami-like"), @"
     error: mqctl cannot describe `prodmq` in a profile; nothing was changed
       chart.version         the chart is version 16.0.16, not `6.18.2`
@@ -145,7 +158,8 @@ fn quotes_helm_if_the_chart_is_unknown() {
     let world = bare(&stable());
     world.respond("helm show *", 1, "", "Error: repo stable not found");
     answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
-    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
+    let init =
+        ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
     assert_snapshot!(refused(&world, &init, 69), @"
     error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
     hint: helm repo add stable URL   # the URL is in the chart's documentation
@@ -156,10 +170,13 @@ fn quotes_helm_if_the_chart_is_unknown() {
 fn rejects_flags_that_the_release_determines() {
     let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");
-    let run = plain(&stable()).run(&["init", "prodmq", "--chart", "./charts/stable-like"]).assert_exit(64);
+    let run = plain(&stable())
+        .run(&["init", "prodmq", "--chart", "./charts/stable-like"])
+        .assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("--from-release"), "{run}");
     assert!(
-        refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64).contains("--from-release")
+        refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64)
+            .contains("--from-release")
     );
     let odd = ["init", "prodmq", "--from-release", "No_Name", "--yes"];
     assert!(refused(&plain(&stable()), &odd, 64).contains("`--from-release`: expected"));
@@ -189,7 +206,8 @@ fn rejects_the_user_guest() {
     let mut family = bitnami();
     family.given["auth"]["username"] = "guest".into();
     let world = plain(&family);
-    let init = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
+    let init =
+        ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: mqctl cannot describe `prodmq` in a profile; nothing was changed
       credentials.username  RabbitMQ lets this user log in only from the broker's own host; choose another name
@@ -203,7 +221,9 @@ fn keeps_an_existing_profile_with_other_content() {
     let before = text(&world, FILE);
     let said = refused(&world, &STABLE, 64);
     assert!(
-        said.starts_with("error: `profiles/prodmq.yaml` already exists and differs; nothing was changed\n"),
+        said.starts_with(
+            "error: `profiles/prodmq.yaml` already exists and differs; nothing was changed\n"
+        ),
         "{said}"
     );
     assert!(said.contains("add --force to replace it"), "{said}");
@@ -223,7 +243,10 @@ fn rejects_a_statefulset_with_an_unexpected_name() {
 #[test]
 fn rejects_unconfirmed_passwords() {
     let world = plain(&stable());
-    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), "changed-by-hand", PASSWORD));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some(COOKIE), "changed-by-hand", PASSWORD),
+    );
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: the brokers of `prodmq` accept none of the known passwords for `user`; nothing was changed
     hint: write the right password to profiles/prodmq.secrets.yaml (key password; chmod 600), then run the same command again
@@ -289,10 +312,12 @@ fn never_quotes_values_from_helm_output() {
 #[test]
 fn prints_a_description_for_an_unknown_chart() {
     let mut family = bitnami();
-    family.given = json!({"nodes": 3, "login": {"name": "user", "password": PASSWORD, "cookie": COOKIE}});
+    family.given =
+        json!({"nodes": 3, "login": {"name": "user", "password": PASSWORD, "cookie": COOKIE}});
     let world = bare(&family);
     answers(&world, &family, &history(&[("deployed", "mq-1.2.0")]));
-    let init = ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
+    let init =
+        ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
     hint: write profiles/shop.yaml with `chart.dialect: custom`: see mqctl's docs/other-charts.md

@@ -23,7 +23,8 @@ pub fn world() -> World {
     let world = World::new();
     world.remove(FILE);
     let marked = json!({"storageclass.kubernetes.io/is-default-class": "true"});
-    let class = json!({"kind": "StorageClass", "metadata": {"name": "standard", "annotations": marked}});
+    let class =
+        json!({"kind": "StorageClass", "metadata": {"name": "standard", "annotations": marked}});
     world.object("storageclass.standard", &class);
     world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     world
@@ -36,7 +37,17 @@ pub fn read(world: &World, file: &str) -> String {
 #[test]
 fn creates_a_profile_from_flags() {
     let world = world();
-    let run = world.run(&["init", "prodmq", "--yes", "--replicas", "5", "--size", "20Gi", "--storage-class", "fast"]);
+    let run = world.run(&[
+        "init",
+        "prodmq",
+        "--yes",
+        "--replicas",
+        "5",
+        "--size",
+        "20Gi",
+        "--storage-class",
+        "fast",
+    ]);
     assert_snapshot!(abbreviate(&run), @r#"
     $ mqctl init prodmq --yes --replicas 5 --size 20Gi --storage-class fast   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
@@ -147,15 +158,26 @@ fn dry_run_prints_the_plan() {
       4  changes   namespace shop        new
     ");
     let json = world().run(&["init", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).json();
-    assert_eq!((&json["kind"], &json["verb"], &json["changes"]), (&json!("Plan"), &json!("init"), &json!(true)));
+    assert_eq!(
+        (&json["kind"], &json["verb"], &json["changes"]),
+        (&json!("Plan"), &json!("init"), &json!(true))
+    );
 }
 
 #[test]
 fn prints_the_report_as_json() {
     let report = world().run(&["init", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
-    let done: Vec<&str> =
-        report["done"].as_array().unwrap().iter().map(|step| step["title"].as_str().unwrap()).collect();
-    let files = ["profiles/prodmq.yaml written", "profiles/.gitignore written", "prodmq.secrets.yaml written"];
+    let done: Vec<&str> = report["done"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|step| step["title"].as_str().unwrap())
+        .collect();
+    let files = [
+        "profiles/prodmq.yaml written",
+        "profiles/.gitignore written",
+        "prodmq.secrets.yaml written",
+    ];
     assert_eq!(done, [&files[..], &["namespace rabbitmq created"]].concat());
     assert_eq!((&report["kind"], &report["exitCode"]), (&json!("Report"), &json!(0)));
 }
@@ -163,7 +185,10 @@ fn prints_the_report_as_json() {
 /// Another profile of the same name exists.
 fn with_other() -> World {
     let world = world();
-    world.profile("prodmq", &format!("{PROFILE}# mine\nreplicas: 5\nvalues: {{erlangArguments: \"+S 1:1\"}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}# mine\nreplicas: 5\nvalues: {{erlangArguments: \"+S 1:1\"}}\n"),
+    );
     world
 }
 
@@ -215,7 +240,10 @@ fn force_replaces_the_profile_after_consent() {
     let world = with_other();
     let run = world.run(&["init", "prodmq", "--force"]).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"), "{run}");
+    assert!(
+        run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"),
+        "{run}"
+    );
     let run = world.run(&["init", "prodmq", "--force", "--yes"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --force --yes   [exit 0]
@@ -244,14 +272,18 @@ fn keeps_an_equivalent_profile_unchanged() {
     let own = "# by hand\nnamespace: rabbitmq\nformat: 1\nreplicas: 3\n";
     world.profile("prodmq", own);
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.wrote, ["work/profiles/.gitignore (644)", "work/profiles/prodmq.secrets.yaml (600)"]);
+    assert_eq!(
+        run.wrote,
+        ["work/profiles/.gitignore (644)", "work/profiles/prodmq.secrets.yaml (600)"]
+    );
     assert_eq!(read(&world, FILE), own);
 }
 
 #[test]
 fn does_not_print_an_invalid_profile() {
     let world = world();
-    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {}}}\n", objects::PASSWORD));
+    world
+        .profile("prodmq", &format!("{PROFILE}credentials: {{password: {}}}\n", objects::PASSWORD));
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(64);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
@@ -283,17 +315,25 @@ fn takes_secrets_from_the_cluster() {
     [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
-    assert!(!run.stdout.contains(objects::PASSWORD) && !run.stderr.contains(objects::PASSWORD), "{run}");
+    assert!(
+        !run.stdout.contains(objects::PASSWORD) && !run.stderr.contains(objects::PASSWORD),
+        "{run}"
+    );
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn reports_volumes_with_unknown_credentials() {
     let world = World::installed();
-    [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"].iter().for_each(|file| world.remove(file));
+    [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"]
+        .iter()
+        .for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("the Erlang cookie and the password for the existing volumes"), "{run}");
+    assert!(
+        run.stderr.contains("the Erlang cookie and the password for the existing volumes"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -318,7 +358,9 @@ fn creates_the_namespace_only_if_missing_and_requested() {
 #[test]
 fn writes_the_profile_to_a_custom_path() {
     let world = world();
-    let run = world.run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"]).assert_exit(0);
+    let run = world
+        .run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"])
+        .assert_exit(0);
     assert_snapshot!(run.output(), @r"
     $ mqctl init --profile mq/shop.yaml --yes --kube-context test   [exit 0]
     mq/shop.yaml is written.   mqctl plan --profile mq/shop.yaml     mqctl install --profile mq/shop.yaml
@@ -339,10 +381,17 @@ fn writes_generated_secrets_only_to_the_secrets_file() {
         let run = world.run(&["init", "prodmq", "--yes", "-vv", "-o", output]).assert_exit(0);
         let kept = read(&world, SECRETS_FILE);
         let secrets: Vec<&str> = kept.lines().filter_map(|line| line.split('"').nth(1)).collect();
-        assert_eq!(secrets.iter().map(|secret| secret.len()).collect::<Vec<_>>(), [32, 32], "{run}");
+        assert_eq!(
+            secrets.iter().map(|secret| secret.len()).collect::<Vec<_>>(),
+            [32, 32],
+            "{run}"
+        );
         for secret in secrets {
             let encoded = objects::base64(secret);
-            assert!(!run.to_string().contains(secret) && !run.to_string().contains(&encoded), "{run}");
+            assert!(
+                !run.to_string().contains(secret) && !run.to_string().contains(&encoded),
+                "{run}"
+            );
             assert!(!read(&world, FILE).contains(secret), "{run}");
         }
     }

@@ -1,4 +1,5 @@
-//! The profile of `mqctl init --from-release` renders the objects of the release, and its secret values reach Helm.
+//! The profile of `mqctl init --from-release` renders the objects of the release, and its secret
+//! values reach Helm.
 
 use serde_json::{Value, json};
 
@@ -7,7 +8,8 @@ use crate::harness::plain_helm::{FILE, Family, bitnami, plain, text};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 
-const INIT: [&str; 7] = ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
+const INIT: [&str; 7] =
+    ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
 const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
 const MINE: &str = "prodmq-mqctl-credentials";
@@ -18,7 +20,8 @@ fn with_secret_values() -> Family {
     let mut family = bitnami();
     family.given["extraConfiguration"] =
         format!("heartbeat = 60\nauth_ldap.dn_lookup_bind.password = {TOKEN}\n").into();
-    family.given["extraEnvVars"] = json!([{"name": "API_TOKEN", "value": TOKEN}, {"name": "LANG", "value": "C"}]);
+    family.given["extraEnvVars"] =
+        json!([{"name": "API_TOKEN", "value": TOKEN}, {"name": "LANG", "value": "C"}]);
     family.given["extraSecrets"] = json!({"load": {"notes": format!("line one\n{TOKEN}\n\n")}});
     family
 }
@@ -46,7 +49,10 @@ fn values_for_helm(run: &Transcript) -> Value {
 fn assert_hidden(run: &Transcript) {
     for secret in [TOKEN, PASSWORD] {
         assert!(!run.output().contains(secret), "{run}");
-        assert!(!run.calls.iter().flat_map(|call| &call.args).any(|arg| arg.contains(secret)), "{run}");
+        assert!(
+            !run.calls.iter().flat_map(|call| &call.args).any(|arg| arg.contains(secret)),
+            "{run}"
+        );
     }
 }
 
@@ -88,7 +94,10 @@ fn refuses_an_upgrade_without_the_secret_values() {
 
     let run = world.run(&UPGRADE).assert_exit(65);
     run.assert_unchanged();
-    assert!(run.stderr.contains("extraEnvVars.API_TOKEN") && run.stderr.contains("under `values:`"), "{run}");
+    assert!(
+        run.stderr.contains("extraEnvVars.API_TOKEN") && run.stderr.contains("under `values:`"),
+        "{run}"
+    );
 
     world.write(SECRETS_FILE, &file);
     world.run(&UPGRADE).assert_exit(0);
@@ -117,7 +126,8 @@ fn keeps_template_expressions_in_the_profile() {
         "{{- if .Values.auth.password }}\ndefault_pass = {{ .Values.auth.password }}\n{{- end }}\n\
         a.password = {{ required \"set 'ldap.bindpw'\" .Values.ldap.bindpw }}\nconsumer_timeout = 7\n"
             .into();
-    family.given["extraSecrets"] = json!({"load": {"file": r#"{"password": "{{ .Values.auth.password }}"}"#}});
+    family.given["extraSecrets"] =
+        json!({"load": {"file": r#"{"password": "{{ .Values.auth.password }}"}"#}});
 
     let profile: Value = serde_yaml::from_str(&text(&imported(&family), FILE)).unwrap();
     for key in ["configuration", "extraSecrets"] {
@@ -130,7 +140,8 @@ fn with_password_in_a_template() -> World {
     let family = bitnami();
     let manifest = |password: &str| {
         let file = json!({"users": [{"name": "user", "password": password}]}).to_string();
-        let secret = json!({"kind": "Secret", "metadata": {"name": "load"}, "stringData": {"file": file}});
+        let secret =
+            json!({"kind": "Secret", "metadata": {"name": "load"}, "stringData": {"file": file}});
         format!("{}---\n{secret}\n", family.manifest("prodmq"))
     };
     let world = plain(&family);
@@ -166,7 +177,8 @@ fn chart_gets_the_password_if_a_template_needs_it_also_after_a_rotation() {
 #[test]
 fn rotation_applies_no_other_change_of_the_profile() {
     let world = with_password_in_a_template();
-    let next = text(&world, "cluster/manifest").replace(&bitnami().manifest("prodmq"), &bitnami().manifest(MINE));
+    let next = text(&world, "cluster/manifest")
+        .replace(&bitnami().manifest("prodmq"), &bitnami().manifest(MINE));
     world.object("next", &json!({"manifest": next}));
 
     let run = world.run(&ROTATE).assert_exit(78);
@@ -184,9 +196,15 @@ fn resumed_rotation_applies_no_other_change_either() {
     world.run_killed("kill/after", "*change_password*", &ROTATE);
 
     let extra = json!({"kind": "Service", "metadata": {"name": "added-meanwhile"}});
-    world.object("next", &json!({"manifest": format!("{}---\n{extra}\n", text(&world, "cluster/manifest"))}));
+    world.object(
+        "next",
+        &json!({"manifest": format!("{}---\n{extra}\n", text(&world, "cluster/manifest"))}),
+    );
     let refused = world.run(&ROTATE).assert_exit(78);
-    assert!(refused.plan_changes().is_empty() && refused.stderr.contains("would apply other changes"), "{refused}");
+    assert!(
+        refused.plan_changes().is_empty() && refused.stderr.contains("would apply other changes"),
+        "{refused}"
+    );
 
     world.object("next", &json!({"manifest": text(&world, "cluster/manifest")}));
     world.run(&ROTATE).assert_exit(0);
@@ -196,8 +214,9 @@ fn resumed_rotation_applies_no_other_change_either() {
 fn lists_each_deliberate_difference_under_its_reason() {
     let family = bitnami();
     let world = plain(&family);
-    let with_limit =
-        family.manifest(MINE).replace(r#""image":"#, r#""resources":{"limits":{"memory":"1Gi"}},"image":"#);
+    let with_limit = family
+        .manifest(MINE)
+        .replace(r#""image":"#, r#""resources":{"limits":{"memory":"1Gi"}},"image":"#);
     world.respond("helm template * < *\"limits\"*", 0, &with_limit, "");
     world.respond(&format!("helm template * < *{MINE}*"), 0, &family.manifest(MINE), "");
 
@@ -222,7 +241,11 @@ fn unexplained_difference_needs_the_name_of_the_release() {
 
     let run = world.run(&INIT).assert_exit(64);
     run.assert_unchanged();
-    assert!(run.stderr.contains("UNEXPLAINED") && run.stderr.contains("- ConfigMap/from-a-post-renderer"), "{run}");
+    assert!(
+        run.stderr.contains("UNEXPLAINED")
+            && run.stderr.contains("- ConfigMap/from-a-post-renderer"),
+        "{run}"
+    );
     assert!(!world.path(FILE).exists());
 
     world.run(&[&INIT[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
@@ -231,9 +254,17 @@ fn unexplained_difference_needs_the_name_of_the_release() {
 #[test]
 fn chart_that_does_not_render_is_not_taken_for_equal() {
     let world = plain(&bitnami());
-    world.respond("helm template *", 1, "", "Error: found in Chart.yaml, but missing in charts/ directory: common");
+    world.respond(
+        "helm template *",
+        1,
+        "",
+        "Error: found in Chart.yaml, but missing in charts/ directory: common",
+    );
     let run = world.run(&INIT).assert_exit(64);
-    assert!(run.stderr.contains("could not compare") && run.stderr.contains("missing in charts/"), "{run}");
+    assert!(
+        run.stderr.contains("could not compare") && run.stderr.contains("missing in charts/"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -270,7 +301,10 @@ fn masked_removal_needs_the_name_of_the_release() {
         assert_hidden(&run);
         if exit != 0 {
             run.assert_unchanged();
-            assert!(run.stderr.contains(&format!("the plan masks: {kind}/load data.file")), "{run}");
+            assert!(
+                run.stderr.contains(&format!("the plan masks: {kind}/load data.file")),
+                "{run}"
+            );
             world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
         }
     }
@@ -289,14 +323,18 @@ fn checksum_of_the_replaced_secret_is_no_masked_removal() {
 #[test]
 fn brokers_keep_requests_without_the_preset() {
     let values = values_for_helm(&imported(&bitnami()).run(&UPGRADE).assert_exit(0));
-    assert_eq!(values["resources"]["requests"], json!({"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"}));
+    assert_eq!(
+        values["resources"]["requests"],
+        json!({"cpu": "250m", "memory": "512Mi", "ephemeral-storage": "50Mi"})
+    );
     assert_eq!(values["resources"]["limits"]["memory"], "1Gi");
 }
 
 #[test]
 fn keeps_the_secret_of_the_chart_while_an_application_reads_it() {
     let world = imported(&bitnami());
-    let pod = json!({"containers": [{"name": "shop", "envFrom": [{"secretRef": {"name": "prodmq"}}]}]});
+    let pod =
+        json!({"containers": [{"name": "shop", "envFrom": [{"secretRef": {"name": "prodmq"}}]}]});
     let shop = json!({"kind": "Deployment", "metadata": {"name": "shop"}, "spec": {"template": {"spec": pod}}});
     world.object("deployment.shop", &shop);
 

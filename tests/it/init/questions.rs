@@ -14,7 +14,10 @@ const PATIENCE_MS: u64 = 30_000;
 fn with_contexts() -> World {
     let world = world();
     let contexts = "contexts:\n- name: test\n- name: prod-eu1\n";
-    world.write("home/kubeconfig", &format!("apiVersion: v1\nkind: Config\ncurrent-context: test\n{contexts}"));
+    world.write(
+        "home/kubeconfig",
+        &format!("apiVersion: v1\nkind: Config\ncurrent-context: test\n{contexts}"),
+    );
     world
 }
 
@@ -103,7 +106,8 @@ fn enter_accepts_each_default() {
 #[test]
 fn explains_a_question_and_goes_back_after_a_warning() {
     let world = world();
-    let mut talk = Talk::begin(&world, &["init", "prodmq", "-n", "shop", "--storage-class", "fast"]);
+    let mut talk =
+        Talk::begin(&world, &["init", "prodmq", "-n", "shop", "--storage-class", "fast"]);
     talk.answer(CONVERSATION[2].0, "?\r");
     talk.hear("3 brokers survive one failure");
     talk.answer(CONVERSATION[2].0, "2\r");
@@ -123,8 +127,20 @@ fn explains_a_question_and_goes_back_after_a_warning() {
 #[test]
 fn skips_questions_answered_by_flags() {
     let world = with_contexts();
-    let flags = ["--context", "test", "-n", "shop", "--replicas", "1", "--storage-class", "fast", "--size", "1Gi"];
-    let mut talk = Talk::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
+    let flags = [
+        "--context",
+        "test",
+        "-n",
+        "shop",
+        "--replicas",
+        "1",
+        "--storage-class",
+        "fast",
+        "--size",
+        "1Gi",
+    ];
+    let mut talk =
+        Talk::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
     talk.answer("Image tag [4.3.6-management]", "\r");
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
@@ -137,7 +153,10 @@ fn rejects_invalid_flags_before_asking() {
     let world = with_contexts();
     let (heard, code) = Talk::begin(&world, &["init", "prodmq", "--size", "8GB"]).end();
     assert_eq!(code, 64, "{heard}");
-    assert!(heard.contains("`--size`: expected a size such as 8Gi") && !heard.contains("Kube context"), "{heard}");
+    assert!(
+        heard.contains("`--size`: expected a size such as 8Gi") && !heard.contains("Kube context"),
+        "{heard}"
+    );
     assert!(world.calls().is_empty(), "{heard}");
 }
 
@@ -169,8 +188,14 @@ fn ctrl_c_at_any_question_changes_nothing() {
         talk.session.send_control('c').unwrap();
         let (heard, code) = talk.end();
         assert_eq!(code, 130, "{heard}");
-        assert!(heard.contains("interrupted; nothing was changed") && heard.contains("\x1b[?25h"), "{heard:?}");
-        assert!(world.files() == before && world.calls().iter().all(stand_in::Call::is_read), "{heard}");
+        assert!(
+            heard.contains("interrupted; nothing was changed") && heard.contains("\x1b[?25h"),
+            "{heard:?}"
+        );
+        assert!(
+            world.files() == before && world.calls().iter().all(stand_in::Call::is_read),
+            "{heard}"
+        );
     }
 }
 
@@ -214,7 +239,11 @@ fn shows_the_difference_to_an_existing_profile() {
         talk.hear("-replicas: 5");
         talk.answer("Continue?", answer);
         let (heard, code) = talk.end();
-        assert_eq!((code, read(&world, FILE).contains("\nreplicas: 5")), (i32::from(kept), kept), "{heard}");
+        assert_eq!(
+            (code, read(&world, FILE).contains("\nreplicas: 5")),
+            (i32::from(kept), kept),
+            "{heard}"
+        );
     }
 }
 
@@ -246,7 +275,10 @@ fn imports_a_release_after_two_answers() {
     let world = plain(&stable());
     let mut talk = Talk::begin(&world, &["init", "prodmq", "--from-release", "prodmq"]);
     talk.answer("Namespace of the release [rabbitmq]", "\r");
-    talk.answer("Chart of the release (rabbitmq-6.18.2): directory, .tgz or REPO/CHART", "./charts/stable-like\r");
+    talk.answer(
+        "Chart of the release (rabbitmq-6.18.2): directory, .tgz or REPO/CHART",
+        "./charts/stable-like\r",
+    );
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert!(code == 0 && heard.contains("profiles/prodmq.yaml is written."), "{heard}");

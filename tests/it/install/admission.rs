@@ -1,4 +1,5 @@
-//! Errors of the API server that mqctl finds before it creates anything: invalid values, policies, quotas.
+//! Errors of the API server that mqctl finds before it creates anything: invalid values, policies,
+//! quotas.
 
 use crate::charts::external::speak;
 use crate::harness::transcript::Transcript;
@@ -22,12 +23,13 @@ fn suggests_a_value_for_a_policy_that_rejects_pods() {
     world.object("next", &rendered("builtin"));
     let run = refused(&world, policy);
     assert!(
-        run.stderr.contains("every container needs a liveness probe and a readiness probe; nothing was changed"),
+        run.stderr.contains(
+            "every container needs a liveness probe and a readiness probe; nothing was changed"
+        ),
         "{run}"
     );
     assert!(run.stderr.contains("hint: change `values.livenessProbe` in the profile"), "{run}");
-    let quota =
-        "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n";
+    let quota = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n";
     let world = World::with_secrets();
     world.object("namespace.rabbitmq", &crate::harness::objects::named("Namespace", "rabbitmq"));
     world.object("next", &rendered("builtin"));
@@ -43,9 +45,13 @@ fn rejects_invalid_objects_before_any_change() {
     let world = World::with_secrets();
     speak(&world, "bitnami", "");
     world.object("next", &rendered("bitnami"));
-    let invalid = "The Service \"prodmq\" is invalid: spec.ports[1].name: Duplicate value: \"amqp\"\n";
+    let invalid =
+        "The Service \"prodmq\" is invalid: spec.ports[1].name: Duplicate value: \"amqp\"\n";
     let run = refused(&world, invalid);
-    assert!(run.stderr.contains("spec.ports[1].name: Duplicate value: \"amqp\"; nothing was changed"), "{run}");
+    assert!(
+        run.stderr.contains("spec.ports[1].name: Duplicate value: \"amqp\"; nothing was changed"),
+        "{run}"
+    );
     world.run(&["install", "prodmq", "--yes"]).assert_exit(65).assert_unchanged();
 }
 
@@ -56,18 +62,26 @@ fn rejects_node_ports_outside_the_allowed_range() {
     speak(&world, "bitnami", ", service: {type: NodePort, nodePorts: {amqp: '35600'}}");
     for command in [&["profile", "check", "prodmq"][..], &["plan", "prodmq"]] {
         let run = world.run(command).assert_exit(0);
-        assert!(run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"), "{run}");
+        assert!(
+            run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"),
+            "{run}"
+        );
     }
 }
 
-/// If the namespace does not exist, mqctl validates objects in another one. Its policies do not apply.
+/// If the namespace does not exist, mqctl validates objects in another one. Its policies do not
+/// apply.
 #[test]
 fn ignores_policies_of_another_namespace() {
     let world = World::with_secrets();
     world.object("next", &rendered("builtin"));
-    let policy =
-        "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: no\n";
-    world.respond("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", policy);
+    let policy = "The statefulsets \"prodmq\" is invalid: : ValidatingAdmissionPolicy 'a' with binding 'a' denied request: no\n";
+    world.respond(
+        "kubectl * --namespace default apply --server-side --dry-run=server *",
+        1,
+        "",
+        policy,
+    );
     world.run(&["plan", "prodmq"]).assert_exit(0);
 }
 
@@ -78,7 +92,8 @@ fn checks_the_values_schema_without_helm() {
     let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(
-        run.stderr.contains("`values.users`   unknown key; ") && run.stderr.contains("`users:` at the top level"),
+        run.stderr.contains("`values.users`   unknown key; ")
+            && run.stderr.contains("`users:` at the top level"),
         "{run}"
     );
 }
@@ -86,7 +101,9 @@ fn checks_the_values_schema_without_helm() {
 /// Returns profile and listeners of a release that only accepts TLS.
 fn with_tls() -> World {
     let settings = "listeners.tcp = none\\nweb_mqtt.ssl.port = 15676";
-    with_values(&format!("auth: {{tls: {{enabled: true, existingSecret: c}}}}, extraConfiguration: \"{settings}\""))
+    with_values(&format!(
+        "auth: {{tls: {{enabled: true, existingSecret: c}}}}, extraConfiguration: \"{settings}\""
+    ))
 }
 
 fn with_values(values: &str) -> World {
@@ -98,8 +115,14 @@ fn with_values(values: &str) -> World {
 #[test]
 fn rejects_a_listener_without_a_service_port() {
     let run = with_tls().run(&["profile", "check", "prodmq"]).assert_exit(0);
-    assert!(run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"), "{run}");
-    assert!(run.stderr.contains("extraPorts: [{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"), "{run}");
+    assert!(
+        run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"),
+        "{run}"
+    );
+    assert!(
+        run.stderr.contains("extraPorts: [{name: web-mqtt-tls, port: 15676, targetPort: 15676}]"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -108,7 +131,8 @@ fn prints_the_address_of_the_enabled_listener() {
         (with_tls(), "amqps://user@prodmq.rabbitmq.svc:5671"),
         (with_values("service: {ports: {amqp: 5673}}"), "amqp://user@prodmq.rabbitmq.svc:5673"),
     ] {
-        for object in ["release", "statefulset.prodmq", "service.prodmq", "service.prodmq-headless"] {
+        for object in ["release", "statefulset.prodmq", "service.prodmq", "service.prodmq-headless"]
+        {
             world.remove(&format!("cluster/{object}"));
         }
         let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
@@ -118,10 +142,13 @@ fn prints_the_address_of_the_enabled_listener() {
 
 #[test]
 fn rejects_a_migration_without_a_plain_listener() {
-    let run = with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
+    let run =
+        with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(
-        run.stderr.contains("(`listeners.tcp = none`), which mqctl needs to move messages; nothing was changed"),
+        run.stderr.contains(
+            "(`listeners.tcp = none`), which mqctl needs to move messages; nothing was changed"
+        ),
         "{run}"
     );
 }

@@ -41,7 +41,12 @@ fn reports_all_failed_checks_at_once() {
     let attributes = json!({"verb": "create", "resource": "statefulsets"});
     let review = json!({"spec": {"resourceAttributes": attributes}, "status": {"allowed": false}});
     world.respond(REVIEW, 0, &review.to_string(), "");
-    world.respond(DRY_RUN, 1, "", "pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n");
+    world.respond(
+        DRY_RUN,
+        1,
+        "",
+        "pods \"prodmq-0\" is forbidden: failed quota: team: must specify limits.cpu\n",
+    );
     let run = world.run(&["check", "prodmq"]).assert_exit(1);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @r#"
@@ -74,7 +79,14 @@ fn a_check_without_an_answer_does_not_pass() {
         let world = with_storage(World::new());
         world.respond(pattern, code, "", stderr);
         let run = world.run(&["check"]).assert_exit(69);
-        assert!(run.stdout.lines().last().unwrap().starts_with(&format!("unknown · could not check: {name}")), "{run}");
+        assert!(
+            run.stdout
+                .lines()
+                .last()
+                .unwrap()
+                .starts_with(&format!("unknown · could not check: {name}")),
+            "{run}"
+        );
     }
 }
 
@@ -91,7 +103,10 @@ fn fails_without_helm() {
 #[test]
 fn leaves_admission_of_an_installed_release_to_plan() {
     let run = with_storage(World::installed()).run(&["check", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("skipped") && run.stdout.ends_with("next: mqctl plan prodmq\n"), "{run}");
+    assert!(
+        run.stdout.contains("skipped") && run.stdout.ends_with("next: mqctl plan prodmq\n"),
+        "{run}"
+    );
 }
 
 #[test]

@@ -142,7 +142,13 @@ fn first_install_uses_existing_secrets() {
 fn generates_and_saves_missing_secrets_first() {
     let world = World::new();
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.wrote, ["home/.cache/mqctl/charts (the built-in chart)", "work/profiles/prodmq.secrets.yaml (600)"]);
+    assert_eq!(
+        run.wrote,
+        [
+            "home/.cache/mqctl/charts (the built-in chart)",
+            "work/profiles/prodmq.secrets.yaml (600)"
+        ]
+    );
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
        0.0s Secret prodmq-mqctl-credentials written
@@ -156,11 +162,18 @@ fn generates_and_saves_missing_secrets_first() {
        0.0s the release matches the profile
     ");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    for (key, manifest_keys) in
-        [("erlangCookie", ["erlang-cookie", ".erlang.cookie"]), ("password", ["password", "default-password"])]
-    {
-        let secret = kept.lines().find_map(|l| l.strip_prefix(&format!("{key}: \""))?.strip_suffix('"')).unwrap();
-        assert!(secret.len() == 32 && secret.chars().all(|c| c.is_ascii_alphanumeric()), "{key}: {kept}");
+    for (key, manifest_keys) in [
+        ("erlangCookie", ["erlang-cookie", ".erlang.cookie"]),
+        ("password", ["password", "default-password"]),
+    ] {
+        let secret = kept
+            .lines()
+            .find_map(|l| l.strip_prefix(&format!("{key}: \""))?.strip_suffix('"'))
+            .unwrap();
+        assert!(
+            secret.len() == 32 && secret.chars().all(|c| c.is_ascii_alphanumeric()),
+            "{key}: {kept}"
+        );
         manifest_keys.iter().for_each(|k| assert_eq!(applied(&run, k), objects::base64(secret)));
     }
 }
@@ -175,7 +188,8 @@ fn applied(run: &Transcript, key: &str) -> String {
 
 #[test]
 fn prints_the_report_as_json() {
-    let run = World::with_secrets().run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
+    let run =
+        World::with_secrets().run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(0);
     let mut report = run.json();
     report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
@@ -233,7 +247,8 @@ fn dry_run_changes_nothing() {
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
       6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
-    let json = World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
+    let json =
+        World::new().run(&["install", "prodmq", "--dry-run", "--yes", "-o", "json"]).assert_exit(0);
     json.assert_unchanged();
     assert_eq!((&json.json()["kind"], &json.json()["changes"]), (&"Plan".into(), &true.into()));
 }
@@ -243,7 +258,11 @@ fn reports_that_nothing_changes() {
     let run = World::installed().run(&["install", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"test / rabbitmq / prodmq     nothing to change (revision 1, 3 brokers ready)");
-    assert_eq!(run.asked_pods(), objects::PODS, "each broker is asked whether it accepts the password: {run}");
+    assert_eq!(
+        run.asked_pods(),
+        objects::PODS,
+        "each broker is asked whether it accepts the password: {run}"
+    );
 }
 
 #[test]
@@ -268,11 +287,13 @@ fn keeps_an_existing_namespace() {
 fn passes_the_target_to_each_process() {
     let world = World::with_secrets();
     let kubeconfig = world.path("home/kubeconfig");
-    let given = ["--kubeconfig", kubeconfig.to_str().unwrap(), "--context", "other", "-n", "elsewhere"];
+    let given =
+        ["--kubeconfig", kubeconfig.to_str().unwrap(), "--context", "other", "-n", "elsewhere"];
     let run = world.run(&[&["install", "prodmq", "--yes"], &given[..]].concat()).assert_exit(0);
     for call in &run.calls {
         let line = call.args.join(" ");
-        let context = if call.program == "helm" { "--kube-context other" } else { "--context other" };
+        let context =
+            if call.program == "helm" { "--kube-context other" } else { "--context other" };
         let all = ["--kubeconfig ~/home/kubeconfig", context, "--namespace elsewhere"];
         assert!(all.iter().all(|part| line.contains(part)), "{call}");
     }
@@ -292,13 +313,17 @@ fn stops_and_reports_at_a_failed_step() {
     ");
     let json = world.run(&["install", "prodmq", "--yes", "-o", "json"]).assert_exit(1).json();
     assert_eq!(json["failed"]["title"], "helm install");
-    assert_eq!(json["notReached"], serde_json::json!(["3 brokers booted", "login as user", "compare with profile"]));
+    assert_eq!(
+        json["notReached"],
+        serde_json::json!(["3 brokers booted", "login as user", "compare with profile"])
+    );
 }
 
 #[test]
 fn reports_another_helm_operation_as_temporary() {
     let world = World::with_secrets();
-    let words = "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
+    let words =
+        "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress";
     world.respond("helm upgrade *", 1, "", words);
     assert_snapshot!(world.run(&["install", "prodmq", "--yes"]).assert_exit(75).output(), @"
     $ mqctl install prodmq --yes   [exit 75]

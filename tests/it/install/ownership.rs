@@ -1,4 +1,5 @@
-//! Existing objects with the names of chart objects. mqctl finds them before it runs Helm, and adopts them on request.
+//! Existing objects with the names of chart objects. mqctl finds them before it runs Helm, and
+//! adopts them on request.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -13,7 +14,8 @@ const ADOPT: [&str; 4] = ["install", "prodmq", "--adopt-objects", "--yes"];
 
 /// Returns an object with the labels and annotations of a release.
 fn of_release(kind: &str, name: &str, release: &str, namespace: &str) -> Value {
-    let annotations = json!({"meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": namespace});
+    let annotations =
+        json!({"meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": namespace});
     let labels = json!({"app.kubernetes.io/managed-by": "Helm"});
     json!({"kind": kind, "metadata": {"annotations": annotations, "labels": labels, "name": name}})
 }
@@ -41,7 +43,10 @@ fn refused(run: &Transcript) -> String {
 #[test]
 fn finds_existing_objects_before_running_helm() {
     for verb in ["install", "plan"] {
-        assert!(refused(&by_hand().run(&[verb, "prodmq"])).contains("see: mqctl explain OWNERSHIP"), "{verb}");
+        assert!(
+            refused(&by_hand().run(&[verb, "prodmq"])).contains("see: mqctl explain OWNERSHIP"),
+            "{verb}"
+        );
     }
     assert_snapshot!(refused(&by_hand().run(&["install", "prodmq", "--yes"])), @"
     error: `Service/prodmq` already exists and is not managed by Helm; nothing was changed
@@ -74,17 +79,23 @@ fn adopts_existing_objects_on_request() {
 #[test]
 fn resumes_after_a_kill() {
     let world = by_hand();
-    world.write("kill/after", "kubectl * apply --server-side --force-conflicts --field-manager helm *\n");
+    world.write(
+        "kill/after",
+        "kubectl * apply --server-side --force-conflicts --field-manager helm *\n",
+    );
     world.run_with_children(&ADOPT).assert_exit(128 + 9);
     let run = world.run(&ADOPT).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["create", "upgrade", "annotate"], "{run}");
 }
 
-/// Charts keep some objects when a release is deleted, such as a Secret with the only copy of a password.
+/// Charts keep some objects when a release is deleted, such as a Secret with the only copy of a
+/// password.
 #[test]
 fn adopts_only_objects_whose_release_is_gone() {
     let left = with_object("service.prodmq", &of_release("Service", "prodmq", "old", "rabbitmq"));
-    assert!(refused(&left.run(&["install", "prodmq"])).contains("belongs to the deleted release `old`"));
+    assert!(
+        refused(&left.run(&["install", "prodmq"])).contains("belongs to the deleted release `old`")
+    );
     assert_eq!(left.run(&ADOPT).assert_exit(0).changing_verbs()[0], "apply");
     let lives = with_object("service.prodmq", &of_release("Service", "prodmq", "old", "rabbitmq"));
     let mut old = objects::release("deployed", "3");
@@ -95,7 +106,8 @@ fn adopts_only_objects_whose_release_is_gone() {
     hint: set another `release` in the profile, or `fullnameOverride` under its `values`
     see: mqctl explain OWNERSHIP
     ");
-    let elsewhere = with_object("service.prodmq", &of_release("Service", "prodmq", "prodmq2", "other"));
+    let elsewhere =
+        with_object("service.prodmq", &of_release("Service", "prodmq", "prodmq2", "other"));
     assert!(refused(&elsewhere.run(&ADOPT)).contains("belongs to the release `prodmq2`"));
 }
 
@@ -113,16 +125,20 @@ fn rejects_objects_that_the_chart_cannot_update() {
 
 #[test]
 fn ignores_objects_of_the_same_release() {
-    let world = with_object("service.prodmq", &of_release("Service", "prodmq", "prodmq", "rabbitmq"));
+    let world =
+        with_object("service.prodmq", &of_release("Service", "prodmq", "prodmq", "rabbitmq"));
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(!run.changing_verbs().contains(&"apply"), "{run}");
 }
 
 #[test]
 fn checks_all_objects_of_an_external_chart() {
-    let world = with_object("configmap.prodmq-config", &objects::named("ConfigMap", "prodmq-config"));
+    let world =
+        with_object("configmap.prodmq-config", &objects::named("ConfigMap", "prodmq-config"));
     speak(&world, "bitnami", "");
-    assert!(refused(&world.run(&["install", "prodmq", "--yes"])).contains("`ConfigMap/prodmq-config`"));
+    assert!(
+        refused(&world.run(&["install", "prodmq", "--yes"])).contains("`ConfigMap/prodmq-config`")
+    );
 }
 
 /// Helm refuses to render if such an object exists, but names only the first one.
@@ -132,7 +148,10 @@ fn lists_all_objects_that_would_block_an_upgrade() {
     speak(&world, "bitnami", "");
     world.object("release", &release("16.0.16"));
     for object in ["PodDisruptionBudget", "ServiceAccount"] {
-        world.object(&format!("{}.prodmq", object.to_lowercase()), &objects::named(object, "prodmq"));
+        world.object(
+            &format!("{}.prodmq", object.to_lowercase()),
+            &objects::named(object, "prodmq"),
+        );
     }
     for object in ["service.prodmq", "service.prodmq-headless", "statefulset.prodmq"] {
         let text = std::fs::read_to_string(world.path(&format!("cluster/{object}"))).unwrap();
@@ -145,7 +164,10 @@ fn lists_all_objects_that_would_block_an_upgrade() {
     let words = "Error: UPGRADE FAILED: Unable to continue with update: ServiceAccount \"prodmq\" in namespace \"rabbitmq\" exists and cannot be imported into the current release: invalid ownership metadata; label validation error";
     world.fail_times("helm upgrade * --dry-run *", 1, words);
     let stderr = refused(&world.run(&["upgrade", "prodmq", "--yes"]));
-    assert!(stderr.contains("(and 1 more)") && stderr.contains("mqctl upgrade prodmq --adopt-objects"), "{stderr}");
+    assert!(
+        stderr.contains("(and 1 more)") && stderr.contains("mqctl upgrade prodmq --adopt-objects"),
+        "{stderr}"
+    );
 }
 
 #[test]

@@ -51,7 +51,8 @@ fn upgrades_a_failed_release() {
     assert_eq!(world.run(&AGAIN).assert_exit(0).changing_verbs(), ["upgrade"]);
 }
 
-/// The StatefulSet controller waits for the first new pod, which waits for the second pod, which is still an old one.
+/// The StatefulSet controller waits for the first new pod, which waits for the second pod, which is
+/// still an old one.
 #[test]
 fn replaces_pods_that_cannot_start_after_a_change() {
     let world = World::installed();
@@ -62,7 +63,8 @@ fn replaces_pods_that_cannot_start_after_a_change() {
     assert_eq!(run.changing_verbs(), ["upgrade", "delete"]);
     let delete = &run.plan_changes()[1].args;
     assert!(delete.ends_with(&["pod/prodmq-1".to_owned(), "pod/prodmq-2".to_owned()]), "{run}");
-    // The controller may have replaced one already: its successor has just started, and does not react to SIGTERM.
+    // The controller may have replaced one already: its successor has just started, and does not
+    // react to SIGTERM.
     assert!(delete.windows(2).any(|words| words == ["--grace-period", "10"]), "{run}");
 }
 
@@ -73,7 +75,10 @@ fn only_waits_if_pods_are_starting() {
     let noted = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     world.write("cluster/statefulset.prodmq", &noted.replace("not yet known", &world.digest()));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
-    world.write("cluster/log.prodmq-2", "[pod/prodmq-2/rabbitmq] Recovering 3 queues of type rabbit_classic_queue\n");
+    world.write(
+        "cluster/log.prodmq-2",
+        "[pod/prodmq-2/rabbitmq] Recovering 3 queues of type rabbit_classic_queue\n",
+    );
     let run = world.run(&["install", "prodmq", "--timeout", "1s"]).assert_exit(75);
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
@@ -100,7 +105,10 @@ fn restores_a_lost_secrets_file_from_the_cluster() {
     let run = world.run(&AGAIN).assert_exit(0);
     assert_eq!(run.wrote.last().unwrap(), "work/profiles/prodmq.secrets.yaml (600)");
     let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-    assert!(kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")), "{kept}");
+    assert!(
+        kept.contains(&format!("erlangCookie: \"{COOKIE}\"\npassword: \"{PASSWORD}\"\n")),
+        "{kept}"
+    );
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
        0.0s prodmq.secrets.yaml written
@@ -134,7 +142,10 @@ fn restores_a_lost_secret_from_the_secrets_file() {
     let world = World::installed();
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    assert_eq!(world.run(&AGAIN).assert_exit(0).changing_verbs(), ["create", "upgrade", "annotate"]);
+    assert_eq!(
+        world.run(&AGAIN).assert_exit(0).changing_verbs(),
+        ["create", "upgrade", "annotate"]
+    );
 }
 
 #[test]

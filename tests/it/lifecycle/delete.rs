@@ -55,7 +55,10 @@ fn stops_brokers_in_order_and_keeps_the_data() {
 fn purge_deletes_volumes_and_secret() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]);
+    assert_eq!(
+        run.changing_verbs(),
+        ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]
+    );
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     purged. Profile and secrets file are kept: mqctl install prodmq creates an empty cluster with the same credentials.
@@ -118,13 +121,21 @@ fn install_restores_a_deleted_release_without_the_secrets_file() {
     world.remove(SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "annotate", "exec"]);
-    assert_eq!(world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"), secret);
+    assert_eq!(
+        world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"),
+        secret
+    );
 }
 
 #[test]
 fn a_failed_step_stops_the_delete() {
     let world = World::installed();
-    world.respond("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    world.respond(
+        "kubectl * --replicas 1",
+        1,
+        "",
+        "Error from server: etcdserver: request timed out",
+    );
     let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).assert_exit(75);
     assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale"]);
     let mut report = run.json();
@@ -176,12 +187,14 @@ fn refuses_to_delete_volumes_that_should_be_kept() {
     for event in ["whenScaled", "whenDeleted"] {
         let world = World::installed();
         let mut set = objects::stateful_set(3, &world.digest());
-        set["spec"]["persistentVolumeClaimRetentionPolicy"] = serde_json::json!({ event: "Delete" });
+        set["spec"]["persistentVolumeClaimRetentionPolicy"] =
+            serde_json::json!({ event: "Delete" });
         world.object("statefulset.prodmq", &set);
         let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(78);
         run.assert_unchanged();
         assert!(
-            run.stderr.contains(&format!("`{event}: Delete`")) && run.stderr.contains("patch statefulset"),
+            run.stderr.contains(&format!("`{event}: Delete`"))
+                && run.stderr.contains("patch statefulset"),
             "{run}"
         );
     }
@@ -194,12 +207,19 @@ fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
         let world = World::installed();
         let mut set = objects::stateful_set(3, &world.digest());
         let hook = serde_json::json!({"preStop": {"exec": {"command": ["sh", hook]}}});
-        set["spec"]["template"]["spec"]["containers"] = serde_json::json!([{"name": "rabbitmq", "lifecycle": hook}]);
+        set["spec"]["template"]["spec"]["containers"] =
+            serde_json::json!([{"name": "rabbitmq", "lifecycle": hook}]);
         world.object("statefulset.prodmq", &set);
         world.respond("kubectl * delete * --wait=false pod/*", 0, "", "");
-        world.respond("kubectl * exec * rabbitmqctl stop", 137, "", "command terminated with exit code 137");
+        world.respond(
+            "kubectl * exec * rabbitmqctl stop",
+            137,
+            "",
+            "command terminated with exit code 137",
+        );
         let run = world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-        let stops = run.calls.iter().filter(|call| call.to_string().ends_with(" rabbitmqctl stop")).count();
+        let stops =
+            run.calls.iter().filter(|call| call.to_string().ends_with(" rabbitmqctl stop")).count();
         assert_eq!(stops, ends, "{run}");
     }
 }
@@ -216,6 +236,7 @@ fn the_next_installation_cannot_start_only_some_of_the_brokers() {
     let line = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
     world.profile("prodmq", &format!("format: 1\nnamespace: rabbitmq\n{line}\n"));
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let secret =
+        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     assert!(!secret.contains("deleted-brokers"), "a later `scale` would make the number wrong");
 }

@@ -34,7 +34,10 @@ fn running() -> World {
         counted("stuck", "quorum", None),
         counted("events", "stream", Some(0)),
     ];
-    world.write("cluster/inventory.prodmq", &format!("{}\n", json!({"queues": queues, "transientMessages": 3})));
+    world.write(
+        "cluster/inventory.prodmq",
+        &format!("{}\n", json!({"queues": queues, "transientMessages": 3})),
+    );
     world.object("definitions.json", &with_queue("orders"));
     world
 }
@@ -59,7 +62,9 @@ fn imported_queue(run: &Transcript) -> Option<String> {
 }
 
 fn deletes_volumes(run: &Transcript) -> bool {
-    run.changes().iter().any(|call| call.args.iter().any(|arg| arg.starts_with("persistentvolumeclaim/")))
+    run.changes()
+        .iter()
+        .any(|call| call.args.iter().any(|arg| arg.starts_with("persistentvolumeclaim/")))
 }
 
 #[test]
@@ -94,7 +99,10 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
     refused.assert_unchanged();
     assert!(refused.stderr.contains("1212  / orders"), "{refused}");
     let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
-    assert_eq!(plan["lostMessages"]["queues"][0], json!({"queue": "/ orders", "messages": 1212, "stream": false}));
+    assert_eq!(
+        plan["lostMessages"]["queues"][0],
+        json!({"queue": "/ orders", "messages": 1212, "stream": false})
+    );
 }
 
 #[test]
@@ -102,9 +110,18 @@ fn rebuild_keeps_the_credentials_and_the_default_queue_type() {
     let world = running();
     let run = world.run(&REBUILD).assert_exit(0);
     assert_eq!(imported_queue(&run).as_deref(), Some("orders"));
-    assert!(deletes_volumes(&run) && !run.wrote.iter().any(|file| file.contains("secrets")), "{run}");
-    assert!(run.calls.iter().any(|call| call.stdin.contains(r#""initialQueueType":"classic""#)), "{run}");
-    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["credentialsAgree"], true);
+    assert!(
+        deletes_volumes(&run) && !run.wrote.iter().any(|file| file.contains("secrets")),
+        "{run}"
+    );
+    assert!(
+        run.calls.iter().any(|call| call.stdin.contains(r#""initialQueueType":"classic""#)),
+        "{run}"
+    );
+    assert_eq!(
+        world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json()["credentialsAgree"],
+        true
+    );
 }
 
 #[test]
@@ -114,18 +131,23 @@ fn rebuild_resumes_with_the_same_backup_and_never_deletes_the_new_volumes() {
     let marked = || {
         let world = running();
         let claim = fs::read_to_string(world.path(CLAIM)).unwrap();
-        world.write(CLAIM, &claim.replace(r#""metadata":{"#, r#""metadata":{"labels":{"age":"old"},"#));
+        world.write(
+            CLAIM,
+            &claim.replace(r#""metadata":{"#, r#""metadata":{"labels":{"age":"old"},"#),
+        );
         world
     };
     World::after_each_kill(marked, &REBUILD, |world| {
-        let has_old_volumes = fs::read_to_string(world.path(CLAIM)).is_ok_and(|claim| claim.contains("old"));
+        let has_old_volumes =
+            fs::read_to_string(world.path(CLAIM)).is_ok_and(|claim| claim.contains("old"));
         let backups = world.files_below(BACKUPS);
 
         let run = world.run(&REBUILD).assert_exit(0);
         assert_eq!(deletes_volumes(&run), has_old_volumes, "{run}");
         assert!(has_old_volumes || world.files_below(BACKUPS) == backups, "{run}");
         assert!(
-            run.stdout.contains("rebuild is complete") || imported_queue(&run).as_deref() == Some("orders"),
+            run.stdout.contains("rebuild is complete")
+                || imported_queue(&run).as_deref() == Some("orders"),
             "{run}"
         );
         world.run(&["plan", "prodmq"]).assert_exit(0);
@@ -141,7 +163,11 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     assert!(status.stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
     let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4).stdout;
     assert!(doctor.contains("a rebuild has not finished"), "{doctor}");
-    assert!(doctor.contains("risk:  the messages on old volumes are lost") && doctor.contains("--abandon"), "{doctor}");
+    assert!(
+        doctor.contains("risk:  the messages on old volumes are lost")
+            && doctor.contains("--abandon"),
+        "{doctor}"
+    );
     world.run(&["definitions", "export", "prodmq"]).assert_exit(78).assert_unchanged();
     world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();
 
@@ -151,7 +177,10 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     assert!(lost.stderr.contains("the backup of the interrupted rebuild was not found"), "{lost}");
     world.run(&[&PLAN[..], &["--backup-dir", "."]].concat()).assert_exit(0);
 
-    assert_eq!(world.run(&["rebuild", "prodmq", "--abandon", "--yes"]).assert_exit(0).changing_verbs(), ["annotate"]);
+    assert_eq!(
+        world.run(&["rebuild", "prodmq", "--abandon", "--yes"]).assert_exit(0).changing_verbs(),
+        ["annotate"]
+    );
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
 }
 
@@ -168,7 +197,10 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
     hint: mqctl rebuild prodmq --file PATH   # a backup in another place
     hint: mqctl rebuild prodmq --no-import   # only what the profile declares
     ");
-    assert_eq!(imported_queue(&down().run(&[&REBUILD[..], &["--no-import"]].concat()).assert_exit(0)), None);
+    assert_eq!(
+        imported_queue(&down().run(&[&REBUILD[..], &["--no-import"]].concat()).assert_exit(0)),
+        None
+    );
 
     save_backup(&world, "test_rabbitmq_2020-02-01T00-00-00Z", "orders");
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "older");
@@ -176,13 +208,19 @@ fn rebuild_without_brokers_imports_the_last_backup_of_this_cluster() {
     assert_eq!(status["lastBackup"]["savedAt"], "2020-02-01T00:00:00Z");
     let run = world.run(&REBUILD).assert_exit(0);
     assert_eq!(imported_queue(&run).as_deref(), Some("orders"));
-    assert!(run.stderr.contains("h ago, ") && run.stderr.contains("their number is unknown"), "{run}");
+    assert!(
+        run.stderr.contains("h ago, ") && run.stderr.contains("their number is unknown"),
+        "{run}"
+    );
 }
 
 #[test]
 fn rebuild_deletes_nothing_unless_it_can_import_the_definitions() {
     let world = running();
-    world.object("definitions.json", &json!({"users": [{"name": "admin", "password": "admin", "tags": []}]}));
+    world.object(
+        "definitions.json",
+        &json!({"users": [{"name": "admin", "password": "admin", "tags": []}]}),
+    );
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("everyone can log in as user `admin`"), "{run}");
@@ -201,28 +239,44 @@ fn rebuild_and_purge_name_the_cause_of_an_export_that_crashes() {
     for command in [&REBUILD[..], &PURGE] {
         let run = world.run(command).assert_exit(69);
         run.assert_unchanged();
-        assert!(run.stderr.contains("`federation-upstream-set`") && run.stderr.contains("list_parameters"), "{run}");
+        assert!(
+            run.stderr.contains("`federation-upstream-set`")
+                && run.stderr.contains("list_parameters"),
+            "{run}"
+        );
     }
 }
 
 #[test]
 fn rebuild_does_not_export_an_empty_broker_beside_the_cluster() {
     let world = running();
-    world.answer_once("*exec --stdin prodmq-0*definitions:export*", &json!({"vhosts": [{"name": "/"}]}));
+    world.answer_once(
+        "*exec --stdin prodmq-0*definitions:export*",
+        &json!({"vhosts": [{"name": "/"}]}),
+    );
     let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
-    assert!(plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec --stdin prodmq-1"), "{plan:#}");
+    assert!(
+        plan["steps"][0]["calls"][0].as_str().unwrap().contains("exec --stdin prodmq-1"),
+        "{plan:#}"
+    );
 }
 
 #[test]
 fn purge_exports_the_definitions_first_or_names_the_last_backup() {
     let run = running().run_with(("MQCTL_BACKUP_DIR", "saved"), &PURGE).assert_exit(0);
-    let is_backup = |file: &String| file.starts_with("work/saved/prodmq/test_rabbitmq_") && file.ends_with("(600)");
+    let is_backup = |file: &String| {
+        file.starts_with("work/saved/prodmq/test_rabbitmq_") && file.ends_with("(600)")
+    };
     assert!(run.wrote.iter().any(is_backup), "{run}");
 
     let world = down();
     save_backup(&world, "test_rabbitmq_2020-01-01T00-00-00Z", "orders");
     let run = world.run(&PURGE).assert_exit(0);
-    assert!(run.stderr.contains("no broker can export the definitions first; the last backup was saved "), "{run}");
+    assert!(
+        run.stderr
+            .contains("no broker can export the definitions first; the last backup was saved "),
+        "{run}"
+    );
 }
 
 #[test]
@@ -231,9 +285,15 @@ fn deletes_nothing_if_the_new_objects_are_invalid() {
     world.profile("prodmq", &format!("{PROFILE}resources: {{requests: {{memory: 2Gi}}}}\n"));
     world.object("next", &crate::plan::lint::rendered("builtin"));
     let invalid = "The StatefulSet \"prodmq\" is invalid: requests: must be less than or equal to memory limit\n";
-    // The fake objects lack Helm's labels, so the search for objects of other owners must find none.
+    // The fake objects lack Helm's labels, so the search for objects of other owners must find
+    // none.
     world.respond("kubectl * get * networkpolicy/prodmq *", 0, "", "");
-    world.respond("kubectl * --namespace default apply --server-side --dry-run=server *", 1, "", invalid);
+    world.respond(
+        "kubectl * --namespace default apply --server-side --dry-run=server *",
+        1,
+        "",
+        invalid,
+    );
     let run = world.run(&REBUILD).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("the API server rejects an object"), "{run}");
@@ -251,7 +311,11 @@ fn names_the_entries_that_the_profile_changes_after_the_backup() {
     for (limit, is_named) in [(5, false), (1, true)] {
         world.write("work/profiles/d.json", &with_limit(limit).to_string());
         let plan = world.run(&PLAN).assert_exit(0).stdout;
-        assert_eq!(plan.contains("replaces the values of the backup for policy `/ limit`"), is_named, "{plan}");
+        assert_eq!(
+            plan.contains("replaces the values of the backup for policy `/ limit`"),
+            is_named,
+            "{plan}"
+        );
         assert!(!plan.contains("left out"), "`cluster_tags` is empty: {plan}");
     }
 }
@@ -262,5 +326,8 @@ fn imports_the_backup_before_the_definitions_of_the_profile() {
     world.profile("prodmq", &format!("{PROFILE}definitions: d.json\n"));
     world.write("work/profiles/d.json", &with_queue("declared").to_string());
     let plan = world.run(&PLAN).assert_exit(0).stdout;
-    assert!(plan.find("import the backup").unwrap() < plan.find("import definitions").unwrap(), "{plan}");
+    assert!(
+        plan.find("import the backup").unwrap() < plan.find("import definitions").unwrap(),
+        "{plan}"
+    );
 }

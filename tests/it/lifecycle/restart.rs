@@ -14,7 +14,10 @@ pub const QUEUES: &str = "kubectl * exec *queues:list*false*";
 pub const COUNTS: &str = "kubectl * exec *queues:list*true*";
 
 fn brokers(ordinals: &[u32]) -> Vec<String> {
-    ordinals.iter().map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local")).collect()
+    ordinals
+        .iter()
+        .map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local"))
+        .collect()
 }
 
 pub fn queue(name: &str, kind: &str, members: &[u32], online: &[u32]) -> Value {
@@ -26,7 +29,8 @@ pub fn queue(name: &str, kind: &str, members: &[u32], online: &[u32]) -> Value {
 pub fn counted(name: &str, kind: &str, ready: Option<u64>) -> Value {
     let mut queue = queue(name, kind, &[0], &[0]);
     queue["durable"] = true.into();
-    queue["counts"] = json!(ready.map(|ready| json!({"ready": ready, "unacked": 0, "consumers": 0})));
+    queue["counts"] =
+        json!(ready.map(|ready| json!({"ready": ready, "unacked": 0, "consumers": 0})));
     queue
 }
 
@@ -37,9 +41,11 @@ pub fn answer(running: &[u32], queues: &[Value]) -> String {
     format!("mqctl {cluster}")
 }
 
-/// Gives the release a quorum queue, and a classic queue on its last broker. A recreated pod has no uid.
+/// Gives the release a quorum queue, and a classic queue on its last broker. A recreated pod has no
+/// uid.
 pub fn with_queues(world: World) -> World {
-    let queues = [queue("orders", "quorum", &[0, 1, 2], &[0, 1, 2]), queue("mails", "classic", &[2], &[2])];
+    let queues =
+        [queue("orders", "quorum", &[0, 1, 2], &[0, 1, 2]), queue("mails", "classic", &[2], &[2])];
     world.respond(QUEUES, 0, &answer(&[0, 1, 2], &queues), "");
     for name in PODS {
         let mut pod = objects::pod(name, &objects::running(true));
@@ -89,7 +95,10 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
     };
     let all = [0, 1, 2];
     let texts = [
-        refused(&all, &[queue("alone", "quorum", &[1], &[1]), queue("pair", "stream", &[0, 1], &[0, 1])]),
+        refused(
+            &all,
+            &[queue("alone", "quorum", &[1], &[1]), queue("pair", "stream", &[0, 1], &[0, 1])],
+        ),
         refused(&all, &[queue("orders", "quorum", &all, &[0, 2])]),
         refused(&[0, 2], &[]),
     ];
@@ -136,7 +145,9 @@ fn next_run_restarts_only_the_remaining_brokers() {
         || with_queues(World::installed()),
         &RESTART,
         |world| {
-            let text = |file: &str| std::fs::read_to_string(world.path(&format!("cluster/{file}"))).unwrap();
+            let text = |file: &str| {
+                std::fs::read_to_string(world.path(&format!("cluster/{file}"))).unwrap()
+            };
             let is_noted = || text("statefulset.prodmq").contains("mqctl/restarting");
 
             // Without the note, the next restart is a new one.

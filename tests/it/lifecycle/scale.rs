@@ -41,7 +41,9 @@ fn with_set(change: impl FnOnce(&mut Value)) -> World {
 }
 
 fn steps(run: &Transcript) -> Vec<String> {
-    let describe = |step: &Value| format!("{} {}", step["danger"].as_str().unwrap(), step["title"].as_str().unwrap());
+    let describe = |step: &Value| {
+        format!("{} {}", step["danger"].as_str().unwrap(), step["title"].as_str().unwrap())
+    };
     run.json()["steps"].as_array().unwrap().iter().map(describe).collect()
 }
 
@@ -92,10 +94,16 @@ fn keeps_the_pod_of_a_broker_that_cannot_leave() {
     world.refuse("*members:leave", "1 queues still need this broker");
     let world = with_messages(world);
     let run = world.run(&DOWN).assert_exit(1);
-    assert!(run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"), "{run}");
+    assert!(
+        run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"),
+        "{run}"
+    );
     assert_eq!(profile(&world), PROFILE.replace("namespace", "replicas: 2\nnamespace"));
     let run = world.run(&["upgrade", "prodmq", "--confirm", "prodmq"]).assert_exit(1);
-    assert!(run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"), "{run}");
+    assert!(
+        run.stderr.contains("still need this broker") && !run.changing_verbs().contains(&"scale"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -103,7 +111,10 @@ fn does_not_roll_back_to_the_old_number_of_brokers() {
     let world = with_messages(World::installed());
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = refused(&world, &["scale", "prodmq", "2", "--dry-run"], 0);
-    assert!(run.stdout.contains("delete the Helm release record") && !run.stdout.contains("roll back"), "{run}");
+    assert!(
+        run.stdout.contains("delete the Helm release record") && !run.stdout.contains("roll back"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -117,7 +128,9 @@ fn refuses_to_remove_brokers_from_an_unhealthy_cluster() {
     let unscheduled = with_messages(World::installed());
     unscheduled.object("pod.prodmq-2", &objects::pod(PODS[2], &objects::unscheduled()));
     let scaled_by_hand = with_set(|set| set["spec"]["replicas"] = 2.into());
-    let deletes = with_set(|set| set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"}));
+    let deletes = with_set(|set| {
+        set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
+    });
     let errors = [
         refused(&with_answer(124, ""), &DOWN, 69),
         refused(&with_answer(0, &answer(&[0, 2], &[])), &DOWN, 78),
@@ -160,9 +173,12 @@ fn refuses_a_new_version_and_impossible_numbers() {
 
 #[test]
 fn replicas_in_the_profile_have_the_same_steps_as_scale() {
-    for (replicas, member_step) in [("2", "changes move queue members"), ("5", "changes add queue members")] {
+    for (replicas, member_step) in
+        [("2", "changes move queue members"), ("5", "changes add queue members")]
+    {
         let world = with_messages(World::installed());
-        let by_scale = steps(&refused(&world, &["scale", "prodmq", replicas, "--dry-run", "-o", "json"], 0));
+        let by_scale =
+            steps(&refused(&world, &["scale", "prodmq", replicas, "--dry-run", "-o", "json"], 0));
         assert_eq!(by_scale[0], "changes profiles/prodmq.yaml");
         assert!(by_scale.iter().any(|step| step == member_step), "{by_scale:?}");
 
@@ -195,8 +211,9 @@ fn upgrade_refuses_more_brokers_together_with_a_new_version() {
 #[test]
 fn does_not_start_fewer_brokers_than_were_stopped() {
     let world = with_set(|set| set["spec"]["replicas"] = 0.into());
-    let manifest =
-        |replicas: u32| format!("kind: StatefulSet\nmetadata: {{name: prodmq}}\nspec: {{replicas: {replicas}}}\n");
+    let manifest = |replicas: u32| {
+        format!("kind: StatefulSet\nmetadata: {{name: prodmq}}\nspec: {{replicas: {replicas}}}\n")
+    };
     world.write("cluster/manifest", &manifest(3));
     world.object("next", &json!({"manifest": manifest(1)}));
     world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
@@ -214,11 +231,18 @@ fn does_not_start_fewer_brokers_than_were_stopped() {
 fn never_rolls_back_to_a_revision_with_other_brokers() {
     let world = World::installed();
     world.object("release", &objects::release("pending-upgrade", "2"));
-    world.write("cluster/manifest", "kind: StatefulSet\nmetadata: {name: prodmq}\nspec: {replicas: 1}\n");
+    world.write(
+        "cluster/manifest",
+        "kind: StatefulSet\nmetadata: {name: prodmq}\nspec: {replicas: 1}\n",
+    );
 
     for command in ["upgrade", "unlock"] {
         let run = refused(&world, &[command, "prodmq", "--dry-run"], 0);
-        assert!(run.stdout.contains("delete the Helm release record") && !run.stdout.contains("roll back"), "{run}");
+        assert!(
+            run.stdout.contains("delete the Helm release record")
+                && !run.stdout.contains("roll back"),
+            "{run}"
+        );
     }
 }
 
@@ -238,17 +262,22 @@ fn with_single_members(declared_size: u32) -> World {
         status["queueReport"] = json!({"total": 2, "impaired": cluster});
         world.object(&format!("answer.{pod}"), &status);
 
-        world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+        world.write(
+            &format!("cluster/log.{pod}"),
+            &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+        );
         let with_queues = format!("\"login\":true,\"impaired\":{cluster}");
-        world.write(&format!("cluster/probe.{pod}"), &doctor::probe(pod, true).replace("\"login\":true", &with_queues));
+        world.write(
+            &format!("cluster/probe.{pod}"),
+            &doctor::probe(pod, true).replace("\"login\":true", &with_queues),
+        );
     }
     world
 }
 
 #[test]
 fn status_and_doctor_warn_of_messages_on_one_volume() {
-    const WARNING: &str =
-        "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of prodmq-0";
+    const WARNING: &str = "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of prodmq-0";
     let world = with_single_members(3);
 
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
@@ -256,7 +285,10 @@ fn status_and_doctor_warn_of_messages_on_one_volume() {
     assert!(status.stdout.contains("fix: mqctl recover prodmq"), "{status}");
 
     let doctor = world
-        .run(&[&DOCTOR[..], &["--only", "QQ-MEMBERS", "--fail-on", "warning", "-o", "json"]].concat())
+        .run(
+            &[&DOCTOR[..], &["--only", "QQ-MEMBERS", "--fail-on", "warning", "-o", "json"]]
+                .concat(),
+        )
         .assert_exit(4);
     let finding = &doctor.json()["findings"][0];
     assert!(finding.to_string().contains(WARNING), "{doctor}");
@@ -266,13 +298,18 @@ fn status_and_doctor_warn_of_messages_on_one_volume() {
 
     let fix: Vec<&str> = warning["fix"].as_str().unwrap().split(' ').skip(1).collect();
     let run = world.run(&[&fix[..], &["--dry-run"]].concat()).assert_exit(0);
-    assert!(run.stdout.contains("add members on prodmq-1") && run.stdout.contains("add members on prodmq-2"), "{run}");
+    assert!(
+        run.stdout.contains("add members on prodmq-1")
+            && run.stdout.contains("add members on prodmq-2"),
+        "{run}"
+    );
 }
 
 /// This is also the state after an upgrade that was interrupted before its last step.
 #[test]
 fn upgrade_adds_missing_members() {
-    let run = refused(&with_single_members(3), &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
+    let run =
+        refused(&with_single_members(3), &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
     assert_eq!(steps(&run), ["changes add queue members", "reads compare with profile"]);
 }
 
@@ -305,4 +342,39 @@ fn install_on_kept_volumes_adds_missing_members() {
 
     let run = refused(&world, &["install", "prodmq", "--dry-run", "-o", "json"], 0);
     assert_eq!(steps(&run).iter().nth_back(1).unwrap(), "changes add queue members");
+}
+
+/// Three brokers, of which the next revision of the release has two.
+fn before_scaling_down() -> World {
+    let world = with_messages(World::installed());
+    let change = |file: &str, change: &dyn Fn(&mut Value)| {
+        let text = std::fs::read_to_string(world.path(file)).unwrap();
+        let mut object: Value = serde_json::from_str(&text).unwrap();
+        change(&mut object);
+        world.write(file, &object.to_string());
+    };
+
+    std::fs::remove_file(world.path("chart/pod.prodmq-2")).unwrap();
+    change("chart/statefulset.prodmq", &|set| {
+        set["spec"]["replicas"] = 2.into();
+        set["status"]["readyReplicas"] = 2.into();
+        set["status"]["updatedReplicas"] = 2.into();
+    });
+    for pod in &PODS[..2] {
+        change(&format!("chart/answer.{pod}"), &|answer| {
+            for list in ["members", "up"] {
+                answer[list].as_array_mut().unwrap().truncate(2);
+            }
+        });
+    }
+    world
+}
+
+#[test]
+fn next_run_completes_a_killed_scale() {
+    World::after_each_kill(before_scaling_down, &DOWN, |world| {
+        world.assert_completes(&DOWN);
+        assert!(!world.path("cluster/pod.prodmq-2").exists());
+        assert!(profile(world).contains("replicas: 2"));
+    });
 }

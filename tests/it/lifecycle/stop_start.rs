@@ -11,7 +11,10 @@ const STOP: [&str; 3] = ["stop", "prodmq", "--yes"];
 const START: [&str; 3] = ["start", "prodmq", "--yes"];
 
 fn set(world: &World) -> Value {
-    serde_json::from_str(&std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap()).unwrap()
+    serde_json::from_str(
+        &std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap(),
+    )
+    .unwrap()
 }
 
 fn note(world: &World) -> Option<String> {
@@ -23,7 +26,8 @@ fn stopped() -> World {
     let world = World::installed();
     world.run(&STOP).assert_exit(0);
     let mut set = set(&world);
-    set["metadata"]["annotations"]["mqctl/stopped"] = "3 4 2026-03-02T20:00:00Z alice@laptop".into();
+    set["metadata"]["annotations"]["mqctl/stopped"] =
+        "3 4 2026-03-02T20:00:00Z alice@laptop".into();
     world.object("statefulset.prodmq", &set);
     world
 }
@@ -115,7 +119,10 @@ fn all_commands_handle_a_stopped_cluster() {
         assert!(run.stdout.contains(WHO) && run.stdout.contains("mqctl start prodmq"), "{run}");
         assert!(!run.stdout.contains("drift") && !run.stdout.contains("kubectl"), "{run}");
     }
-    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).json()["scaledToZero"]["user"], "alice@laptop");
+    assert_eq!(
+        world.run(&["status", "prodmq", "-o", "json"]).json()["scaledToZero"]["user"],
+        "alice@laptop"
+    );
     let others = [
         &["plan", "prodmq"][..],
         &["upgrade", "prodmq", "--yes"],
@@ -130,7 +137,10 @@ fn all_commands_handle_a_stopped_cluster() {
     for args in others {
         let run = world.run(args).assert_exit(78);
         run.assert_unchanged();
-        assert!(run.stderr.contains(WHO) && run.stderr.contains("hint: mqctl start prodmq"), "{run}");
+        assert!(
+            run.stderr.contains(WHO) && run.stderr.contains("hint: mqctl start prodmq"),
+            "{run}"
+        );
     }
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
 }
@@ -178,10 +188,15 @@ fn stop_and_start_resume_after_a_kill() {
         for args in [START, STOP, START] {
             world.run(&args).assert_exit(0);
             let brokers = if args == STOP { 0 } else { 3 };
-            let pods = world.files_below("cluster").keys().filter(|file| file.starts_with("cluster/pod.")).count();
+            let pods = world
+                .files_below("cluster")
+                .keys()
+                .filter(|file| file.starts_with("cluster/pod."))
+                .count();
             assert_eq!((&set(world)["spec"]["replicas"], pods), (&json!(brokers), brokers));
         }
-        let text = set(world).to_string() + &std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
+        let text = set(world).to_string()
+            + &std::fs::read_to_string(world.path("cluster/pod.prodmq-0")).unwrap();
         assert!(!text.contains("mqctl/stopping"), "{text}");
     });
 
@@ -211,11 +226,19 @@ fn starts_all_brokers_after_an_interrupted_delete() {
 #[test]
 fn reports_an_interrupted_stop() {
     let world = World::installed();
-    world.respond("kubectl * --replicas 1", 1, "", "Error from server: etcdserver: request timed out");
+    world.respond(
+        "kubectl * --replicas 1",
+        1,
+        "",
+        "Error from server: etcdserver: request timed out",
+    );
     world.run(&STOP).assert_exit(75);
     for (verb, code) in [("status", 1), ("doctor", 4)] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(code);
-        assert!(run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl start prodmq"), "{run}");
+        assert!(
+            run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl start prodmq"),
+            "{run}"
+        );
     }
 }
 
@@ -248,7 +271,9 @@ fn rejects_a_stop_that_loses_data() {
 /// Khepri needs a majority to start, but ordered pods start only one after another.
 #[test]
 fn warns_before_a_stop_that_needs_a_recovery() {
-    for (image, warns) in [("rabbitmq:4.3.6-management", true), ("rabbitmq:4.0.5-management", false)] {
+    for (image, warns) in
+        [("rabbitmq:4.3.6-management", true), ("rabbitmq:4.0.5-management", false)]
+    {
         let world = World::installed();
         let mut set = set(&world);
         let probe = json!({"exec": {"command": ["rabbitmq-diagnostics", "-q", "check_running"]}});
@@ -258,7 +283,8 @@ fn warns_before_a_stop_that_needs_a_recovery() {
         set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
         world.object("statefulset.prodmq", &set);
         let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
-        let warning = run.stdout.contains("KHEPRI-LEADER") && run.stdout.contains("--recreate-statefulset");
+        let warning =
+            run.stdout.contains("KHEPRI-LEADER") && run.stdout.contains("--recreate-statefulset");
         assert_eq!(warning, warns, "{run}");
     }
 }
@@ -269,7 +295,9 @@ fn refers_to_the_command_that_must_run_first() {
     let mut set = set(&recovery);
     set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();
     recovery.object("statefulset.prodmq", &set);
-    for (world, hint) in [(recovery, "mqctl recover prodmq"), (World::with_secrets(), "mqctl install prodmq")] {
+    for (world, hint) in
+        [(recovery, "mqctl recover prodmq"), (World::with_secrets(), "mqctl install prodmq")]
+    {
         for args in [STOP, START] {
             let run = world.run(&args).assert_exit(78);
             run.assert_unchanged();
@@ -307,18 +335,36 @@ fn reports_a_stopped_cluster_as_stopped() {
     let world = stopped();
     let status = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(status.stdout.contains("prodmq-0   stopped"), "{status}");
-    world.respond("kubectl * logs *", 1, "", "Error from server (NotFound): pods \"prodmq-0\" not found");
+    world.respond(
+        "kubectl * logs *",
+        1,
+        "",
+        "Error from server (NotFound): pods \"prodmq-0\" not found",
+    );
     let logs = world.run(&["logs", "prodmq"]).assert_exit(1);
-    assert!(logs.stderr.contains("`prodmq` is stopped") && logs.stderr.contains("mqctl start prodmq"), "{logs}");
+    assert!(
+        logs.stderr.contains("`prodmq` is stopped") && logs.stderr.contains("mqctl start prodmq"),
+        "{logs}"
+    );
 }
 
 #[test]
 fn names_a_broker_without_its_volume() {
     let world = stopped();
-    assert!(!world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0).stdout.contains("without data"));
+    assert!(
+        !world
+            .run(&["start", "prodmq", "--dry-run"])
+            .assert_exit(0)
+            .stdout
+            .contains("without data")
+    );
     world.remove("cluster/persistentvolumeclaim.data-prodmq-2");
     let run = world.run(&["start", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("warning: prodmq-2 starts without data: it is new, or its volume is lost"), "{run}");
+    assert!(
+        run.stdout
+            .contains("warning: prodmq-2 starts without data: it is new, or its volume is lost"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -346,7 +392,10 @@ fn warns_if_the_first_broker_of_a_mnesia_cluster_is_down() {
     for (version, warns) in [("4.0.5", true), ("4.3.6", false)] {
         let world = World::installed();
         let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-        world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, version));
+        world.write(
+            "cluster/secret.prodmq-mqctl-credentials",
+            &secret.replace(mqctl::profile::Image::TAG, version),
+        );
         world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(false)));
         let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
         assert_eq!(run.output().contains("may have old metadata"), warns, "{run}");

@@ -22,7 +22,8 @@ pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic"
 
 /// Returns the inventory of a cluster. `counts` are the ready messages of each queue.
 pub fn inventory(queues: &[(&str, &str)], counts: &[u64]) -> Value {
-    let queues = queues.iter().zip(counts).map(|((name, kind), count)| counted(name, kind, Some(*count)));
+    let queues =
+        queues.iter().zip(counts).map(|((name, kind), count)| counted(name, kind, Some(*count)));
     let queues: Vec<Value> = queues.collect();
     json!({
         "version": "4.3.6", "queues": queues, "transientMessages": 0, "clients": [], "plugins": ["rabbitmq_management"],
@@ -31,8 +32,10 @@ pub fn inventory(queues: &[(&str, &str)], counts: &[u64]) -> Value {
 }
 
 fn with_shovels(mut inventory: Value) -> Value {
-    inventory["shovels"] =
-        QUEUES.iter().map(|(name, _)| json!({"vhost": "/", "name": format!("mqctl-migrate-{name}")})).collect();
+    inventory["shovels"] = QUEUES
+        .iter()
+        .map(|(name, _)| json!({"vhost": "/", "name": format!("mqctl-migrate-{name}")}))
+        .collect();
     inventory
 }
 
@@ -52,7 +55,9 @@ pub fn with_clients(mut inventory: Value, count: usize) -> Value {
 /// Sets the objects that Helm creates for the new release.
 fn next(world: &World) {
     std::fs::create_dir(world.path("chart-next")).unwrap();
-    let put = |file: &str, object: &Value| world.write(&format!("chart-next/{file}"), &object.to_string());
+    let put = |file: &str, object: &Value| {
+        world.write(&format!("chart-next/{file}"), &object.to_string());
+    };
     let mut release = objects::release("deployed", "REVISION");
     release["name"] = "prodmq-next".into();
     put("release-next", &release);
@@ -81,9 +86,13 @@ pub fn leaving() -> World {
 /// Prepares an existing release in the same way.
 pub fn to_be_left(world: &World) {
     next(world);
-    let definition = |(name, kind): &(&str, &str)| json!({"name": name, "vhost": "/", "type": kind});
+    let definition =
+        |(name, kind): &(&str, &str)| json!({"name": name, "vhost": "/", "type": kind});
     let queues: Vec<Value> = QUEUES.iter().map(definition).collect();
-    world.object("definitions.json", &json!({"users": [{"name": "user"}, {"name": "shop"}], "queues": queues}));
+    world.object(
+        "definitions.json",
+        &json!({"users": [{"name": "user"}, {"name": "shop"}], "queues": queues}),
+    );
     world.object("inventory.prodmq", &inventory(&QUEUES, &[6000, 4000]));
     world.object("inventory.prodmq-next", &inventory(&[], &[]));
     world.object("prodmq-next.imported", &inventory(&QUEUES, &[0, 0]));
@@ -133,7 +142,8 @@ fn said(run: &Transcript) -> String {
 #[test]
 fn plan_explains_the_reason_and_the_message_transfer() {
     let world = leaving();
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run =
+        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
     $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
@@ -195,7 +205,10 @@ fn moves_and_counts_all_messages() {
     ");
     let (kept, wrote): (Vec<&String>, Vec<&String>) =
         run.wrote.iter().partition(|file| file.contains("/state/mqctl/prodmq/"));
-    assert!(kept.len() == 1 && kept[0].ends_with("(600)"), "the old definitions, for nobody else: {kept:?}");
+    assert!(
+        kept.len() == 1 && kept[0].ends_with("(600)"),
+        "the old definitions, for nobody else: {kept:?}"
+    );
     assert_snapshot!(wrote.into_iter().map(String::as_str).collect::<Vec<_>>().join("
 "), @"
     home/.cache/mqctl/charts (the built-in chart)
@@ -203,8 +216,11 @@ fn moves_and_counts_all_messages() {
     work/profiles/prodmq-next.secrets.yaml (600)
     work/profiles/prodmq-next.yaml (644)
     ");
-    let done: Vec<String> =
-        run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
+    let done: Vec<String> = run
+        .plan_changes()
+        .iter()
+        .map(|call| call.to_string().lines().next().unwrap().to_owned())
+        .collect();
     assert_snapshot!(done.join("\n"), @"
     kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
     helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
@@ -217,11 +233,15 @@ fn moves_and_counts_all_messages() {
     kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_migration:delete_user
     ");
     let shovels = run.calls.iter().find(|call| call.fits("*create_shovels")).unwrap();
-    assert!(shovels.args.contains(&"prodmq-next-0".to_owned()), "they run on the new side: {shovels}");
+    assert!(
+        shovels.args.contains(&"prodmq-next-0".to_owned()),
+        "they run on the new side: {shovels}"
+    );
     for words in ["prodmq.rabbitmq.svc:5672", PASSWORD, r#"["/","orders"]"#] {
         assert!(shovels.stdin.contains(words), "{words}");
     }
-    let secrets = std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
+    let secrets =
+        std::fs::read_to_string(world.path("work/profiles/prodmq-next.secrets.yaml")).unwrap();
     assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD), "the same secrets as before");
     let again = world.run(&MOVE).assert_exit(0);
     again.assert_unchanged();
@@ -235,7 +255,8 @@ fn moves_and_counts_all_messages() {
 fn new_profile_keeps_the_settings_of_the_old_one() {
     let world = moved();
     let text = std::fs::read_to_string(world.path("work/profiles/prodmq-next.yaml")).unwrap();
-    let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
+    let lines: Vec<&str> =
+        text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
     assert_snapshot!(lines.join("\n"), @"
     format: 1                            # version of the file format
     namespace: rabbitmq                  # mqctl creates it if it does not exist
@@ -303,7 +324,10 @@ fn reports_queues_missing_in_the_new_cluster() {
     let run = world.run(&MOVE).assert_exit(3);
     assert!(run.stderr.contains("warning: 10000 messages before, 9999 now"), "{run}");
     let served = leaving();
-    served.object("prodmq-next.moved", &with_clients(with_shovels(inventory(&QUEUES, &[6000, 3999])), 1));
+    served.object(
+        "prodmq-next.moved",
+        &with_clients(with_shovels(inventory(&QUEUES, &[6000, 3999])), 1),
+    );
     served.run(&MOVE).assert_exit(0);
 }
 
@@ -313,7 +337,8 @@ fn warns_about_streams_and_transient_messages() {
     let mut old = inventory(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
     (old["transientMessages"], old["otherLinks"]) = (json!(12), json!(1));
     world.object("inventory.prodmq", &old);
-    let run = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run =
+        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
     warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
     warning: 12 messages in transient or exclusive queues are not moved
@@ -365,7 +390,10 @@ fn keeps_the_shovels_while_clients_are_connected() {
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 0]));
     let run = world.run(&MOVE).assert_exit(0);
     assert_eq!(run.stdout.matches("has all messages of prodmq").count(), 1, "{run}");
-    assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "those that are there stay: {run}");
+    assert!(
+        !run.calls.iter().any(|call| call.fits("*create_shovels")),
+        "those that are there stay: {run}"
+    );
 }
 
 #[test]

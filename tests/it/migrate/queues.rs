@@ -10,7 +10,8 @@ use crate::harness::world::World;
 fn with_classic_queues() -> World {
     let world = leaving();
     let queue = |name, arguments| json!({"name": name, "vhost": "/", "type": "classic", "arguments": arguments});
-    let policy = |name, to, keys| json!({"name": name, "vhost": "/", "apply-to": to, "definition": keys});
+    let policy =
+        |name, to, keys| json!({"name": name, "vhost": "/", "apply-to": to, "definition": keys});
     let definitions = json!({
         "vhosts": [{"name": "/"}],
         "queues": [
@@ -101,7 +102,10 @@ fn converts_classic_queues_and_names_the_differences() {
         default_queue_type: quorum
       name: /
     ");
-    assert!(run.calls.iter().any(|call| call.stdin.contains("relaxed_checks_on_redeclaration = true")), "{run}");
+    assert!(
+        run.calls.iter().any(|call| call.stdin.contains("relaxed_checks_on_redeclaration = true")),
+        "{run}"
+    );
 }
 
 #[test]

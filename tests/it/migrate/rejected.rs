@@ -61,9 +61,9 @@ fn needs_consent_to_delete_uncounted_messages() {
     let stopped = || {
         let world = with_a_client();
         world.run(&MOVE).assert_exit(75);
-        objects::PODS
-            .iter()
-            .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
+        objects::PODS.iter().for_each(|pod| {
+            world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+        });
         world
     };
     let world = stopped();
@@ -79,9 +79,15 @@ fn needs_consent_to_delete_uncounted_messages() {
     hint: mqctl delete prodmq --confirm prodmq   # delete anyway; its messages stay on the volumes
     see: mqctl explain MIGRATION
     ");
-    assert_eq!(refused(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]), plain, "its volumes stay in any case");
+    assert_eq!(
+        refused(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]),
+        plain,
+        "its volumes stay in any case"
+    );
     world.run(&["delete", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
-    assert!(world.files_below("cluster").contains_key("cluster/persistentvolumeclaim.data-prodmq-0"));
+    assert!(
+        world.files_below("cluster").contains_key("cluster/persistentvolumeclaim.data-prodmq-0")
+    );
     let world = moved();
     world.write("kill/after", "kubectl * --replicas 1\n");
     world.run_with_children(&["delete", "prodmq", "--yes"]);
@@ -114,9 +120,13 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     "#);
     let fit = world.run(&[&MOVE[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)));
-    assert_eq!(fit["profile"], json!({"chart": "builtin", "values": {"defaultQueueType": "classic"}}));
-    let beside =
-        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"]).assert_exit(0);
+    assert_eq!(
+        fit["profile"],
+        json!({"chart": "builtin", "values": {"defaultQueueType": "classic"}})
+    );
+    let beside = world
+        .run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"])
+        .assert_exit(0);
     assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");
 }
 
@@ -143,10 +153,19 @@ fn rejects_impossible_migrations() {
     hint: in the profile: values: {"plugins":["rabbitmq_management","rabbitmq_prometheus","rabbitmq_shovel"]}
     "#);
     world.profile("other", "format: 1\nnamespace: rabbitmq\nplugins: [rabbitmq_mqtt]\n");
-    assert!(refused(65, &["--to-chart", "builtin", "--as", "other"]).contains("add rabbitmq_shovel to `plugins`"));
+    assert!(
+        refused(65, &["--to-chart", "builtin", "--as", "other"])
+            .contains("add rabbitmq_shovel to `plugins`")
+    );
     world.profile("far", "format: 1\nnamespace: elsewhere\n");
-    assert!(refused(64, &["--to-chart", "builtin", "--as", "far"]).contains("is in namespace `elsewhere`"));
-    world.write("work/profiles/prodmq-next.secrets.yaml", "erlangCookie: \"OTHER\"\npassword: \"other\"\n");
+    assert!(
+        refused(64, &["--to-chart", "builtin", "--as", "far"])
+            .contains("is in namespace `elsewhere`")
+    );
+    world.write(
+        "work/profiles/prodmq-next.secrets.yaml",
+        "erlangCookie: \"OTHER\"\npassword: \"other\"\n",
+    );
     let file = world.path("work/profiles/prodmq-next.secrets.yaml");
     std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     assert_snapshot!(refused(78, &["--to-chart", "builtin"]), @"
@@ -174,9 +193,9 @@ fn rejects_a_migration_if_messages_cannot_be_counted() {
     unknown["clients"] = Value::Null;
     assert!(refused(75, &unknown).contains("did not report its clients; nothing was changed"));
     let world = leaving();
-    objects::PODS
-        .iter()
-        .for_each(|pod| world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false))));
+    objects::PODS.iter().for_each(|pod| {
+        world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
+    });
     let run = world.run(&MOVE).assert_exit(78);
     assert!(run.stderr.contains("no broker of `prodmq` is ready"), "{run}");
 }

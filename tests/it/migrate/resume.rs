@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use crate::harness::world::World;
 use crate::migrate::{
-    MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client, with_clients, without_secrets,
+    MOVE, QUEUES, RETIRE, emptied, inventory, leaving, moved, with_a_client, with_clients,
+    without_secrets,
 };
 
 #[test]
@@ -30,7 +31,11 @@ fn creates_the_shovel_for_a_queue_of_the_same_name_in_another_virtual_host() {
     world.object("inventory.prodmq", &old);
 
     let run = world.run(&MOVE);
-    let creation = run.calls.iter().find(|call| call.fits("*create_shovels")).unwrap_or_else(|| panic!("{run}"));
+    let creation = run
+        .calls
+        .iter()
+        .find(|call| call.fits("*create_shovels"))
+        .unwrap_or_else(|| panic!("{run}"));
     assert_eq!(creation.input()["queues"], serde_json::json!([["shop", "orders"]]));
 }
 
@@ -42,10 +47,16 @@ fn holds_both_leases_after_a_kill() {
     let left = world.files_below("cluster");
     for release in ["prodmq", "prodmq-next"] {
         let lease = left.get(&format!("cluster/lease.{release}-mqctl"));
-        assert!(lease.is_some_and(|lease| String::from_utf8_lossy(lease).contains(" migrate\"")), "{release}");
+        assert!(
+            lease.is_some_and(|lease| String::from_utf8_lossy(lease).contains(" migrate\"")),
+            "{release}"
+        );
     }
     world.run(&MOVE).assert_exit(0);
-    assert!(!world.files_below("cluster").keys().any(|file| file.contains("lease.")), "both are given back");
+    assert!(
+        !world.files_below("cluster").keys().any(|file| file.contains("lease.")),
+        "both are given back"
+    );
 }
 
 #[test]
@@ -78,7 +89,10 @@ fn recreates_a_deleted_shovel_user() {
     assert!(run.stderr.contains("user of the shovels created"), "{run}");
     assert!(!run.calls.iter().any(|call| call.fits("*create_shovels")), "{run}");
     let left = world.files_below("cluster");
-    assert!(String::from_utf8_lossy(&left["cluster/inventory.prodmq"]).contains("\"hasMigrationUser\":true"));
+    assert!(
+        String::from_utf8_lossy(&left["cluster/inventory.prodmq"])
+            .contains("\"hasMigrationUser\":true")
+    );
 }
 
 #[test]
@@ -87,9 +101,14 @@ fn retire_deletes_remaining_shovels() {
     world.run(&MOVE).assert_exit(75);
     world.object("inventory.prodmq", &emptied());
     let run = world.run(&RETIRE).assert_exit(0);
-    let of =
-        |word: &str| run.calls.iter().position(|call| call.to_string().contains(word) || call.stdin.contains(word));
-    let order = ["delete_shovels", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"].map(of);
+    let of = |word: &str| {
+        run.calls
+            .iter()
+            .position(|call| call.to_string().contains(word) || call.stdin.contains(word))
+    };
+    let order =
+        ["delete_shovels", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"]
+            .map(of);
     assert!(order.iter().all(Option::is_some) && order.is_sorted(), "{order:?} {run}");
 }
 
@@ -116,8 +135,15 @@ fn retires_the_old_cluster_when_it_is_empty() {
     prodmq is retired.   delete all data: mqctl delete prodmq --purge
     ");
     let left = world.files_below("cluster");
-    assert!(!left.contains_key("cluster/statefulset.prodmq") && left.contains_key("cluster/statefulset.prodmq-next"));
-    for file in ["secret.prodmq-mqctl-credentials", "persistentvolumeclaim.data-prodmq-0", "pod.prodmq-next-0"] {
+    assert!(
+        !left.contains_key("cluster/statefulset.prodmq")
+            && left.contains_key("cluster/statefulset.prodmq-next")
+    );
+    for file in [
+        "secret.prodmq-mqctl-credentials",
+        "persistentvolumeclaim.data-prodmq-0",
+        "pod.prodmq-next-0",
+    ] {
         assert!(left.contains_key(&format!("cluster/{file}")), "{file}");
     }
     world.run(&RETIRE).assert_exit(0).assert_unchanged();
@@ -125,23 +151,34 @@ fn retires_the_old_cluster_when_it_is_empty() {
 
 #[test]
 fn resumes_a_killed_retirement() {
-    for pattern in
-        ["kubectl * annotate statefulset *", "kubectl * --replicas 2", "kubectl * --replicas 0", "helm uninstall *"]
-    {
+    for pattern in [
+        "kubectl * annotate statefulset *",
+        "kubectl * --replicas 2",
+        "kubectl * --replicas 0",
+        "helm uninstall *",
+    ] {
         let world = moved();
         world.write("kill/after", &format!("{pattern}\n"));
         assert_eq!(world.run_with_children(&RETIRE).code, Some(128 + 9), "{pattern}");
         world.run(&RETIRE).assert_exit(0);
-        assert!(!world.files_below("cluster").contains_key("cluster/statefulset.prodmq"), "{pattern}");
+        assert!(
+            !world.files_below("cluster").contains_key("cluster/statefulset.prodmq"),
+            "{pattern}"
+        );
     }
 }
 
 #[test]
 fn json_plan_contains_reason_and_impact() {
-    let plan =
-        leaving().run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run", "-o", "json"]).assert_exit(0).json();
+    let plan = leaving()
+        .run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run", "-o", "json"])
+        .assert_exit(0)
+        .json();
     let told = plan["told"].as_array().unwrap();
     let about: Vec<&str> = told.iter().map(|one| one["about"].as_str().unwrap()).collect();
     assert_eq!(about, ["side by side", "costs", "clients", "rollback"]);
-    assert!(told[1]["text"].as_str().unwrap().starts_with("3 brokers more, each with a volume"), "{plan:#}");
+    assert!(
+        told[1]["text"].as_str().unwrap().starts_with("3 brokers more, each with a volume"),
+        "{plan:#}"
+    );
 }

@@ -1,5 +1,5 @@
-//! Differences between a release and its profile, as `status` and `plan` report them. This file covers the revision and
-//! its objects.
+//! Differences between a release and its profile, as `status` and `plan` report them. This file
+//! covers the revision and its objects.
 
 use std::fmt::Write as _;
 
@@ -17,7 +17,8 @@ fn set(world: &World) -> Value {
     let mut set = objects::stateful_set(3, &world.digest());
     set["spec"]["podManagementPolicy"] = json!("Parallel");
     let image = format!("rabbitmq:{}", mqctl::profile::Image::TAG);
-    set["spec"]["template"] = json!({"spec": {"containers": [{"name": "rabbitmq", "image": image}]}});
+    set["spec"]["template"] =
+        json!({"spec": {"containers": [{"name": "rabbitmq", "image": image}]}});
     let requests = json!({"resources": {"requests": {"storage": "8Gi"}}});
     set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}, "spec": requests}]);
     set
@@ -27,7 +28,8 @@ pub fn installed() -> World {
     let world = World::installed();
     world.object("statefulset.prodmq", &set(&world));
     let published = json!({"clusterIP": "None", "publishNotReadyAddresses": true});
-    let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": published});
+    let headless =
+        json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": published});
     world.object("service.prodmq-headless", &headless);
     world
 }
@@ -59,7 +61,10 @@ pub fn answers(world: &World, says: &Value) {
 /// Returns the lines that report differences.
 fn rows(run: &Transcript) -> Vec<String> {
     let lines = run.stdout.lines().skip_while(|line| !line.trim_start().starts_with("drift"));
-    lines.map(|line| line.trim_end().to_owned()).take_while(|line| !line.starts_with("forecast")).collect()
+    lines
+        .map(|line| line.trim_end().to_owned())
+        .take_while(|line| !line.starts_with("forecast"))
+        .collect()
 }
 
 fn in_json(list: &Value) -> String {
@@ -146,7 +151,9 @@ fn reports_a_profile_field_instead_of_its_chart_value() {
 
 #[test]
 fn reverts_an_image_changed_outside_helm() {
-    let world = with_set(|set| set["spec"]["template"]["spec"]["containers"][0]["image"] = json!("rabbitmq:4.3.5"));
+    let world = with_set(|set| {
+        set["spec"]["template"]["spec"]["containers"][0]["image"] = json!("rabbitmq:4.3.5");
+    });
     let said = "Apply failed with 1 conflict: conflict with \"kubectl-set\" using apps/v1: .spec.template.spec.containers[name=\"rabbitmq\"].image\n";
     world.write("cluster/conflicts", said);
     assert_snapshot!(told(&world), @"
@@ -157,7 +164,10 @@ fn reverts_an_image_changed_outside_helm() {
     json: objects field: - / -
     ");
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("image  (changed by kubectl-set)"), "named once, below its step: {plan}");
+    assert!(
+        plan.stdout.contains("image  (changed by kubectl-set)"),
+        "named once, below its step: {plan}"
+    );
 }
 
 #[test]
@@ -176,13 +186,20 @@ fn reports_another_number_of_brokers() {
     plan [exit 0]
     json: objects replicas: 3 / 2
     ");
-    let plan = with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"), "below its step: {plan}");
+    let plan =
+        with_set(|set| set["spec"]["replicas"] = json!(2)).run(&["plan", "prodmq"]).assert_exit(0);
+    assert!(
+        plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"),
+        "below its step: {plan}"
+    );
     let recovered = with_set(|set| {
         set["spec"]["replicas"] = json!(2);
         set["metadata"]["annotations"]["mqctl/recovery"] = json!("newest-first");
     });
-    assert!(!recovered.run(&["status", "prodmq"]).stdout.contains("drift"), "a recovery holds one back");
+    assert!(
+        !recovered.run(&["status", "prodmq"]).stdout.contains("drift"),
+        "a recovery holds one back"
+    );
 }
 
 #[test]
@@ -202,7 +219,8 @@ fn reports_another_volume_size_or_class() {
     json: objects storage: 8Gi / 16Gi
     ");
     let world = installed();
-    let wish = |class: &str| world.profile("prodmq", &format!("{PROFILE}storage: {{class: {class}}}\n"));
+    let wish =
+        |class: &str| world.profile("prodmq", &format!("{PROFILE}storage: {{class: {class}}}\n"));
     wish("standard");
     let mut live = set(&world);
     live["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] = json!("standard");
@@ -212,7 +230,10 @@ fn reports_another_volume_size_or_class() {
     assert_eq!(in_json(&status["drift"]), "objects storageClass: fast / standard");
     world.profile("prodmq", PROFILE);
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert!(rows(&status)[0].contains("have class standard, the profile wants the cluster's default"), "{status}");
+    assert!(
+        rows(&status)[0].contains("have class standard, the profile wants the cluster's default"),
+        "{status}"
+    );
 }
 
 #[test]
@@ -234,7 +255,8 @@ fn recommends_parallel_pod_management() {
 fn reports_names_published_only_for_ready_pods() {
     let world = installed();
     let hidden = json!({"clusterIP": "None", "publishNotReadyAddresses": false});
-    let headless = json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": hidden});
+    let headless =
+        json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": hidden});
     world.object("service.prodmq-headless", &headless);
     assert_snapshot!(told(&world), @"
     status [exit 0]
@@ -257,7 +279,10 @@ fn recreates_a_missing_service() {
     json: objects service: - / -
     ");
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(plan.stdout.contains("~ Service prodmq is missing\n"), "named once, below its step: {plan}");
+    assert!(
+        plan.stdout.contains("~ Service prodmq is missing\n"),
+        "named once, below its step: {plan}"
+    );
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     assert!(!world.run(&["status", "prodmq"]).assert_exit(0).stdout.contains("drift"));
 }
@@ -266,8 +291,10 @@ fn recreates_a_missing_service() {
 fn reports_a_changed_credentials_secret() {
     let world = installed();
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    world
-        .object("runs-with", &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD),
+    );
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         Secret prodmq-mqctl-credentials is missing: mqctl upgrade prodmq
@@ -287,7 +314,10 @@ fn reports_a_changed_external_service() {
     json:
     ");
     let status = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert!(status.stdout.contains("exposed       not yet: mqctl expose prodmq"), "named once: {status}");
+    assert!(
+        status.stdout.contains("exposed       not yet: mqctl expose prodmq"),
+        "named once: {status}"
+    );
     world.run(&["expose", "prodmq", "--type", "LoadBalancer", "--yes", "--timeout", "1s"]);
     assert_snapshot!(told(&world), @"
     status [exit 0]
@@ -317,7 +347,8 @@ fn compares_external_charts_by_profile_fields() {
     speak(&world, "bitnami", ", podManagementPolicy: Parallel");
     world.object("release", &release("16.0.16"));
     let mut set = set(&World::installed());
-    set["spec"]["template"]["spec"]["containers"][0]["image"] = json!("mirror.example:5000/mq/rabbitmq:4.3.5");
+    set["spec"]["template"]["spec"]["containers"][0]["image"] =
+        json!("mirror.example:5000/mq/rabbitmq:4.3.5");
     world.object("statefulset.prodmq", &set);
     assert_snapshot!(told(&world), @"
     status [exit 0]

@@ -82,8 +82,10 @@ fn reports_disabled_feature_flags() {
                fix: mqctl upgrade prodmq --enable-feature-flags
     json: broker featureFlags: all stable ones / khepri_db, rabbitmq_4.2.0
     ");
-    let plan =
-        world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"]).assert_exit(0).json();
+    let plan = world
+        .run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run", "-o", "json"])
+        .assert_exit(0)
+        .json();
     assert_eq!(plan["drift"], json!([]), "the plan's own step ends it");
 }
 
@@ -102,7 +104,10 @@ fn reports_definitions_that_the_brokers_lack() {
     });
     world.write("work/profiles/d.json", &wished.to_string());
     let there = [policy("/", "same", 1), policy("/", "other", 9), policy("/", "theirs", 4)];
-    answers(&world, &json!({"defined": {"vhosts": [{"name": "/"}], "users": [{"name": "user"}], "policies": there}}));
+    answers(
+        &world,
+        &json!({"defined": {"vhosts": [{"name": "/"}], "users": [{"name": "user"}], "policies": there}}),
+    );
     assert_snapshot!(told(&world), @"
     status [exit 0]
       drift         the brokers lack virtual host `shop`, user `clerk`, policy `shop gone` of `definitions`: mqctl upgrade prodmq
@@ -111,15 +116,23 @@ fn reports_definitions_that_the_brokers_lack() {
     plan [exit 0]
     json:
     ");
-    let asked = |run: &Transcript| run.calls.iter().filter(|call| call.stdin.contains("\"defined\"")).count();
+    let asked = |run: &Transcript| {
+        run.calls.iter().filter(|call| call.stdin.contains("\"defined\"")).count()
+    };
     let run = world.run(&["status", "prodmq"]);
     assert_eq!(asked(&run), PODS.len(), "{run}");
-    assert_eq!(asked(&installed().run(&["status", "prodmq"])), 0, "only where there are some to compare with");
+    assert_eq!(
+        asked(&installed().run(&["status", "prodmq"])),
+        0,
+        "only where there are some to compare with"
+    );
 }
 
 #[test]
 fn prints_all_differences_as_json() {
-    let world = with_answers(&json!({"users": [{"name": "user", "tags": []}, {"name": "guest", "tags": []}]}));
+    let world = with_answers(
+        &json!({"users": [{"name": "user", "tags": []}, {"name": "guest", "tags": []}]}),
+    );
     let page = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(0).json();
     assert_snapshot!(serde_json::to_string_pretty(&page["drift"]).unwrap(), @r#"
     [

@@ -8,10 +8,14 @@ use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 
-/// Checks that neither the cluster nor a secret was read or changed. The built-in chart may be extracted.
+/// Checks that neither the cluster nor a secret was read or changed. The built-in chart may be
+/// extracted.
 #[track_caller]
 fn looked_only(run: &Transcript) {
-    assert!(run.calls.iter().all(|call| call.program == "helm" && call.verb() == "template"), "{run}");
+    assert!(
+        run.calls.iter().all(|call| call.program == "helm" && call.verb() == "template"),
+        "{run}"
+    );
     assert!(run.wrote.iter().all(|file| file.contains(".cache")), "{run}");
     for secret in [objects::COOKIE, objects::PASSWORD] {
         assert!(!run.to_string().contains(secret), "{run}");
@@ -161,14 +165,27 @@ fn prints_the_profile_as_json() {
     looked_only(&run);
     let page = run.json();
     assert_eq!((&page["apiVersion"], &page["kind"]), (&json!("mqctl/v1"), &json!("Inspection")));
-    let field =
-        |path: &str| page["fields"].as_array().unwrap().iter().find(|field| field["path"] == path).unwrap().clone();
+    let field = |path: &str| {
+        page["fields"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|field| field["path"] == path)
+            .unwrap()
+            .clone()
+    };
     assert_eq!(field("namespace")["from"], json!({"kind": "profile", "line": 2}));
     assert_eq!(field("replicas")["from"], json!({"kind": "default"}));
     assert_eq!(field("replicas")["passedAs"], json!({"kind": "value", "path": "replicas"}));
-    assert!(field("credentials.password")["value"].as_str().unwrap().starts_with("sha256:"), "{page:#}");
+    assert!(
+        field("credentials.password")["value"].as_str().unwrap().starts_with("sha256:"),
+        "{page:#}"
+    );
     assert_eq!(page["values"]["storage"]["size"], "8Gi");
-    assert_eq!(page["objects"][0], json!({"kind": "NetworkPolicy", "name": "prodmq", "madeBy": "helm"}));
+    assert_eq!(
+        page["objects"][0],
+        json!({"kind": "NetworkPolicy", "name": "prodmq", "madeBy": "helm"})
+    );
 }
 
 #[test]
@@ -176,9 +193,13 @@ fn names_sources_without_reading_them() {
     let world = World::new();
     let sources = "{password: {env: PASSWORD}, erlangCookie: {command: [no-such-program]}}";
     world.profile("prodmq", &format!("{PROFILE}credentials: {sources}\n"));
-    let run = world.run_with(("PASSWORD", objects::PASSWORD), &["inspect", "prodmq"]).assert_exit(0);
+    let run =
+        world.run_with(("PASSWORD", objects::PASSWORD), &["inspect", "prodmq"]).assert_exit(0);
     looked_only(&run);
-    assert!(run.stdout.contains("$PASSWORD") && run.stdout.contains("command `no-such-program`"), "{run}");
+    assert!(
+        run.stdout.contains("$PASSWORD") && run.stdout.contains("command `no-such-program`"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -193,7 +214,11 @@ fn reports_values_that_helm_rejects() {
     error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
     hint: mqctl inspect --chart   # lists the possible `values`
     ");
-    assert!(run.stdout.contains("objects, from mqctl's own list of names: helm template refused the values"), "{run}");
+    assert!(
+        run.stdout
+            .contains("objects, from mqctl's own list of names: helm template refused the values"),
+        "{run}"
+    );
 }
 
 #[test]

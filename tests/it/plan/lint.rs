@@ -1,8 +1,10 @@
-//! The risks that `plan` and `inspect` find in rendered charts. Each test changes one thing in the manifests.
+//! The risks that `plan` and `inspect` find in rendered charts. Each test changes one thing in the
+//! manifests.
 
 use insta::assert_snapshot;
 use mqctl::error::code::ErrorCode;
-use mqctl::plan::lint::{LintWarning, Manifests, forecast};
+use mqctl::kube::target::Target;
+use mqctl::release::lint::{LintWarning, Manifests, forecast};
 use serde_json::{Value, json};
 
 use crate::charts::external::{release, speak};
@@ -36,13 +38,13 @@ pub const ASKED: Manifests<'_> = Manifests {
     container: "rabbitmq",
     base: "/var/lib/rabbitmq/mnesia",
     family: "builtin",
-    namespace: "rabbitmq",
     secret: Some("prodmq-mqctl-credentials"),
     secret_keys: &[],
 };
 
 pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<LintWarning> {
-    forecast(&Manifests { objects, base, family, ..ASKED })
+    let target = Target { namespace: "rabbitmq".to_owned(), ..Target::default() };
+    forecast(&Manifests { objects, base, family, ..ASKED }, &target)
 }
 
 /// Returns the risks of the built-in chart after a change of one object.
@@ -50,7 +52,7 @@ fn changed(kind: &str, change: impl Fn(&mut Value)) -> Vec<(ErrorCode, String)> 
     let mut objects = objects("builtin");
     objects.iter_mut().filter(|object| object["kind"] == kind).for_each(change);
     let told = told("builtin", "/var/lib/rabbitmq/mnesia", &objects);
-    told.into_iter().map(|one| (one.code, one.fix)).collect()
+    told.into_iter().map(|one| (one.code, one.fix.to_string())).collect()
 }
 
 fn codes(kind: &str, change: impl Fn(&mut Value)) -> Vec<ErrorCode> {
@@ -74,22 +76,36 @@ fn built_in_chart_has_no_risks() {
 #[test]
 fn finds_each_risk_by_itself() {
     let set = |path: &'static str, value: Value| {
-        codes("StatefulSet", move |set| *set.pointer_mut(path).unwrap_or_else(|| panic!("{path}")) = value.clone())
+        codes("StatefulSet", move |set| {
+            *set.pointer_mut(path).unwrap_or_else(|| panic!("{path}")) = value.clone();
+        })
     };
     assert_eq!(set("/spec/podManagementPolicy", json!("OrderedReady")), [ErrorCode::KhepriLeader]);
     assert_eq!(set("/spec/volumeClaimTemplates", json!([])), [ErrorCode::Ephemeral]);
-    assert_eq!(set("/spec/persistentVolumeClaimRetentionPolicy/whenDeleted", json!("Delete")), [ErrorCode::Retention]);
-    assert_eq!(set("/spec/persistentVolumeClaimRetentionPolicy/whenScaled", json!("Delete")), [ErrorCode::Retention]);
+    assert_eq!(
+        set("/spec/persistentVolumeClaimRetentionPolicy/whenDeleted", json!("Delete")),
+        [ErrorCode::Retention]
+    );
+    assert_eq!(
+        set("/spec/persistentVolumeClaimRetentionPolicy/whenScaled", json!("Delete")),
+        [ErrorCode::Retention]
+    );
     assert_eq!(set("/spec/replicas", json!(2)), [ErrorCode::TwoNodes]);
     assert_eq!(set("/spec/replicas", json!(4)), [ErrorCode::TwoNodes]);
-    assert_eq!(set("/spec/template/spec/terminationGracePeriodSeconds", json!(10)), [ErrorCode::Grace]);
+    assert_eq!(
+        set("/spec/template/spec/terminationGracePeriodSeconds", json!(10)),
+        [ErrorCode::Grace]
+    );
     let by_hand = |set: &mut Value| set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
     assert_eq!(codes("StatefulSet", by_hand), [ErrorCode::ConfNotRolled]);
     assert_eq!(
         codes("PodDisruptionBudget", |budget| budget["spec"]["maxUnavailable"] = json!(0)),
         [ErrorCode::PdbDrain]
     );
-    assert_eq!(codes("PodDisruptionBudget", |budget| budget["kind"] = json!("Other")), [ErrorCode::PdbDrain]);
+    assert_eq!(
+        codes("PodDisruptionBudget", |budget| budget["kind"] = json!("Other")),
+        [ErrorCode::PdbDrain]
+    );
     let limit = |set: &mut Value| broker(set)["resources"]["limits"]["memory"] = json!("384Mi");
     assert_eq!(
         changed("StatefulSet", limit),
@@ -111,7 +127,8 @@ fn finds_the_broker_container_behind_a_sidecar() {
             "livenessProbe": {"tcpSocket": {"port": 8080}}});
         set["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap().insert(0, sidecar);
     }
-    assert_eq!(forecast(&Manifests { objects: &objects, container: "broker", ..ASKED }), []);
+    let manifests = Manifests { objects: &objects, container: "broker", ..ASKED };
+    assert_eq!(forecast(&manifests, &Target::default()), []);
 }
 
 #[test]
@@ -123,27 +140,54 @@ fn finds_disruption_budgets_that_block_node_drains() {
             budget["spec"]["selector"] = selector;
         })
     };
-    for blocks in [json!({"minAvailable": 3}), json!({"minAvailable": "100%"}), json!({"maxUnavailable": "0"})] {
+    for blocks in [
+        json!({"minAvailable": 3}),
+        json!({"minAvailable": "100%"}),
+        json!({"maxUnavailable": "0"}),
+    ] {
         assert_eq!(budget(blocks.clone()), [ErrorCode::PdbDrain], "{blocks}");
     }
-    for lets in [json!({"minAvailable": 2}), json!({"minAvailable": "50%"}), json!({"maxUnavailable": "34%"})] {
+    for lets in [
+        json!({"minAvailable": 2}),
+        json!({"minAvailable": "50%"}),
+        json!({"maxUnavailable": "34%"}),
+    ] {
         assert_eq!(budget(lets.clone()), [], "{lets}");
     }
-    let of_others = |budget: &mut Value| budget["spec"]["selector"] = json!({"matchLabels": {"app": "other"}});
-    assert_eq!(codes("PodDisruptionBudget", of_others), [ErrorCode::PdbDrain], "it counts other pods");
+    let of_others =
+        |budget: &mut Value| budget["spec"]["selector"] = json!({"matchLabels": {"app": "other"}});
+    assert_eq!(
+        codes("PodDisruptionBudget", of_others),
+        [ErrorCode::PdbDrain],
+        "it counts other pods"
+    );
 }
 
 #[test]
 fn finds_probes_that_kill_starting_brokers() {
-    let probe = |kind: &'static str, probe: Value| codes("StatefulSet", move |set| broker(set)[kind] = probe.clone());
+    let probe = |kind: &'static str, probe: Value| {
+        codes("StatefulSet", move |set| broker(set)[kind] = probe.clone())
+    };
     let check = |words: &str, delay: u64, period: u64, failures: u64| {
         json!({"exec": {"command": ["rabbitmq-diagnostics", "-q", words]}, "initialDelaySeconds": delay,
             "periodSeconds": period, "failureThreshold": failures})
     };
-    assert_eq!(probe("livenessProbe", check("check_running", 120, 30, 6)), [ErrorCode::ProbeKill], "270 s");
+    assert_eq!(
+        probe("livenessProbe", check("check_running", 120, 30, 6)),
+        [ErrorCode::ProbeKill],
+        "270 s"
+    );
     assert_eq!(probe("livenessProbe", check("check_running", 150, 30, 6)), [], "300 s");
-    assert_eq!(probe("livenessProbe", check("ping", 120, 30, 6)), [], "a node that waits answers a ping");
-    assert_eq!(probe("startupProbe", check("check_running", 10, 10, 10)), [ErrorCode::ProbeKill], "100 s");
+    assert_eq!(
+        probe("livenessProbe", check("ping", 120, 30, 6)),
+        [],
+        "a node that waits answers a ping"
+    );
+    assert_eq!(
+        probe("startupProbe", check("check_running", 10, 10, 10)),
+        [ErrorCode::ProbeKill],
+        "100 s"
+    );
     // A liveness probe begins when the startup probe has passed.
     let both = codes("StatefulSet", |set| {
         broker(set)["startupProbe"] = check("check_running", 10, 10, 31);
@@ -170,7 +214,10 @@ fn checks_whether_the_data_folder_is_on_a_volume() {
     let claim = json!([{"metadata": {"name": "data"}}]);
     let folder = json!([{"name": "data", "emptyDir": {}}]);
     assert_eq!(volumes(json!([at("/var/lib/rabbitmq/", "data")]), json!([]), claim.clone()), []);
-    assert_eq!(volumes(json!([at("/var/lib/rabbitmq", "data")]), folder.clone(), json!([])), [ErrorCode::Ephemeral]);
+    assert_eq!(
+        volumes(json!([at("/var/lib/rabbitmq", "data")]), folder.clone(), json!([])),
+        [ErrorCode::Ephemeral]
+    );
     let existing = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "mine"}}]);
     assert_eq!(volumes(json!([at("/var/lib/rabbitmq", "data")]), existing, json!([])), []);
     let below = json!([at("/var/lib/rabbitmq", "all"), at("/var/lib/rabbitmq/mnesia", "data")]);
@@ -184,13 +231,21 @@ fn ignores_internal_ports_of_an_external_service() {
     for family in ["stable", "bitnami"] {
         for (kind, open) in [("ClusterIP", false), ("LoadBalancer", true), ("NodePort", true)] {
             let mut objects = objects(family);
-            let client = |object: &&mut Value| object["kind"] == "Service" && object["spec"]["clusterIP"] != "None";
-            objects.iter_mut().filter(client).for_each(|service| service["spec"]["type"] = kind.into());
+            let client = |object: &&mut Value| {
+                object["kind"] == "Service" && object["spec"]["clusterIP"] != "None"
+            };
+            objects
+                .iter_mut()
+                .filter(client)
+                .for_each(|service| service["spec"]["type"] = kind.into());
             let told = told(family, "/nowhere", &objects);
             let found = told.iter().find(|one| one.code == ErrorCode::DistOpen);
             assert_eq!(found.is_some(), open, "{family} {kind}");
-            let fix = found.map_or("", |one| one.fix.as_str());
-            assert!(!open || fix.starts_with(&format!("expose: {{type: {kind}, ports: [amqp]}}")), "{fix}");
+            let fix = found.map(|one| one.fix.to_string()).unwrap_or_default();
+            assert!(
+                !open || fix.starts_with(&format!("expose: {{type: {kind}, ports: [amqp]}}")),
+                "{fix}"
+            );
         }
     }
     let clients_alone = codes("Service", |service| {
@@ -299,7 +354,10 @@ fn reports_risks_of_an_installed_release() {
 #[test]
 fn prints_risks_before_an_install_in_a_pipeline() {
     let run = wished("bitnami").run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    let first = run.stderr.lines().position(|line| line.starts_with("forecast: BOOT-MNESIA: the brokers cannot start"));
+    let first = run
+        .stderr
+        .lines()
+        .position(|line| line.starts_with("forecast: BOOT-MNESIA: the brokers cannot start"));
     let helm = run.stderr.lines().position(|line| line.contains("helm release installed"));
     assert!(first.is_some() && first < helm, "{run}");
 }
@@ -315,7 +373,11 @@ fn warns_about_the_number_of_brokers_once() {
         let run = world.run(&[verb, "prodmq"]).assert_exit(0);
         assert!(section(&run).contains("TWO-NODES") && !run.stdout.contains("warning"), "{run}");
         let json = world.run(&[verb, "prodmq", "-o", "json"]).assert_exit(0).json();
-        assert_eq!((&json["forecast"][0]["code"], &json["warnings"]), (&json!("TWO-NODES"), &json!([])), "{json:#}");
+        assert_eq!(
+            (&json["forecast"][0]["code"], &json["warnings"]),
+            (&json!("TWO-NODES"), &json!([])),
+            "{json:#}"
+        );
     }
 }
 
@@ -323,7 +385,12 @@ fn warns_about_the_number_of_brokers_once() {
 fn rejects_a_chart_that_does_not_render() {
     let world = World::with_secrets();
     speak(&world, "bitnami", "");
-    world.respond("helm upgrade * --dry-run *", 1, "", "Error: execution error at (rabbitmq/templates/x.yaml:1:1): no");
+    world.respond(
+        "helm upgrade * --dry-run *",
+        1,
+        "",
+        "Error: execution error at (rabbitmq/templates/x.yaml:1:1): no",
+    );
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(65);
     run.assert_unchanged();
     assert!(run.stderr.contains("nothing was changed"), "{run}");

@@ -2,8 +2,9 @@
 
 use mqctl::chart::SecretField;
 use mqctl::error::code::ErrorCode;
-use mqctl::plan::lint::{Manifests, forecast};
-use mqctl::tools::secret::SecretKind;
+use mqctl::kube::target::Target;
+use mqctl::release::lint::{Manifests, forecast};
+use mqctl::system::secret::SecretKind;
 use serde_json::{Value, json};
 
 use crate::plan::lint::{ASKED, broker, objects, told};
@@ -16,7 +17,10 @@ fn finds_cookies_in_secrets_of_the_chart() {
         objects.iter_mut().filter(|object| object["kind"] == "StatefulSet").for_each(change);
         objects.push(json!({"kind": "Secret", "metadata": {"name": "own"}, "data": {key: "eA=="}}));
         let told = told("builtin", "/var/lib/rabbitmq/mnesia", &objects);
-        told.into_iter().map(|one| one.code).filter(|code| *code != ErrorCode::Generated).collect::<Vec<_>>()
+        told.into_iter()
+            .map(|one| one.code)
+            .filter(|code| *code != ErrorCode::Generated)
+            .collect::<Vec<_>>()
     };
     let whole = |set: &mut Value| broker(set)["envFrom"] = json!([{"secretRef": {"name": "own"}}]);
     let volume = |source: Value| {
@@ -29,7 +33,8 @@ fn finds_cookies_in_secrets_of_the_chart() {
             mounts.push(json!({"name": "more", "mountPath": "/more"}));
         }
     };
-    let picked = json!({"secret": {"secretName": "own", "items": [{"key": "erlang-cookie", "path": "c"}]}});
+    let picked =
+        json!({"secret": {"secretName": "own", "items": [{"key": "erlang-cookie", "path": "c"}]}});
     let ways: [&dyn Fn(&mut Value); 4] = [
         &whole,
         &volume(json!({"secret": {"secretName": "own"}})),
@@ -53,12 +58,15 @@ fn finds_cookies_in_secrets_of_the_chart() {
 fn reports_credentials_from_another_secret() {
     let other = |objects: &mut [Value]| {
         for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
-            *set = serde_json::from_str(&set.to_string().replace("prodmq-mqctl-credentials", "mine")).unwrap();
+            *set =
+                serde_json::from_str(&set.to_string().replace("prodmq-mqctl-credentials", "mine"))
+                    .unwrap();
         }
     };
     for family in ["stable", "bitnami"] {
         let mut objects = objects(family);
-        let code = |objects: &[Value]| told(family, "/nowhere", objects).first().map(|one| one.code);
+        let code =
+            |objects: &[Value]| told(family, "/nowhere", objects).first().map(|one| one.code);
         assert_ne!(code(&objects), Some(ErrorCode::CredMismatch), "{family}");
         other(&mut objects);
         assert_eq!(code(&objects), Some(ErrorCode::CredMismatch), "{family}");
@@ -73,7 +81,8 @@ fn with_variable(family: &str, container: &str, variable: &Value) -> Vec<Value> 
         spec["containers"].as_array_mut().unwrap().push(json!({"name": "sidecar"}));
         let mut all = spec["containers"].as_array_mut().unwrap().iter_mut();
         let one = all.find(|one| one["name"] == container).unwrap();
-        let env: Vec<Value> = one["env"].as_array().into_iter().flatten().chain([variable]).cloned().collect();
+        let env: Vec<Value> =
+            one["env"].as_array().into_iter().flatten().chain([variable]).cloned().collect();
         one["env"] = json!(env);
     }
     objects
@@ -84,7 +93,7 @@ fn taken(secret: &str, key: &str) -> Value {
 }
 
 fn mismatched(asked: &Manifests<'_>) -> bool {
-    forecast(asked).iter().any(|one| one.code == ErrorCode::CredMismatch)
+    forecast(asked, &Target::default()).iter().any(|one| one.code == ErrorCode::CredMismatch)
 }
 
 #[test]
@@ -92,10 +101,16 @@ fn ignores_passwords_of_other_programs() {
     for family in ["builtin", "stable", "bitnami"] {
         for container in ["rabbitmq", "sidecar"] {
             let objects = with_variable(family, container, &taken("ldap", "password"));
-            assert!(!mismatched(&Manifests { objects: &objects, family, ..ASKED }), "{family} {container}");
+            assert!(
+                !mismatched(&Manifests { objects: &objects, family, ..ASKED }),
+                "{family} {container}"
+            );
         }
         let objects = with_variable(family, "rabbitmq", &taken("own", "rabbitmq-erlang-cookie"));
-        assert!(mismatched(&Manifests { objects: &objects, family, ..ASKED }), "a cookie is of nothing else: {family}");
+        assert!(
+            mismatched(&Manifests { objects: &objects, family, ..ASKED }),
+            "a cookie is of nothing else: {family}"
+        );
     }
     let objects = with_variable("stable", "sidecar", &taken("own", "rabbitmq-erlang-cookie"));
     assert!(!mismatched(&Manifests { objects: &objects, ..ASKED }), "that is no node");
@@ -107,12 +122,20 @@ fn reports_a_broker_without_the_password_of_the_secret() {
     let mut objects = objects("stable");
     for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
         let env = broker(set)["env"].as_array_mut().unwrap();
-        let password = env.iter_mut().find(|variable| variable["name"] == "RABBITMQ_DEFAULT_PASS").unwrap();
+        let password =
+            env.iter_mut().find(|variable| variable["name"] == "RABBITMQ_DEFAULT_PASS").unwrap();
         *password = taken("own", "rabbitmq-password");
     }
     let told = told("stable", "/nowhere", &objects);
-    assert_eq!((told[0].code, told[0].subject.as_str()), (ErrorCode::CredMismatch, "StatefulSet/prodmq"));
-    assert!(told[0].message.starts_with("the pods read the password from Secret own"), "{}", told[0].message);
+    assert_eq!(
+        (told[0].code, told[0].subject.as_str()),
+        (ErrorCode::CredMismatch, "StatefulSet/prodmq")
+    );
+    assert!(
+        told[0].message.starts_with("the pods read the password from Secret own"),
+        "{}",
+        told[0].message
+    );
 }
 
 #[test]
@@ -127,7 +150,12 @@ fn accepts_secret_keys_of_the_profile() {
     assert!(mismatched(&Manifests { secret_keys: &secret_keys, ..asked }));
     let own: Vec<Value> = objects
         .iter()
-        .map(|one| serde_json::from_str(&one.to_string().replace("\"own\"", "\"prodmq-mqctl-credentials\"")).unwrap())
+        .map(|one| {
+            serde_json::from_str(
+                &one.to_string().replace("\"own\"", "\"prodmq-mqctl-credentials\""),
+            )
+            .unwrap()
+        })
         .collect();
     assert!(!mismatched(&Manifests { objects: &own, secret_keys: &secret_keys, ..asked }));
 }

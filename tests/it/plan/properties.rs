@@ -6,18 +6,20 @@ use std::time::Duration;
 use proptest::prelude::*;
 use serde_json::json;
 
-use mqctl::cluster::{ClusterState, Existence, StatefulSet};
-use mqctl::credentials::{CredentialOrigin, ResolvedCredentials};
-use mqctl::plan::install::install;
-use mqctl::plan::release_change::{Operation, OptIns, ReleaseChange};
-use mqctl::plan::{Impact, Plan, delete};
-use mqctl::profile::{self, Profile, Release};
-use mqctl::tools::helm::HelmRelease;
-use mqctl::tools::kubectl::objects;
-use mqctl::tools::process::{CommandSpec, Program};
-use mqctl::tools::secret::{SecretKind, SecretStore};
-use mqctl::tools::secrets_file;
-use mqctl::tools::target::Target;
+use mqctl::commands::deploy::planner::install;
+use mqctl::commands::deploy::release_change::{Operation, OptIns, ReleaseChange};
+use mqctl::commands::lifecycle::delete;
+use mqctl::engine::{Impact, Plan};
+use mqctl::helm::HelmRelease;
+use mqctl::kube::objects;
+use mqctl::kube::target::Target;
+use mqctl::profile;
+use mqctl::profile::{Profile, Release};
+use mqctl::release::credentials::{CredentialOrigin, ResolvedCredentials};
+use mqctl::release::state::{ClusterState, Existence, StatefulSet};
+use mqctl::system::process::{CommandSpec, Program};
+use mqctl::system::secret::{SecretKind, SecretStore};
+use mqctl::system::secrets_file;
 
 use crate::harness::objects::{COOKIE, PASSWORD, base64};
 
@@ -61,7 +63,10 @@ impl Made {
         let claim = |n: u32| {
             let metadata = json!({"name": format!("data-prodmq-{n}")});
             let spec = json!({"storageClassName": "standard", "resources": {"requests": {"storage": "8Gi"}}});
-            objects::read(&json!({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}})).unwrap()
+            objects::read(
+                &json!({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}),
+            )
+            .unwrap()
         };
         ClusterState {
             release: self.release.map(release),
@@ -101,7 +106,12 @@ impl Made {
     }
 
     fn delete(&self) -> Plan {
-        delete::delete(&Release::new(self.profile(), target()), &self.state(), self.purge, LIMIT)
+        delete::planner::delete(
+            &Release::new(self.profile(), target()),
+            &self.state(),
+            self.purge,
+            LIMIT,
+        )
     }
 }
 
@@ -115,7 +125,7 @@ fn target() -> Target {
         namespace: "mq".into(),
         release: "prodmq".into(),
         stateful_set: "prodmq".into(),
-        label: mqctl::tools::target::INSTANCE.to_owned(),
+        label: mqctl::kube::target::INSTANCE.to_owned(),
         broker_selector: String::new(),
         container: mqctl::chart::CONTAINER.to_owned(),
     }
@@ -157,8 +167,12 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet 
     }
 }
 
-fn planned(profile: &Profile, state: &ClusterState, found: &ResolvedCredentials) -> Result<Plan, String> {
-    let chart = mqctl::tools::helm::ChartSource { reference: "/chart".into(), version: None };
+fn planned(
+    profile: &Profile,
+    state: &ClusterState,
+    found: &ResolvedCredentials,
+) -> Result<Plan, String> {
+    let chart = mqctl::helm::ChartSource { reference: "/chart".into(), version: None };
     let given = ReleaseChange {
         release: &Release::new(profile.clone(), target()),
         state,
@@ -170,7 +184,7 @@ fn planned(profile: &Profile, state: &ClusterState, found: &ResolvedCredentials)
         import: None,
         forecast: &[],
         drift: &[],
-        verb: Operation::Install,
+        operation: Operation::Install,
         later: &[],
         opt_ins: OptIns::default(),
     };
@@ -214,7 +228,7 @@ proptest! {
     #[test]
     fn plans_contain_no_secrets(made in made()) {
         for plan in made.plans() {
-            for text in [plan.to_text(), plan.to_json().to_string(), format!("{plan:?}")] {
+            for text in [plan.page().to_string(), plan.to_json().to_string(), format!("{plan:?}")] {
                 prop_assert!(!shows_a_secret(&text), "{}", text);
             }
         }
@@ -230,13 +244,13 @@ proptest! {
         let found = ResolvedCredentials { in_cluster: true, ..Made { origins: [1, 1], ..made }.found() };
         let again = planned(&profile, &installed(&profile), &found).map_err(TestCaseError::fail)?;
         // The brokers were not asked here: only that is left to do.
-        prop_assert!(!again.changes(), "{}", again.to_text());
+        prop_assert!(!again.changes(), "{}", again.page());
     }
 
     #[test]
     fn only_a_purge_destroys_data(made in made()) {
         prop_assert!(made.install().map_or(true, |plan| plan.count(Impact::Destructive) == 0));
         let plan = made.delete();
-        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan.to_text());
+        prop_assert!(made.purge || plan.count(Impact::Destructive) == 0, "{}", plan.page());
     }
 }

@@ -9,7 +9,11 @@ use crate::upgrade::{DEPLOYED, changed, more_memory};
 /// Returns the step that waits for the brokers.
 fn wait(world: &World) -> String {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    let line = run.stdout.lines().find(|line| line.contains("  waits  ")).unwrap_or_else(|| panic!("{run}"));
+    let line = run
+        .stdout
+        .lines()
+        .find(|line| line.contains("  waits  "))
+        .unwrap_or_else(|| panic!("{run}"));
     let words: Vec<&str> = line.split_whitespace().skip(2).collect();
     words.join(" ")
 }
@@ -44,7 +48,10 @@ fn does_not_restart_a_broker_that_is_down() {
     let world = more_memory();
     without_image(&world, "prodmq-2");
     let restarted = "prodmq-1, prodmq-0: one by one, each once no quorum needs it";
-    assert_eq!(wait(&world), format!("2 brokers restarted {restarted}; prodmq-2 boots; about 1m30s"));
+    assert_eq!(
+        wait(&world),
+        format!("2 brokers restarted {restarted}; prodmq-2 boots; about 1m30s")
+    );
 }
 
 #[test]
@@ -64,8 +71,7 @@ fn continues_an_interrupted_rollout() {
 /// `prodmq-2` could not pull the wrong image, and the profile has the old tag again.
 #[test]
 fn corrected_tag_restarts_only_affected_brokers() {
-    let template =
-        |tag: &str| json!({"spec": {"containers": [{"name": "rabbitmq", "image": format!("rabbitmq:{tag}")}]}});
+    let template = |tag: &str| json!({"spec": {"containers": [{"name": "rabbitmq", "image": format!("rabbitmq:{tag}")}]}});
     let manifest = |tag: &str| {
         let metadata = json!({"name": "prodmq"});
         let spec = json!({"replicas": 3, "template": template(tag)});

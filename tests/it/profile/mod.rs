@@ -119,19 +119,27 @@ fn prints_all_problems_as_json() {
       "warnings": []
     }
     "#);
-    let good = offline(World::with_secrets().run(&[&CHECK[..], &["-o", "json"]].concat())).assert_exit(0).json();
+    let good = offline(World::with_secrets().run(&[&CHECK[..], &["-o", "json"]].concat()))
+        .assert_exit(0)
+        .json();
     assert!(good["ok"] == true && good["secretsFile"]["tracked"].is_null(), "{good}");
     assert_eq!(good["secretsFile"]["holds"], serde_json::json!(["erlangCookie", "password"]));
 }
 
 #[test]
 fn checks_whether_git_tracks_the_secrets_file() {
-    for (code, said, words) in
-        [(0, "", "ok: Erlang cookie and password, not tracked by Git\n"), (128, "", "ok: Erlang cookie and password\n")]
-    {
+    for (code, said, words) in [
+        (0, "", "ok: Erlang cookie and password, not tracked by Git\n"),
+        (128, "", "ok: Erlang cookie and password\n"),
+    ] {
         let world = World::with_secrets();
         world.program("git");
-        world.respond("git *", code, said, "fatal: not a git repository (or any of the parent directories): .git");
+        world.respond(
+            "git *",
+            code,
+            said,
+            "fatal: not a git repository (or any of the parent directories): .git",
+        );
         let run = offline(world.run(&CHECK)).assert_exit(0);
         assert!(run.stdout.ends_with(words) && run.stderr.is_empty(), "{run}");
         assert_eq!(
@@ -146,7 +154,11 @@ fn hides_secrets_in_errors_of_the_secrets_file() {
     let world = World::with_secrets();
     world.write(SECRETS_FILE, &format!("passwort: {PASSWORD}\n"));
     let run = offline(world.run(&CHECK)).assert_exit(65);
-    assert!(run.stderr.contains("prodmq.secrets.yaml`: 1:11 unknown key; one of `erlangCookie`, `password`"), "{run}");
+    assert!(
+        run.stderr
+            .contains("prodmq.secrets.yaml`: 1:11 unknown key; one of `erlangCookie`, `password`"),
+        "{run}"
+    );
 }
 
 /// A profile with two sources, one of which fails.
@@ -178,7 +190,8 @@ fn tries_sources_without_showing_secrets() {
     credentials.erlangCookie       command `/bin/sh`: ok
     credentials.password           profiles/none.txt: ok
     ");
-    let sources = world.run(&[&check[..], &["-o", "json"]].concat()).assert_exit(0).json()["sources"].clone();
+    let sources =
+        world.run(&[&check[..], &["-o", "json"]].concat()).assert_exit(0).json()["sources"].clone();
     assert_eq!(sources[0]["source"], "command `/bin/sh`");
     assert!(sources[1]["usable"] == true && sources[1]["message"].is_null(), "{sources}");
 }
@@ -188,7 +201,10 @@ fn no_sources_runs_no_source_command() {
     let world = with_sources();
     let run = offline(world.run(&[&CHECK[..], &["--no-sources"]].concat())).assert_exit(0);
     assert!(!world.path("work/ran").exists(), "{run}");
-    world.profile("prodmq", &format!("{PROFILE}credentials: {{password: {{secret: {{name: vault, key: pass}}}}}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}credentials: {{password: {{secret: {{name: vault, key: pass}}}}}}\n"),
+    );
     let run = offline(world.run(&CHECK)).assert_exit(0);
     assert!(
         run.stdout
@@ -221,7 +237,11 @@ fn lists_profiles_of_all_folders() {
     shop      shop        shopmq    builtin   more/shop.yaml
     ");
     let same = offline(World::new().run_with(("MQCTL_PROFILES", "profiles"), &LIST)).assert_exit(0);
-    assert_eq!(same.stdout.lines().count(), 2, "a folder that is two places is listed once: {same}");
+    assert_eq!(
+        same.stdout.lines().count(),
+        2,
+        "a folder that is two places is listed once: {same}"
+    );
 }
 
 #[test]
@@ -229,12 +249,23 @@ fn prints_the_list_as_json() {
     let world = places();
     fs::create_dir_all(world.path("home/.config/mqctl/profiles")).unwrap();
     world.write("home/.config/mqctl/profiles/own.yaml", PROFILE);
-    let list = world.run_with(("MQCTL_PROFILES", "more"), &[&LIST[..], &["-o", "json"]].concat()).assert_exit(0).json();
-    let of = |key: &str| list["profiles"].as_array().unwrap().iter().map(|p| p[key].clone()).collect::<Vec<Value>>();
+    let list = world
+        .run_with(("MQCTL_PROFILES", "more"), &[&LIST[..], &["-o", "json"]].concat())
+        .assert_exit(0)
+        .json();
+    let of = |key: &str| {
+        list["profiles"].as_array().unwrap().iter().map(|p| p[key].clone()).collect::<Vec<Value>>()
+    };
     assert_eq!(list["kind"], "ProfileList");
     assert_eq!(of("name"), ["prodmq", "dev", "prodmq", "shop", "own"]);
-    assert_eq!(of("release"), [Value::from("prodmq"), Value::Null, "prodmq".into(), "shopmq".into(), "own".into()]);
-    assert_eq!(of("hiddenBy"), [Value::Null, Value::Null, "profiles/prodmq.yaml".into(), Value::Null, Value::Null]);
+    assert_eq!(
+        of("release"),
+        [Value::from("prodmq"), Value::Null, "prodmq".into(), "shopmq".into(), "own".into()]
+    );
+    assert_eq!(
+        of("hiddenBy"),
+        [Value::Null, Value::Null, "profiles/prodmq.yaml".into(), Value::Null, Value::Null]
+    );
     assert_eq!(of("valid"), [true, false, true, true, true]);
 }
 

@@ -1,4 +1,5 @@
-//! References it is a reference or a variable that was not replaced. mqctl rejects them and suggests a source.
+//! References it is a reference or a variable that was not replaced. mqctl rejects them and
+//! suggests a source.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -28,16 +29,21 @@ fn rejects_unresolved_references_in_the_profile() {
       7:24  `credentials.erlangCookie.file`   mqctl does not replace references or variables here; write `erlangCookie: {command: [vault, kv, get, -field=KEY, PATH]}`
     hint: mqctl profile schema   # a JSON Schema, for your editor
     ");
-    let accepted =
-        "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
-    assert_eq!(with_profile(accepted).run(&["profile", "check", "prodmq", "--no-sources"]).code, Some(0));
+    let accepted = "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
+    assert_eq!(
+        with_profile(accepted).run(&["profile", "check", "prodmq", "--no-sources"]).code,
+        Some(0)
+    );
 }
 
 #[test]
 fn rejects_unresolved_references_in_the_secrets_file() {
     for (cookie, password) in [
         ("ref+vault://team/mq#/cookie", "ref+vault://team/mq#/password"),
-        ("ENC[AES256_GCM,data:bm90LXJlYWw=,iv:bm90LXJlYWw=,tag:bm90LXJlYWw=,type:str]", "<path:team/data/mq#password>"),
+        (
+            "ENC[AES256_GCM,data:bm90LXJlYWw=,iv:bm90LXJlYWw=,tag:bm90LXJlYWw=,type:str]",
+            "<path:team/data/mq#password>",
+        ),
         ("${COOKIE}", "vault:secret/data/mq#password"),
     ] {
         let world = World::new();
@@ -58,8 +64,13 @@ fn rejects_unresolved_references_in_the_secrets_file() {
 
 #[test]
 fn rejects_unresolved_references_from_a_source() {
-    let world = with_profile("format: 1\nnamespace: rabbitmq\ncredentials: {password: {env: MQ_PASSWORD}}\n");
-    let run = world.run_with(("MQ_PASSWORD", "ref+vault://team/mq#/password"), &["profile", "check", "prodmq"]);
+    let world = with_profile(
+        "format: 1\nnamespace: rabbitmq\ncredentials: {password: {env: MQ_PASSWORD}}\n",
+    );
+    let run = world.run_with(
+        ("MQ_PASSWORD", "ref+vault://team/mq#/password"),
+        &["profile", "check", "prodmq"],
+    );
     assert_eq!(run.code, Some(65), "{run}");
     assert!(run.stderr.contains("it is a reference or a variable that was not replaced"), "{run}");
 }

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::CHECK;
 use crate::harness::world::{PROFILE, World};
 
-const COMMON: &str = "resources: {limits: {memory: 2Gi}}\nplugins: [rabbitmq_mqtt]\nconfiguration: heartbeat = 30\n";
+const COMMON: &str =
+    "resources: {limits: {memory: 2Gi}}\nplugins: [rabbitmq_mqtt]\nconfiguration: heartbeat = 30\n";
 const IMAGE: &str = "image: {repository: a, tag: 4.1.0}\n";
 
 fn with(fields: &str) -> World {
@@ -20,7 +21,9 @@ fn chart(family: &str, version: &str) -> String {
 }
 
 fn values(fields: &str) -> Value {
-    mqctl::profile::read(&format!("{PROFILE}{fields}"), "prodmq.yaml".as_ref()).unwrap().chart_values()
+    mqctl::profile::read(&format!("{PROFILE}{fields}"), "prodmq.yaml".as_ref())
+        .unwrap()
+        .chart_values()
 }
 
 fn mistakes(fields: &str) -> String {
@@ -36,11 +39,22 @@ fn passes_shortcuts_to_the_builtin_chart() {
 
 #[test]
 fn passes_shortcuts_to_each_chart_family() {
-    let (text, list) = (json!("rabbitmq_auth_backend_ldap rabbitmq_mqtt"), json!(["rabbitmq_mqtt"]));
+    let (text, list) =
+        (json!("rabbitmq_auth_backend_ldap rabbitmq_mqtt"), json!(["rabbitmq_mqtt"]));
     for (chart, configuration, plugins, expected) in [
-        (chart("stable", "6.18.2"), "/rabbitmq/extraConfiguration", "/rabbitmq/extraPlugins", &text),
+        (
+            chart("stable", "6.18.2"),
+            "/rabbitmq/extraConfiguration",
+            "/rabbitmq/extraPlugins",
+            &text,
+        ),
         (chart("bitnami", "16.0.16"), "/extraConfiguration", "/extraPlugins", &text),
-        (chart("cloudpirates", "0.21.0"), "/config/extraConfiguration", "/additionalPlugins", &list),
+        (
+            chart("cloudpirates", "0.21.0"),
+            "/config/extraConfiguration",
+            "/additionalPlugins",
+            &list,
+        ),
         (chart("groundhog2k", "2.3.6"), "/customConfig", "/plugins", &list),
     ] {
         let values = values(&format!("{chart}{IMAGE}{COMMON}"));
@@ -74,7 +88,8 @@ fn names_the_values_for_an_unsupported_shortcut() {
 
 #[test]
 fn rejects_a_setting_in_two_places() {
-    let values = "values:\n  resources: {limits: {cpu: 1}}\n  extraPlugins: [a]\n  configuration: a = b\n";
+    let values =
+        "values:\n  resources: {limits: {cpu: 1}}\n  extraPlugins: [a]\n  configuration: a = b\n";
     assert_snapshot!(mistakes(&format!("{COMMON}version: 4.0.5\n{IMAGE}{values}")), @"
     error: profiles/prodmq.yaml has 4 mistakes
       7:24  `image.tag`              `version` in line 6 sets this too; keep only one of them
@@ -119,14 +134,18 @@ configuration: |
 
 #[test]
 fn accepts_variables_and_default_ports_in_the_configuration() {
-    let lines = "configuration: |\n  ssl_options.password = $(KEY)\n  mqtt.listeners.ssl.1 = 8883\n";
-    let run = with(&format!("tls: {{secret: a}}\nplugins: [rabbitmq_mqtt]\n{lines}")).run(&CHECK).assert_exit(0);
+    let lines =
+        "configuration: |\n  ssl_options.password = $(KEY)\n  mqtt.listeners.ssl.1 = 8883\n";
+    let run = with(&format!("tls: {{secret: a}}\nplugins: [rabbitmq_mqtt]\n{lines}"))
+        .run(&CHECK)
+        .assert_exit(0);
     assert_eq!(run.stderr, "");
 }
 
 #[test]
 fn leads_from_guessed_keys_to_the_right_ones() {
-    let guesses = "memory: 2Gi\nssl: true\nmqtt: true\nconfig: a\nnodeSelector: {}\nresources: {cpu: 1}\n";
+    let guesses =
+        "memory: 2Gi\nssl: true\nmqtt: true\nconfig: a\nnodeSelector: {}\nresources: {cpu: 1}\n";
     assert_snapshot!(mistakes(guesses), @r#"
     error: profiles/prodmq.yaml has 6 mistakes
       3:1   `memory`          unknown key; write `resources: {limits: {memory: 2Gi}}`
@@ -154,15 +173,20 @@ fn warns_if_values_drop_default_plugins() {
 #[test]
 fn inspect_shows_the_line_of_a_shortcut() {
     let page = with(COMMON).run(&["inspect", "prodmq", "-o", "json"]).assert_exit(0).json();
-    let field = page["fields"].as_array().unwrap().iter().find(|field| field["path"] == "plugins").unwrap();
-    assert_eq!((&field["from"]["line"], &field["passedAs"]["path"]), (&json!(4), &json!("extraPlugins")));
+    let field =
+        page["fields"].as_array().unwrap().iter().find(|field| field["path"] == "plugins").unwrap();
+    assert_eq!(
+        (&field["from"]["line"], &field["passedAs"]["path"]),
+        (&json!(4), &json!("extraPlugins"))
+    );
 }
 
 #[test]
 fn requires_the_tls_secret_before_any_change() {
     let world = with("tls: {secret: mq-tls}\n");
     let install = || world.run(&["install", "prodmq", "--yes"]);
-    let secret = |data: Value| json!({"kind": "Secret", "metadata": {"name": "mq-tls"}, "data": data});
+    let secret =
+        |data: Value| json!({"kind": "Secret", "metadata": {"name": "mq-tls"}, "data": data});
     let missing = install().assert_exit(78);
     missing.assert_unchanged();
     assert_snapshot!(missing.stderr, @"
@@ -184,7 +208,10 @@ fn requires_the_tls_secret_before_any_change() {
 #[test]
 fn rejects_configuration_lines_without_an_equals_sign() {
     let text = mistakes("configuration: |\n  # comment\n\n  include more.conf\n  heartbeat: 30\n");
-    assert!(text.contains("1 mistake") && text.contains("7:3") && text.contains("`KEY = VALUE`"), "{text}");
+    assert!(
+        text.contains("1 mistake") && text.contains("7:3") && text.contains("`KEY = VALUE`"),
+        "{text}"
+    );
     assert!(!mistakes("configuration: default_pass CANARY\n").contains("CANARY"));
 }
 
@@ -218,6 +245,8 @@ fn warns_about_names_that_rabbitmq_does_not_have() {
     warning: `plugins`: the official image lacks `rabbitmq_delayed_message_exchange`; use an image that contains it
     warning: `version`: this mqctl supports RabbitMQ up to 4.3; check that 9.9 exists
     ");
-    let own_image = with("image: {repository: a/b, tag: 9.9.9}\nplugins: [rabbitmq_delayed_message_exchange]\n");
+    let own_image = with(
+        "image: {repository: a/b, tag: 9.9.9}\nplugins: [rabbitmq_delayed_message_exchange]\n",
+    );
     assert_eq!(own_image.run(&CHECK).assert_exit(0).stderr, "");
 }

@@ -103,19 +103,34 @@ fn reports_an_unreadable_profile() {
 fn rejects_a_secrets_file_readable_by_other_users() {
     let world = World::with_secrets();
     for mode in [0o644, 0o640, 0o604] {
-        std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(mode)).unwrap();
+        std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(mode))
+            .unwrap();
         let words = refused(&world.run(&INSTALL), 65);
-        assert!(words.contains("is readable by other users\nhint: chmod 600 profiles/prodmq.secrets.yaml"), "{words}");
+        assert!(
+            words.contains(
+                "is readable by other users\nhint: chmod 600 profiles/prodmq.secrets.yaml"
+            ),
+            "{words}"
+        );
     }
 }
 
 #[test]
 fn hides_secrets_in_errors_of_the_secrets_file() {
-    for text in ["passwort: CANARY\n", "password: [CANARY]\n", "CANARY\n", "password: 'CANARY\n", "erlangCookie: 7\n"] {
+    for text in [
+        "passwort: CANARY\n",
+        "password: [CANARY]\n",
+        "CANARY\n",
+        "password: 'CANARY\n",
+        "erlangCookie: 7\n",
+    ] {
         let world = World::with_secrets();
         world.write(SECRETS_FILE, text);
         let words = refused(&world.run(&INSTALL), 65);
-        assert!(words.contains("error: `profiles/prodmq.secrets.yaml`: ") && !words.contains("CANARY"), "{words}");
+        assert!(
+            words.contains("error: `profiles/prodmq.secrets.yaml`: ") && !words.contains("CANARY"),
+            "{words}"
+        );
     }
 }
 
@@ -173,20 +188,31 @@ fn applied_password(run: &Transcript) -> String {
 #[test]
 fn uses_the_secret_of_each_source() {
     let command = format!("{{command: [/bin/sh, -c, 'echo {PASSWORD}']}}");
-    for source in ["{env: RABBITMQ_PASSWORD}", "{file: password.txt}", &command, "{secret: {name: vault, key: pass}}"] {
+    for source in [
+        "{env: RABBITMQ_PASSWORD}",
+        "{file: password.txt}",
+        &command,
+        "{secret: {name: vault, key: pass}}",
+    ] {
         let world = sourced(source);
         world.write("work/profiles/password.txt", &format!("{PASSWORD}\n"));
-        let secrets =
-            serde_json::json!({"kind": "Secret", "metadata": {"name": "vault"}, "data": {"pass": base64(PASSWORD)}});
+        let secrets = serde_json::json!({"kind": "Secret", "metadata": {"name": "vault"}, "data": {"pass": base64(PASSWORD)}});
         world.object("secret.vault", &secrets);
         world.write(SECRETS_FILE, &format!("erlangCookie: {COOKIE}\n"));
-        std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(0o600)).unwrap();
+        std::fs::set_permissions(world.path(SECRETS_FILE), std::fs::Permissions::from_mode(0o600))
+            .unwrap();
         let run = world
-            .run_with(("RABBITMQ_PASSWORD", PASSWORD), &[&INSTALL[..], &["--allow-commands"]].concat())
+            .run_with(
+                ("RABBITMQ_PASSWORD", PASSWORD),
+                &[&INSTALL[..], &["--allow-commands"]].concat(),
+            )
             .assert_exit(0);
         assert_eq!(applied_password(&run), base64(PASSWORD), "{source}\n{run}");
         let kept = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
-        assert!(!kept.contains("password"), "a secret with a source of its own is kept nowhere else: {kept}");
+        assert!(
+            !kept.contains("password"),
+            "a secret with a source of its own is kept nowhere else: {kept}"
+        );
     }
 }
 
@@ -200,7 +226,11 @@ fn removes_secret_variables_from_child_processes() {
         let program = world.path("bin").join(name);
         std::fs::remove_file(&program).unwrap();
         let seen = world.path("seen").display().to_string();
-        std::fs::write(&program, format!("#!/bin/sh\necho \"$1 ${{RABBITMQ_PASSWORD-}}\" >>{seen}\nexit 1\n")).unwrap();
+        std::fs::write(
+            &program,
+            format!("#!/bin/sh\necho \"$1 ${{RABBITMQ_PASSWORD-}}\" >>{seen}\nexit 1\n"),
+        )
+        .unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
     for args in [&INSTALL[..], &["profile", "check", "prodmq"]] {
@@ -217,7 +247,10 @@ fn install_adds_secrets_to_gitignore() {
     std::fs::create_dir(world.path("work/.git")).unwrap();
     let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("added `*.secrets.yaml` to "), "{run}");
-    assert_eq!(std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap(), "*.secrets.yaml\n");
+    assert_eq!(
+        std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap(),
+        "*.secrets.yaml\n"
+    );
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     world.write("work/.gitignore", "*.secrets.yaml\n");
@@ -235,7 +268,10 @@ fn warns_if_git_tracks_the_secrets_file() {
     world.respond("git *", 0, "prodmq.secrets.yaml", "");
     for verb in ["plan", "install"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(0);
-        assert!(run.stderr.contains("prodmq.secrets.yaml` is tracked by Git: everyone with access"), "{run}");
+        assert!(
+            run.stderr.contains("prodmq.secrets.yaml` is tracked by Git: everyone with access"),
+            "{run}"
+        );
     }
 }
 

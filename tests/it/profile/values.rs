@@ -1,5 +1,5 @@
-//! Settings under `values:`. mqctl reports contradictions to the profile with their line, and rejects secrets without
-//! printing them.
+//! Settings under `values:`. mqctl reports contradictions to the profile with their line, and
+//! rejects secrets without printing them.
 
 use serde_json::{Value, json};
 
@@ -73,7 +73,8 @@ values:
         assert!(run.stderr.lines().any(named), "{place} {setting}\n{run}");
     }
     assert!(
-        run.stderr.contains("has 5 mistakes") && run.stderr.contains("`proxy_protocol` refuses clients inside"),
+        run.stderr.contains("has 5 mistakes")
+            && run.stderr.contains("`proxy_protocol` refuses clients inside"),
         "{run}"
     );
     for verb in ["plan", "inspect", "install"] {
@@ -97,10 +98,25 @@ fn checks_all_values_that_configure_the_broker() {
             json!("[{rabbit, [{cluster_nodes, {['rabbit@a'], disc}}]}]."),
             "cluster_nodes",
         ),
-        ("builtin", &["extraEnv"], json!([{"name": "RABBITMQ_NODENAME", "value": "rabbit@a"}]), "RABBITMQ_NODENAME"),
+        (
+            "builtin",
+            &["extraEnv"],
+            json!([{"name": "RABBITMQ_NODENAME", "value": "rabbit@a"}]),
+            "RABBITMQ_NODENAME",
+        ),
         ("builtin", &["erlangArguments"], json!("+S 2:2 -sname rabbit"), "-sname"),
-        ("stable", &["rabbitmq", "extraConfiguration"], json!("default_user=other"), "default_user"),
-        ("stable", &["rabbitmq", "env"], json!({"RABBITMQ_USE_LONGNAME": "false"}), "RABBITMQ_USE_LONGNAME"),
+        (
+            "stable",
+            &["rabbitmq", "extraConfiguration"],
+            json!("default_user=other"),
+            "default_user",
+        ),
+        (
+            "stable",
+            &["rabbitmq", "env"],
+            json!({"RABBITMQ_USE_LONGNAME": "false"}),
+            "RABBITMQ_USE_LONGNAME",
+        ),
         ("bitnami", &["extraConfiguration"], json!("a = 1\ndefault_pass = CANARY"), "default_pass"),
         (
             "bitnami",
@@ -120,7 +136,12 @@ fn checks_all_values_that_configure_the_broker() {
             json!("cluster_formation.peer_discovery_backend = dns"),
             "cluster_formation.peer_discovery_backend",
         ),
-        ("groundhog2k", &["customConfig"], json!("cluster_formation.consul.host = a"), "cluster_formation.consul.host"),
+        (
+            "groundhog2k",
+            &["customConfig"],
+            json!("cluster_formation.consul.host = a"),
+            "cluster_formation.consul.host",
+        ),
         (
             "groundhog2k",
             &["env"],
@@ -147,7 +168,11 @@ fn accepts_settings_that_match_the_profile() {
             &["extraEnv"],
             json!([{"name": "LDAP_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}]),
         ),
-        ("builtin", &["configuration"], json!("ssl_options.password = $(TLS_PASSWORD)\ncluster_name = shop")),
+        (
+            "builtin",
+            &["configuration"],
+            json!("ssl_options.password = $(TLS_PASSWORD)\ncluster_name = shop"),
+        ),
         (
             "bitnami",
             &["configuration"],
@@ -172,7 +197,9 @@ fn rejects_secrets_and_suggests_another_place() {
         (
             "builtin",
             &["configuration"][..],
-            json!("auth_backends.1 = rabbit_auth_backend_oauth2\nmanagement.oauth_client_secret = CANARY"),
+            json!(
+                "auth_backends.1 = rabbit_auth_backend_oauth2\nmanagement.oauth_client_secret = CANARY"
+            ),
             "write `management.oauth_client_secret = $(NAME)`, and under `values.extraEnv` `{name: NAME, valueFrom:",
         ),
         (
@@ -181,10 +208,30 @@ fn rejects_secrets_and_suggests_another_place() {
             json!("auth_ldap.dn_lookup_bind.password = CANARY"),
             "under `values.extraEnvVars`",
         ),
-        ("groundhog2k", &["customConfig"], json!("ssl_options.password = CANARY"), "under `values.env`"),
-        ("stable", &["rabbitmq", "extraConfiguration"], json!("ssl_options.password = CANARY"), "an existing Secret"),
-        ("builtin", &["extraEnv"], json!([{"name": "LDAP_PASSWORD", "value": "CANARY"}]), "instead of `value`"),
-        ("builtin", &["extraEnv"], json!([{"name": "UPSTREAM", "value": "amqp://a:CANARY@b"}]), "instead of `value`"),
+        (
+            "groundhog2k",
+            &["customConfig"],
+            json!("ssl_options.password = CANARY"),
+            "under `values.env`",
+        ),
+        (
+            "stable",
+            &["rabbitmq", "extraConfiguration"],
+            json!("ssl_options.password = CANARY"),
+            "an existing Secret",
+        ),
+        (
+            "builtin",
+            &["extraEnv"],
+            json!([{"name": "LDAP_PASSWORD", "value": "CANARY"}]),
+            "instead of `value`",
+        ),
+        (
+            "builtin",
+            &["extraEnv"],
+            json!([{"name": "UPSTREAM", "value": "amqp://a:CANARY@b"}]),
+            "instead of `value`",
+        ),
         (
             "builtin",
             &["advancedConfiguration"],
@@ -203,9 +250,24 @@ fn rejects_secrets_and_suggests_another_place() {
             json!("auth_http.user_path = https://a/b?code=CANARY"),
             "auth_http.user_path = $(NAME)",
         ),
-        ("builtin", &["extraEnv"], json!([{"name": "HOOK", "value": "https://a/b?code=CANARY"}]), "instead of `value`"),
-        ("bitnami", &["auth", "tls", "serverKey"], json!("-----BEGIN PRIVATE KEY-----\nCANARY"), "an existing Secret"),
-        ("bitnami", &["ldap", "bindpw"], json!("ref+vault://team/ldap#/CANARY"), "do not replace references"),
+        (
+            "builtin",
+            &["extraEnv"],
+            json!([{"name": "HOOK", "value": "https://a/b?code=CANARY"}]),
+            "instead of `value`",
+        ),
+        (
+            "bitnami",
+            &["auth", "tls", "serverKey"],
+            json!("-----BEGIN PRIVATE KEY-----\nCANARY"),
+            "an existing Secret",
+        ),
+        (
+            "bitnami",
+            &["ldap", "bindpw"],
+            json!("ref+vault://team/ldap#/CANARY"),
+            "do not replace references",
+        ),
     ] {
         let world = of_family(family, path, &value);
         for command in [&CHECK[..], &["inspect", "prodmq", "-o", "json"], &["plan", "prodmq"]] {
@@ -223,9 +285,17 @@ fn rejects_settings_that_move_data_or_disable_security() {
         ("extraEnv", variable("RABBITMQ_MNESIA_BASE"), "RABBITMQ_MNESIA_BASE"),
         ("configuration", json!("raft.data_dir = /tmp/x"), "raft.data_dir"),
         ("configuration", json!("loopback_users.user = true"), "loopback_users.user"),
-        ("configuration", json!("default_users.eve.password = CHANGEME"), "default_users.eve.password"),
+        (
+            "configuration",
+            json!("default_users.eve.password = CHANGEME"),
+            "default_users.eve.password",
+        ),
         ("advancedConfiguration", json!("[{ra, [{data_dir, \"/tmp/x\"}]}]."), "data_dir"),
-        ("advancedConfiguration", json!("[{rabbit, [{'default_user', <<\"other\">>}]}]."), "default_user"),
+        (
+            "advancedConfiguration",
+            json!("[{rabbit, [{'default_user', <<\"other\">>}]}]."),
+            "default_user",
+        ),
         ("erlangArguments", json!("-rabbit default_user <<\"admin\">>"), "default_user"),
         ("erlangArguments", json!("-rabbit default_pass <<\"admin\">>"), "default_pass"),
     ] {
@@ -244,9 +314,24 @@ fn rejects_settings_that_close_chart_ports() {
             json!("listeners.tcp = none\nlisteners.ssl.default = 5671"),
             "listeners.tcp",
         ),
-        ("builtin", &["configuration"], json!("listeners.tcp.default = 5673"), "listeners.tcp.default"),
-        ("builtin", &["configuration"], json!("listeners.tcp.1 = 127.0.0.1:5672"), "listeners.tcp.1"),
-        ("builtin", &["configuration"], json!("management.tcp.port = 15673"), "management.tcp.port"),
+        (
+            "builtin",
+            &["configuration"],
+            json!("listeners.tcp.default = 5673"),
+            "listeners.tcp.default",
+        ),
+        (
+            "builtin",
+            &["configuration"],
+            json!("listeners.tcp.1 = 127.0.0.1:5672"),
+            "listeners.tcp.1",
+        ),
+        (
+            "builtin",
+            &["configuration"],
+            json!("management.tcp.port = 15673"),
+            "management.tcp.port",
+        ),
         ("builtin", &["configuration"], json!("prometheus.tcp.port = 9419"), "prometheus.tcp.port"),
         (
             "builtin",
@@ -255,7 +340,12 @@ fn rejects_settings_that_close_chart_ports() {
             "distribution.listener.port_range.min",
         ),
         ("builtin", &["extraEnv"], variable("RABBITMQ_NODE_PORT"), "RABBITMQ_NODE_PORT"),
-        ("builtin", &["advancedConfiguration"], json!("[{rabbit, [{tcp_listeners, []}]}]."), "tcp_listeners"),
+        (
+            "builtin",
+            &["advancedConfiguration"],
+            json!("[{rabbit, [{tcp_listeners, []}]}]."),
+            "tcp_listeners",
+        ),
         (
             "builtin",
             &["advancedConfiguration"],
@@ -263,9 +353,19 @@ fn rejects_settings_that_close_chart_ports() {
             "tcp_config",
         ),
         ("builtin", &["erlangArguments"], json!("-rabbit tcp_listeners [5673]"), "tcp_listeners"),
-        ("bitnami", &["extraConfiguration"], json!("listeners.tcp.default = 5673"), "listeners.tcp.default"),
+        (
+            "bitnami",
+            &["extraConfiguration"],
+            json!("listeners.tcp.default = 5673"),
+            "listeners.tcp.default",
+        ),
         ("bitnami", &["extraConfiguration"], json!("listeners.tcp = none"), "listeners.tcp"),
-        ("groundhog2k", &["customConfig"], json!("listeners.tcp.default = 5673"), "listeners.tcp.default"),
+        (
+            "groundhog2k",
+            &["customConfig"],
+            json!("listeners.tcp.default = 5673"),
+            "listeners.tcp.default",
+        ),
     ] {
         let run = of_family(family, path, &value).run(&CHECK);
         refuses(&run, &format!("`{setting}`: "));
@@ -285,16 +385,25 @@ fn accepts_additional_listeners() {
                 "service": {"extraPorts": [{"name": "other", "port": 5673}, {"name": "mqtt", "port": 1883}]},
             }),
         ),
-        ("bitnami", json!({"extraConfiguration": "listeners.tcp.default = 5673", "containerPorts": {"amqp": 5673}})),
-        ("groundhog2k", json!({"customConfig": "listeners.tcp.other = 5673", "extraServices": [{"port": 5673}]})),
+        (
+            "bitnami",
+            json!({"extraConfiguration": "listeners.tcp.default = 5673", "containerPorts": {"amqp": 5673}}),
+        ),
+        (
+            "groundhog2k",
+            json!({"customConfig": "listeners.tcp.other = 5673", "extraServices": [{"port": 5673}]}),
+        ),
     ] {
         let run = of_family(family, &[], &values).run(&CHECK).assert_exit(0);
         assert!(!run.stderr.contains("listeners."), "{run}");
     }
-    let tls = json!({"auth": {"tls": {"enabled": true}}, "extraConfiguration": "listeners.tcp = none"});
+    let tls =
+        json!({"auth": {"tls": {"enabled": true}}, "extraConfiguration": "listeners.tcp = none"});
     let run = of_family("bitnami", &[], &tls).run(&CHECK).assert_exit(0);
     assert!(
-        run.stderr.contains("AMQP without TLS is off (`listeners.tcp = none`): `mqctl migrate` cannot move"),
+        run.stderr.contains(
+            "AMQP without TLS is off (`listeners.tcp = none`): `mqctl migrate` cannot move"
+        ),
         "{run}"
     );
 }
@@ -302,7 +411,10 @@ fn accepts_additional_listeners() {
 #[test]
 fn suggests_the_chart_value_for_another_port() {
     let lines = json!({"extraConfiguration": "listeners.tcp.default = 5673"});
-    refuses(&of_family("bitnami", &[], &lines).run(&CHECK), "set the port for clients by `values.service.ports.amqp`");
+    refuses(
+        &of_family("bitnami", &[], &lines).run(&CHECK),
+        "set the port for clients by `values.service.ports.amqp`",
+    );
 }
 
 /// Helm would refuse to render the chart.

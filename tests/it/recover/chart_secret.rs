@@ -1,5 +1,5 @@
-//! A release of plain Helm was imported but not upgraded yet, and its brokers are down. The pods still use the Secret
-//! of the chart.
+//! A release of plain Helm was imported but not upgraded yet, and its brokers are down. The pods
+//! still use the Secret of the chart.
 
 use serde_json::json;
 
@@ -13,7 +13,8 @@ use crate::recover::force_boot_by_chart::{FORCE, stopped};
 
 const MINE: &str = "prodmq-mqctl-credentials";
 
-/// All brokers wait. Their template uses the Secret `prodmq`, which the next revision of the chart does not contain.
+/// All brokers wait. Their template uses the Secret `prodmq`, which the next revision of the chart
+/// does not contain.
 fn taken_over() -> World {
     let world = stopped("stable");
     let refer = |file: &str, secret: &str| {
@@ -32,7 +33,10 @@ fn taken_over() -> World {
 
 fn place(run: &Transcript, words: &str) -> usize {
     let calls = run.plan_changes();
-    calls.iter().position(|call| call.to_string().contains(words)).unwrap_or_else(|| panic!("{words}: {run}"))
+    calls
+        .iter()
+        .position(|call| call.to_string().contains(words))
+        .unwrap_or_else(|| panic!("{words}: {run}"))
 }
 
 #[test]

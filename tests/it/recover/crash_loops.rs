@@ -1,5 +1,5 @@
-//! Brokers that fail at each start for the same reason. mqctl removes the reason and does not repeat a strategy that
-//! did not help.
+//! Brokers that fail at each start for the same reason. mqctl removes the reason and does not
+//! repeat a strategy that did not help.
 
 use std::fs;
 use std::path::Path;
@@ -31,7 +31,8 @@ fn one_fails() -> World {
 
 fn locked() -> World {
     let world = one_fails();
-    let text = probe("prodmq-1", &PODS, &[], "").replace("@@ times\n", "@@ times\n1795337000 schema_upgrade_lock\n");
+    let text = probe("prodmq-1", &PODS, &[], "")
+        .replace("@@ times\n", "@@ times\n1795337000 schema_upgrade_lock\n");
     world.write("cluster/probe.prodmq-1", &text);
     world
 }
@@ -44,7 +45,9 @@ fn removes_the_lock_file_of_an_interrupted_schema_upgrade() {
     assert!(run.stderr.contains("lock file removed on prodmq-1"), "{run}");
     let calls: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
     let removed = calls.iter().position(|call| call.contains("schema_upgrade_lock"));
-    let restarted = calls.iter().position(|call| call.contains("--grace-period 10") && call.ends_with("pod/prodmq-1"));
+    let restarted = calls
+        .iter()
+        .position(|call| call.contains("--grace-period 10") && call.ends_with("pod/prodmq-1"));
     assert!(removed.is_some() && removed < restarted, "{run}");
 }
 
@@ -62,7 +65,8 @@ fn keeps_the_lock_file_of_a_running_schema_upgrade() {
 }
 
 fn run_script(base: &Path) -> bool {
-    let script = mqctl::tools::kubectl::recovery::remove_upgrade_lock(&base.display().to_string(), "rabbit@q-0");
+    let script =
+        mqctl::kube::recovery::remove_upgrade_lock(&base.display().to_string(), "rabbit@q-0");
     Command::new("sh").args(["-c", &script]).status().unwrap().success()
 }
 
@@ -91,14 +95,23 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(2);
     world.object("statefulset.prodmq", &set);
-    world.write("chart/pod.prodmq-1", &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap());
+    world.write(
+        "chart/pod.prodmq-1",
+        &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap(),
+    );
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(75);
-    let noted = run.calls.iter().find(|call| call.stdin.contains("tried.json")).unwrap_or_else(|| panic!("{run}"));
+    let noted = run
+        .calls
+        .iter()
+        .find(|call| call.stdin.contains("tried.json"))
+        .unwrap_or_else(|| panic!("{run}"));
     world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
-    world.run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"]).assert_exit(75);
+    world
+        .run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"])
+        .assert_exit(75);
 }
 
 /// The old volume was deleted, and the broker cannot join with the data on the new one.
@@ -121,7 +134,8 @@ fn alone(probe: &str) -> String {
     format!("{head}@@ cluster_nodes.config\n{{['{own}'],['{own}']}}.\n\n@@ {rest}\n")
 }
 
-/// The image of the interrupted recovery cannot be pulled any more, and `upgrade` sets another image.
+/// The image of the interrupted recovery cannot be pulled any more, and `upgrade` sets another
+/// image.
 #[test]
 fn cancels_a_recovery_that_cannot_be_completed() {
     let world = trap();
@@ -129,12 +143,17 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     assert_eq!(world.run_with_children(&AUTO).code, Some(128 + 9));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
-    assert!(refused.stderr.contains("hint: mqctl recover prodmq --abandon   # cancels it"), "{refused}");
+    assert!(
+        refused.stderr.contains("hint: mqctl recover prodmq --abandon   # cancels it"),
+        "{refused}"
+    );
     // prodmq-0, which was held back, starts with the others now.
     let abandon = ["recover", "prodmq", "--abandon"];
     let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).assert_exit(64);
     assert!(
-        unconfirmed.stderr.contains("loads the copy of prodmq-0: queues and users declared after it stopped"),
+        unconfirmed
+            .stderr
+            .contains("loads the copy of prodmq-0: queues and users declared after it stopped"),
         "{unconfirmed}"
     );
     let run = world.run(&[&abandon[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);

@@ -15,8 +15,10 @@ pub const RECOVER: [&str; 4] = ["recover", "prodmq", "--evidence-only", "--yes"]
 pub fn probe(pod: &str, running: &[&str], gone: &[(&str, u32)], vm: &str) -> String {
     let node = |pod: &&str| format!("'rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local'");
     let list = |pods: &[&str]| pods.iter().map(node).collect::<Vec<_>>().join(",");
-    let peers: Vec<String> =
-        gone.iter().map(|(pod, at)| format!("down {} {at}\n", node(pod).trim_matches('\''))).collect();
+    let peers: Vec<String> = gone
+        .iter()
+        .map(|(pod, at)| format!("down {} {at}\n", node(pod).trim_matches('\'')))
+        .collect();
     format!(
         "\n@@ id\npod={pod} node={} now=1795345200\n\n@@ flags\n[quorum_queue,\n stream_queue].\n\n\
         @@ nodes_running_at_shutdown\n[{}].\n\n@@ cluster_nodes.config\n{{[{all}],[{all}]}}.\n\n@@ times\n\
@@ -30,8 +32,10 @@ pub fn probe(pod: &str, running: &[&str], gone: &[(&str, u32)], vm: &str) -> Str
     )
 }
 
-pub const WAITS: &str = "\n@@ vm\nmqctl {\"running\":false,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
-pub const RUNS: &str = "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
+pub const WAITS: &str =
+    "\n@@ vm\nmqctl {\"running\":false,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
+pub const RUNS: &str =
+    "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[]}\n";
 
 /// Returns a log in the format of `kubectl logs` for several pods.
 pub fn logged(pod: &str, log: &str) -> String {
@@ -51,7 +55,10 @@ pub fn waiting() -> World {
     let log = logged("prodmq-0", log);
     world.write("cluster/log.prodmq-0", &log);
     world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], WAITS));
-    world.write("cluster/probe.prodmq-1", &probe("prodmq-1", &PODS[1..], &[("prodmq-0", 1_795_337_600)], ""));
+    world.write(
+        "cluster/probe.prodmq-1",
+        &probe("prodmq-1", &PODS[1..], &[("prodmq-0", 1_795_337_600)], ""),
+    );
     let both = [("prodmq-0", 1_795_337_600), ("prodmq-1", 1_795_337_650)];
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS[2..], &both, ""));
     world
@@ -212,7 +219,10 @@ fn healthy() -> World {
     let world = World::installed();
     for pod in PODS {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], RUNS));
-        world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+        world.write(
+            &format!("cluster/log.{pod}"),
+            &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+        );
     }
     world
 }
@@ -239,7 +249,8 @@ fn reports_a_healthy_cluster_in_one_line() {
 #[test]
 fn asks_all_brokers_in_parallel() {
     let world = healthy();
-    let pipes = PODS.map(|pod| (world.path(&format!("cluster/probe.{pod}")), probe(pod, &PODS, &[], RUNS)));
+    let pipes =
+        PODS.map(|pod| (world.path(&format!("cluster/probe.{pod}")), probe(pod, &PODS, &[], RUNS)));
     for (pipe, _) in &pipes {
         std::fs::remove_file(pipe).unwrap();
         assert!(std::process::Command::new("mkfifo").arg(pipe).status().unwrap().success());
@@ -285,9 +296,12 @@ fn keeps_the_saved_evidence_if_the_files_change() {
     let world = waiting();
     world.run(&RECOVER).assert_exit(0);
     // prodmq-1 and prodmq-2 have waited together since, and prodmq-0 has restarted.
-    let pod = objects::pod("prodmq-0", &objects::running(false)).to_string().replace("08:57:20Z", "11:30:00Z");
+    let pod = objects::pod("prodmq-0", &objects::running(false))
+        .to_string()
+        .replace("08:57:20Z", "11:30:00Z");
     world.write("cluster/pod.prodmq-0", &pod);
-    let rewritten = |pod: &str| probe(pod, &["prodmq-0"], &[], "").replace("1795337700", "1795341948");
+    let rewritten =
+        |pod: &str| probe(pod, &["prodmq-0"], &[], "").replace("1795337700", "1795341948");
     for pod in &PODS[1..] {
         world.write(&format!("cluster/probe.{pod}"), &rewritten(pod));
     }
@@ -309,7 +323,10 @@ fn keeps_the_saved_evidence_if_the_files_change() {
       all at once   starting all brokers together loads the newest copy
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
     ");
-    assert!(run.changes().iter().all(|call| !call.stdin.contains("\"kind\":\"ConfigMap\"")), "{run}");
+    assert!(
+        run.changes().iter().all(|call| !call.stdin.contains("\"kind\":\"ConfigMap\"")),
+        "{run}"
+    );
 }
 
 #[test]
@@ -321,7 +338,8 @@ fn replaces_saved_evidence_only_with_consent() {
         let text = std::fs::read_to_string(world.path(&file)).unwrap();
         world.write(&file, &text.replace("1795337000 rabbit_serial", "1795337500 rabbit_serial"));
     }
-    let kept = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
+    let kept =
+        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     let run = world.run(&RECOVER[..3]).assert_exit(64);
     assert!(run.stdout.contains("1 of 3 brokers read"), "{run}");
     assert_snapshot!(run.stderr, @"
@@ -330,9 +348,13 @@ fn replaces_saved_evidence_only_with_consent() {
     hint: check the plan with --dry-run, then confirm with --yes
     see: mqctl explain CONSENT
     ");
-    assert_eq!(std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap(), kept);
+    assert_eq!(
+        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap(),
+        kept
+    );
     world.run(&RECOVER).assert_exit(0);
-    let now = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
+    let now =
+        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     assert_ne!(now, kept);
 }
 
@@ -340,7 +362,8 @@ fn replaces_saved_evidence_only_with_consent() {
 fn never_reads_saves_or_shows_secrets() {
     let world = waiting();
     let run = world.run(&[&RECOVER[..], &["-vv"]].concat()).assert_exit(0);
-    let kept = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
+    let kept =
+        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     for text in [run.to_string(), kept] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
             assert!(!text.contains(canary), "{text}");
@@ -354,7 +377,11 @@ fn uses_a_running_broker_as_the_source() {
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::running(true)));
     world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
     let run = world.run(&RECOVER).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["create", "delete"], "nothing is kept while a node runs: {run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["create", "delete"],
+        "nothing is kept while a node runs: {run}"
+    );
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unhealthy: 1 of 3 brokers run · builtin 1.1.0 · Mnesia · 3 of 3 brokers read
 
@@ -373,7 +400,12 @@ fn uses_a_running_broker_as_the_source() {
 #[test]
 fn does_not_evaluate_ready_brokers_without_exec_permission() {
     let world = healthy();
-    world.respond("*exec*", 1, "", "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: no pods/exec");
+    world.respond(
+        "*exec*",
+        1,
+        "",
+        "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: no pods/exec",
+    );
     world.respond("*logs*", 1, "", "Error from server (Forbidden): pods is forbidden: no pods/log");
     let run = world.run(&RECOVER).assert_exit(69);
     run.assert_unchanged();

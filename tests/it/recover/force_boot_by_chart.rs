@@ -11,7 +11,8 @@ use crate::harness::world::World;
 use crate::recover::resume::serves;
 use crate::recover::{stateful_set, story};
 
-pub const FORCE: [&str; 8] = ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+pub const FORCE: [&str; 8] =
+    ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
 
 /// All brokers have stopped, `prodmq-0` first. The next revision of the chart starts all pods.
 pub fn stopped(chart: &str) -> World {
@@ -39,7 +40,11 @@ fn keeps_the_version_of_the_pods() {
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(Image::TAG, "3.13.7"));
     let run = world.run(&FORCE).assert_exit(0);
     let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
-    assert_eq!(revisions.map(|call| call.stdin.contains("3.13.7")).collect::<Vec<_>>(), [true, true], "{run}");
+    assert_eq!(
+        revisions.map(|call| call.stdin.contains("3.13.7")).collect::<Vec<_>>(),
+        [true, true],
+        "{run}"
+    );
 }
 
 #[test]
@@ -49,7 +54,11 @@ fn ignores_a_newer_version_that_never_booted() {
     world.write("cluster/pod.prodmq-0", &pod.replace(Image::TAG, "4.9.0"));
     let run = world.run(&FORCE).assert_exit(0);
     let revisions = run.plan_changes().into_iter().filter(|call| call.verb() == "upgrade");
-    assert_eq!(revisions.map(|call| call.stdin.contains("4.9.0")).collect::<Vec<_>>(), [false, false], "{run}");
+    assert_eq!(
+        revisions.map(|call| call.stdin.contains("4.9.0")).collect::<Vec<_>>(),
+        [false, false],
+        "{run}"
+    );
 }
 
 #[test]
@@ -115,8 +124,11 @@ fn completes_an_interrupted_force_boot_by_chart() {
         world.write(&format!("kill/{moment}"), "helm upgrade * --timeout *\n");
         assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
         serves(&world);
-        let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
-        let mut revisions = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
+        let run = world
+            .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
+            .assert_exit(0);
+        let mut revisions =
+            run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
         let last: Value = serde_json::from_str(&revisions.next_back().unwrap().stdin).unwrap();
         assert!(last["clustering"]["forceBoot"].is_null() && last["replicaCount"] == 3, "{run}");
     }
@@ -131,9 +143,12 @@ fn removes_an_interrupted_revision() {
     pending["revision"] = "7".into();
     world.object("release", &pending);
     let run = world.run(&FORCE).assert_exit(0);
-    let deleted =
-        run.plan_changes().iter().position(|call| call.args.iter().any(|a| a == "secret/sh.helm.release.v1.prodmq.v7"));
-    let upgraded = run.plan_changes().iter().position(|call| call.args.iter().any(|arg| arg == "--install"));
+    let deleted = run
+        .plan_changes()
+        .iter()
+        .position(|call| call.args.iter().any(|a| a == "secret/sh.helm.release.v1.prodmq.v7"));
+    let upgraded =
+        run.plan_changes().iter().position(|call| call.args.iter().any(|arg| arg == "--install"));
     assert!(deleted.is_some() && deleted < upgraded, "{run}");
     assert!(!run.calls.iter().any(|call| call.args.iter().any(|arg| arg == "rollback")), "{run}");
 }
@@ -149,7 +164,12 @@ fn keeps_the_command_of_the_chart_after_a_force_boot() {
     assert!(command[2].as_str().unwrap().ends_with("exec \"$@\""), "{command}");
     assert_eq!(
         command.as_array().unwrap()[3..],
-        [json!("sh"), json!("sh"), json!("-ec"), json!("exec docker-entrypoint.sh rabbitmq-server")]
+        [
+            json!("sh"),
+            json!("sh"),
+            json!("-ec"),
+            json!("exec docker-entrypoint.sh rabbitmq-server")
+        ]
     );
     let spec = [&set["spec"]["ordinals"]["start"], &set["spec"]["replicas"]];
     assert_eq!(spec, [&json!(2), &json!(1)], "the others are still held back");

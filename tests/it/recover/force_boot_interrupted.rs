@@ -13,13 +13,15 @@ use crate::recover::{story, trap};
 const TOGETHER: [&str; 5] = ["recover", "prodmq", "--strategy", "together", "--yes"];
 const RECOVER: [&str; 8] =
     ["recover", "prodmq", "--strategy", "force-boot", "--confirm", "prodmq", "--node", "prodmq-2"];
-const FORCE: [&str; 8] = ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "statefulset", "--confirm", "prodmq"];
+const FORCE: [&str; 8] =
+    ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "statefulset", "--confirm", "prodmq"];
 
 /// All brokers have run since and were killed at once, so this is a new outage without an order.
 fn all_stop_again(world: &World) {
     for pod in PODS {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
-        let probe = probe(pod, &PODS, &[], WAITS).replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
+        let probe = probe(pod, &PODS, &[], WAITS)
+            .replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
         world.write(&format!("cluster/probe.{pod}"), &probe);
     }
 }
@@ -32,7 +34,8 @@ fn together_resets_the_force_boot_value_of_the_chart() {
         assert_eq!(world.run_with_children(&force_boot_by_chart::FORCE).code, Some(128 + 9));
         all_stop_again(&world);
         let run = world.run(&TOGETHER).assert_exit(0);
-        let mut revisions = run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
+        let mut revisions =
+            run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
         let last: Value = serde_json::from_str(&revisions.next_back().unwrap().stdin).unwrap();
         assert!(last["clustering"]["forceBoot"].is_null() && last["replicaCount"] == 3, "{run}");
         let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
@@ -73,15 +76,15 @@ fn together_removes_the_forced_command_from_the_statefulset() {
     nothing_is_left(&world);
 }
 
-/// The broker has loaded its own data and is starting. Its files now look like the newest, so only the saved note shows
-/// the force boot.
+/// The broker has loaded its own data and is starting. Its files now look like the newest, so only
+/// the saved note shows the force boot.
 fn forced_and_booting() -> World {
     let world = trap();
     world.write("kill/after", "kubectl * apply * <*OnDelete*\n");
     assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(false)));
-    let alone =
-        probe("prodmq-2", &["prodmq-2"], &[], WAITS).replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
+    let alone = probe("prodmq-2", &["prodmq-2"], &[], WAITS)
+        .replace("1795337000 rabbit_serial", "1795341000 rabbit_serial");
     world.write("cluster/probe.prodmq-2", &alone);
     world
 }
@@ -91,7 +94,10 @@ fn completes_a_force_boot_if_the_broker_is_starting() {
     for args in [&FORCE[..], &RECOVER, &RECOVER[..6]] {
         let world = forced_and_booting();
         let run = world.run(args).assert_exit(0);
-        assert!(run.stderr.contains("an earlier force-boot was interrupted: this finishes it"), "{run}");
+        assert!(
+            run.stderr.contains("an earlier force-boot was interrupted: this finishes it"),
+            "{run}"
+        );
         nothing_is_left(&world);
     }
 }
@@ -110,7 +116,10 @@ fn another_strategy_replaces_a_completed_force_boot() {
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
     world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], RUNS));
     let run = world.run(&TOGETHER).assert_exit(0);
-    assert!(run.stderr.contains("an earlier force-boot was interrupted: this replaces it"), "{run}");
+    assert!(
+        run.stderr.contains("an earlier force-boot was interrupted: this replaces it"),
+        "{run}"
+    );
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     assert!(!set.contains("mqctl-forced"), "{set}");
     nothing_is_left(&world);

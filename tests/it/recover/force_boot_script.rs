@@ -42,7 +42,10 @@ fn script(run: &Transcript, part: &str) -> String {
 fn runs(script: &str, volume: &Path, variables: &[(&str, &str)]) {
     let script = script.replace(BASE, &volume.display().to_string());
     let mut sh = Command::new("sh");
-    sh.args(["-c", &script]).env_clear().env("PATH", "/usr/bin:/bin").envs(variables.iter().copied());
+    sh.args(["-c", &script])
+        .env_clear()
+        .env("PATH", "/usr/bin:/bin")
+        .envs(variables.iter().copied());
     assert!(sh.status().unwrap().success(), "{script}");
 }
 
@@ -50,7 +53,8 @@ fn runs(script: &str, volume: &Path, variables: &[(&str, &str)]) {
 #[test]
 fn writes_and_removes_force_load_in_the_data_folder() {
     let run = forced("file", &json!({}));
-    let (lay, remove) = (script(&run, "touch \"$dir/force_load\""), script(&run, "rm -f \"$dir/force_load\""));
+    let (lay, remove) =
+        (script(&run, "touch \"$dir/force_load\""), script(&run, "rm -f \"$dir/force_load\""));
     let here = |node: &str, variables: &[(&str, &str)]| {
         let volume = volume(node);
         let file = volume.path().join(node).join("force_load");
@@ -75,13 +79,15 @@ fn stand_in(folder: &Path, name: &str, says: &str) {
     fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// Runs the forced container in an image with these programs. Returns its output and whether `force_load` exists.
+/// Runs the forced container in an image with these programs. Returns its output and whether
+/// `force_load` exists.
 fn started(words: &Value, programs: &[&str]) -> (String, bool) {
     let image = volume(NODE);
     let at = image.path().display().to_string();
     stand_in(image.path(), "bin/hostname", "echo prodmq-2");
     programs.iter().for_each(|program| stand_in(image.path(), program, "echo \"${0##*/} $*\""));
-    let set: Value = serde_json::from_str(&script(&forced("statefulset", words), "mqctl-forced")).unwrap();
+    let set: Value =
+        serde_json::from_str(&script(&forced("statefulset", words), "mqctl-forced")).unwrap();
     let broker = &set["spec"]["template"]["spec"]["containers"][0];
     assert_eq!(broker["args"], Value::Null);
     let here = |word: &Value| {
@@ -99,8 +105,10 @@ fn started(words: &Value, programs: &[&str]) -> (String, bool) {
 
 #[test]
 fn forced_container_starts_the_command_of_its_image() {
-    let (own, args) =
-        (json!({"command": ["echo", "own"], "args": ["a b"]}), json!({"args": ["rabbitmq-server", "-x"]}));
+    let (own, args) = (
+        json!({"command": ["echo", "own"], "args": ["a b"]}),
+        json!({"args": ["rabbitmq-server", "-x"]}),
+    );
     let official = "bin/docker-entrypoint.sh";
     let vendor = "bitnami/scripts/rabbitmq/entrypoint.sh";
     let comes_to = |words: &Value, programs: &[&str], expected: &str| {
@@ -113,7 +121,9 @@ fn forced_container_starts_the_command_of_its_image() {
     comes_to(&args, &[vendor], "entrypoint.sh rabbitmq-server -x");
     let (said, _) = started(&json!({}), &[]);
     assert!(
-        said.starts_with("mqctl: the server is not started: its chart has no command, and the image has"),
+        said.starts_with(
+            "mqctl: the server is not started: its chart has no command, and the image has"
+        ),
         "{said}"
     );
 }

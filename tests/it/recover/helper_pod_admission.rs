@@ -9,8 +9,13 @@ use crate::recover::helper_pods::made_by;
 /// Returns the user and group IDs that a helper pod requests.
 fn ids(pod: &Value) -> Vec<String> {
     let containers = pod["spec"]["containers"].as_array().unwrap();
-    let contexts = containers.iter().map(|one| &one["securityContext"]).chain([&pod["spec"]["securityContext"]]);
-    let ids = |context: &Value| ["runAsUser", "runAsGroup", "fsGroup"].map(|key| context[key].to_string());
+    let contexts = containers
+        .iter()
+        .map(|one| &one["securityContext"])
+        .chain([&pod["spec"]["securityContext"]]);
+    let ids = |context: &Value| {
+        ["runAsUser", "runAsGroup", "fsGroup"].map(|key| context[key].to_string())
+    };
     contexts.flat_map(ids).filter(|id| id != "null").collect()
 }
 
@@ -43,15 +48,26 @@ fn helper_pods_satisfy_quotas_and_policies() {
     });
     let pod = made_by(&waiting(), &json!({"metadata": {"labels": labels}, "spec": spec}));
     let found = &pod["metadata"]["labels"];
-    assert_eq!((&found["team"], &found["app.kubernetes.io/instance"]), (&json!("payments"), &Value::Null));
+    assert_eq!(
+        (&found["team"], &found["app.kubernetes.io/instance"]),
+        (&json!("payments"), &Value::Null)
+    );
     let container = &pod["spec"]["containers"][0];
-    for (kind, name) in [("requests", "cpu"), ("requests", "memory"), ("limits", "cpu"), ("limits", "memory")] {
+    for (kind, name) in
+        [("requests", "cpu"), ("requests", "memory"), ("limits", "cpu"), ("limits", "memory")]
+    {
         assert!(container["resources"][kind][name].is_string(), "{kind}.{name}: {container}");
     }
-    assert_eq!(container["resources"]["limits"]["cpu"], "200m", "as the broker's: a LimitRange may allow no more");
+    assert_eq!(
+        container["resources"]["limits"]["cpu"], "200m",
+        "as the broker's: a LimitRange may allow no more"
+    );
     assert_eq!(container["resources"]["limits"]["ephemeral-storage"], "2Gi");
     assert_eq!(container["imagePullPolicy"], "Always");
-    assert!(container["livenessProbe"].is_object() && container["readinessProbe"].is_object(), "{container}");
+    assert!(
+        container["livenessProbe"].is_object() && container["readinessProbe"].is_object(),
+        "{container}"
+    );
     assert_eq!(
         (&pod["spec"]["priorityClassName"], &pod["spec"]["serviceAccountName"]),
         (&json!("high"), &json!("prodmq"))

@@ -1,4 +1,5 @@
-//! Helper pods that read volumes are created only after consent, and only if nothing else has the evidence.
+//! Helper pods that read volumes are created only after consent, and only if nothing else has the
+//! evidence.
 
 use insta::assert_snapshot;
 
@@ -67,7 +68,14 @@ fn answering_no_creates_no_helper_pod() {
     session.send_line("n").unwrap();
     let (output, code) = to_the_end(session);
     assert_eq!(code, 3, "{output}");
-    assert!(output.contains("1 of 3 brokers read") && output.contains("prodmq-2 may be newer"), "{output}");
-    let changes: Vec<_> = world.calls().into_iter().filter(|call| !call.is_read()).map(|call| call.stdin).collect();
-    assert!(changes.len() == 1 && changes[0].contains("evidence.json"), "only the evidence is saved: {changes:?}");
+    assert!(
+        output.contains("1 of 3 brokers read") && output.contains("prodmq-2 may be newer"),
+        "{output}"
+    );
+    let changes: Vec<_> =
+        world.calls().into_iter().filter(|call| !call.is_read()).map(|call| call.stdin).collect();
+    assert!(
+        changes.len() == 1 && changes[0].contains("evidence.json"),
+        "only the evidence is saved: {changes:?}"
+    );
 }

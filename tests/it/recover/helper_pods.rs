@@ -1,4 +1,5 @@
-//! Helper pods read the volumes of pods that do not run. mqctl creates them only if necessary and always deletes them.
+//! Helper pods read the volumes of pods that do not run. mqctl creates them only if necessary and
+//! always deletes them.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -121,32 +122,41 @@ fn helper_pod_mounts_its_volume_read_only() {
     "#);
 }
 
-/// If the chart sets no user, the API server stores `{}`. Root without capabilities cannot read the files.
+/// If the chart sets no user, the API server stores `{}`. Root without capabilities cannot read the
+/// files.
 #[test]
 fn helper_pod_uses_the_broker_user_by_default() {
     let contexts = |pod: Value, broker: Value| {
         let containers = json!([{"name": "rabbitmq", "securityContext": broker}]);
         let made = made_for(&json!({"securityContext": pod, "containers": containers}));
         let context = made["spec"]["securityContext"].clone();
-        let ids = ["runAsUser", "runAsGroup", "fsGroup", "runAsNonRoot"].map(|key| context[key].clone());
+        let ids =
+            ["runAsUser", "runAsGroup", "fsGroup", "runAsNonRoot"].map(|key| context[key].clone());
         (json!(ids), made["spec"]["containers"][0]["securityContext"].clone())
     };
-    let bare =
-        json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}});
+    let bare = json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}});
     // No group for the volume: a cookie on it has to stay its owner's alone.
     let filled = json!([999, 999, null, true]);
     assert_eq!(contexts(json!({}), json!({})), (filled.clone(), bare.clone()));
     assert_eq!(contexts(Value::Null, Value::Null), (filled.clone(), bare.clone()));
     let own = json!({"privileged": false});
     assert_eq!(contexts(json!({}), own.clone()), (filled, own), "the container's own stays");
-    assert_eq!(contexts(json!({"fsGroup": 7}), json!({})).0, json!([999, 999, 7, true]), "the pod's own stays");
+    assert_eq!(
+        contexts(json!({"fsGroup": 7}), json!({})).0,
+        json!([999, 999, 7, true]),
+        "the pod's own stays"
+    );
     for own in [json!({"runAsUser": 1234}), json!({"runAsNonRoot": true})] {
         let of_pod = json!([own["runAsUser"], null, 7, own["runAsNonRoot"]]);
         let mut pod = own.clone();
         pod["fsGroup"] = json!(7);
         assert_eq!(contexts(pod, json!({})), (of_pod, bare.clone()), "the user is the pod's own");
         let of_broker = contexts(json!({"fsGroup": 7}), own.clone());
-        assert_eq!(of_broker, (json!([null, null, 7, null]), own), "the user is the container's own");
+        assert_eq!(
+            of_broker,
+            (json!([null, null, 7, null]), own),
+            "the user is the container's own"
+        );
     }
 }
 
@@ -192,16 +202,26 @@ fn reads_the_volume_of_a_hanging_pod() {
     world.respond("*exec*", 124, "", "command terminated with exit code 124");
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(
-        run.stdout.contains("prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read"),
+        run.stdout.contains(
+            "prodmq-mqctl-reader-0, prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read"
+        ),
         "{run}"
     );
     assert!(run.stdout.contains("prodmq-2: certain"), "{run}");
     // And one that hangs behind its files has been read as far as that.
     let world = waiting();
     let files = probe("prodmq-0", &PODS, &[], "");
-    world.respond("*exec*", 124, files.split("@@ peers").next().unwrap(), "command terminated with exit code 124");
+    world.respond(
+        "*exec*",
+        124,
+        files.split("@@ peers").next().unwrap(),
+        "command terminated with exit code 124",
+    );
     let run = world.run(&RECOVER).assert_exit(0);
-    assert!(!run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2: certain"), "{run}");
+    assert!(
+        !run.stdout.contains("mqctl-reader-0") && run.stdout.contains("prodmq-2: certain"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -228,7 +248,10 @@ fn treats_a_lost_volume_as_empty() {
       helper pods   prodmq-mqctl-reader-1: created to read volumes, deleted again
     ");
     let run = world.run(&[&RECOVER[..3], &["--no-helper-pods"]].concat()).assert_exit(0);
-    assert!(run.stdout.contains("blank         prodmq-2"), "that needs no helper pod to be seen: {run}");
+    assert!(
+        run.stdout.contains("blank         prodmq-2"),
+        "that needs no helper pod to be seen: {run}"
+    );
 }
 
 #[test]
@@ -247,13 +270,16 @@ fn removes_helper_pods_after_an_interruption() {
     let world = waiting();
     // They never end by themselves.
     world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
-    let mut child = world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child =
+        world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let made = world.path("cluster/pod.prodmq-mqctl-reader-2");
     let limit = Instant::now() + Duration::from_secs(20);
     while !made.is_file() && Instant::now() < limit {
         std::thread::sleep(Duration::from_millis(10));
     }
-    assert!(Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap().success());
+    assert!(
+        Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap().success()
+    );
     assert_eq!(child.wait().unwrap().code(), Some(130));
     assert!(!made.exists(), "it was left");
 }
@@ -271,17 +297,26 @@ fn reports_unread_volumes_without_helper_pods() {
 fn ignores_saved_evidence_of_an_earlier_outage() {
     let world = waiting();
     world.run(&RECOVER).assert_exit(0);
-    PODS.iter().for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--no-helper-pods", "--yes"]).assert_exit(78);
+    PODS.iter()
+        .for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
+    let run = world
+        .run(&["recover", "prodmq", "--strategy", "auto", "--no-helper-pods", "--yes"])
+        .assert_exit(78);
     run.assert_unchanged();
-    assert!(run.stderr.contains("no recovery strategy is possible: no broker could be read"), "{run}");
+    assert!(
+        run.stderr.contains("no recovery strategy is possible: no broker could be read"),
+        "{run}"
+    );
 }
 
 #[test]
 fn dry_run_creates_no_pod_and_saves_nothing() {
     let run = waiting().run(&[&RECOVER[..3], &["--dry-run"]].concat()).assert_exit(3);
     run.assert_unchanged();
-    assert!(run.stderr.contains("skipped because of --dry-run: ConfigMap prodmq-mqctl-evidence"), "{run}");
+    assert!(
+        run.stderr.contains("skipped because of --dry-run: ConfigMap prodmq-mqctl-evidence"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -291,7 +326,11 @@ fn reads_a_pod_at_the_start_gate() {
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &gate));
     let run = world.run(&RECOVER).assert_exit(0);
     assert!(run.to_string().contains("exec --stdin prodmq-1 --container start-gate"), "{run}");
-    assert!(run.stdout.contains("prodmq-mqctl-reader-2: created") && run.stdout.contains("at the start gate"), "{run}");
+    assert!(
+        run.stdout.contains("prodmq-mqctl-reader-2: created")
+            && run.stdout.contains("at the start gate"),
+        "{run}"
+    );
 }
 
 /// The pod is in back-off, and its volume is attached to this node.
@@ -337,12 +376,22 @@ fn reports_a_node_without_room_for_a_helper_pod() {
     let world = waiting();
     placed(&world, "prodmq-1", "machine-b");
     let status = json!({"phase": "Failed", "reason": "OutOfmemory", "message": "Pod was rejected: Node didn't have enough resource: memory"});
-    let refused = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-1"}, "status": status});
-    let other = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": status});
-    world.respond("*get*json pod/prodmq-mqctl-reader-1*", 0, &json!({"items": [refused, other]}).to_string(), "");
+    let refused =
+        json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-1"}, "status": status});
+    let other =
+        json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": status});
+    world.respond(
+        "*get*json pod/prodmq-mqctl-reader-1*",
+        0,
+        &json!({"items": [refused, other]}).to_string(),
+        "",
+    );
     world.respond("*logs*mqctl/reader=*", 0, "", "");
     let run = world.run(&RECOVER).assert_exit(3);
-    assert!(run.stdout.contains("the helper pod prodmq-mqctl-reader-1 did not run: Pod was rejected"), "{run}");
+    assert!(
+        run.stdout.contains("the helper pod prodmq-mqctl-reader-1 did not run: Pod was rejected"),
+        "{run}"
+    );
 }
 
 const FORCED: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
@@ -364,13 +413,21 @@ fn copies_folders_on_the_nodes_of_their_pods() {
     let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
     assert!(plan.stdout.contains("copy the folders of prodmq-0, prodmq-1, prodmq-2"), "{plan}");
     let run = world.run(&FORCED).assert_exit(0);
-    let helpers = run.changes().iter().filter(|call| call.stdin.contains(r#""nodeName":"machine-b""#)).count();
+    let helpers = run
+        .changes()
+        .iter()
+        .filter(|call| call.stdin.contains(r#""nodeName":"machine-b""#))
+        .count();
     assert_eq!(helpers, 3, "{run}");
     let world = on_one_machine();
     let mut claim = objects::claim("data-prodmq-1");
     claim["spec"]["accessModes"] = json!(["ReadWriteOncePod"]);
     world.object("persistentvolumeclaim.data-prodmq-1", &claim);
     let plan = world.run(&[&FORCED[..], &["--dry-run"]].concat()).assert_exit(0);
-    assert!(plan.stdout.contains("mqctl cannot copy the folders first: data-prodmq-1 is ReadWriteOncePod"), "{plan}");
+    assert!(
+        plan.stdout
+            .contains("mqctl cannot copy the folders first: data-prodmq-1 is ReadWriteOncePod"),
+        "{plan}"
+    );
     assert!(!plan.stdout.contains("copy the folders of"), "{plan}");
 }

@@ -54,8 +54,7 @@ pub fn trap() -> World {
     for pod in &PODS[1..] {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(false)));
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS[1..], &gone, WAITS));
-        let waits =
-            "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
+        let waits = "2026-11-22 08:57:48.000000+00:00 [info] <0.1.0> Waiting for Mnesia tables for 30000 ms, 9 retries left";
         world.write(&format!("cluster/log.{pod}"), &logged(pod, waits));
     }
     world
@@ -66,7 +65,10 @@ pub fn deadlock() -> World {
     let world = waiting();
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", false));
     for pod in PODS {
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], if pod == PODS[0] { WAITS } else { "" }));
+        world.write(
+            &format!("cluster/probe.{pod}"),
+            &probe(pod, &PODS, &[], if pod == PODS[0] { WAITS } else { "" }),
+        );
     }
     world
 }
@@ -86,13 +88,18 @@ pub fn blank(world: &World, pod: &str) {
     );
 }
 
-/// Returns the output after the evidence, and one line per change of the cluster, except for the Lease.
+/// Returns the output after the evidence, and one line per change of the cluster, except for the
+/// Lease.
 pub fn story(run: &Transcript) -> String {
     let told = run.stderr.lines().skip_while(|line| !line.starts_with("recovery strategies"));
     let mut lines: Vec<String> = run.stdout.lines().chain(told).map(str::to_owned).collect();
     for call in run.plan_changes() {
         let text = call.to_string().replace(" --context test --namespace rabbitmq ", " TARGET ");
-        let line = text.lines().map(|line| line.trim_start_matches([' ', '<'])).collect::<Vec<_>>().join(" ");
+        let line = text
+            .lines()
+            .map(|line| line.trim_start_matches([' ', '<']))
+            .collect::<Vec<_>>()
+            .join(" ");
         lines.push(line);
     }
     lines.join("\n")
@@ -245,7 +252,11 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     let world = trap();
     blank(&world, "prodmq-1");
     let run = world.run(&AUTO).assert_exit(64);
-    assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["apply"],
+        "the evidence is kept, and nothing else done: {run}"
+    );
     assert_snapshot!(story(&run), @r#"
     recovery strategies
       1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
@@ -263,7 +274,9 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     see: mqctl explain CONSENT
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     "#);
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
+    let run = world
+        .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
+        .assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
@@ -309,7 +322,8 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     "#);
 }
 
-const STANDALONE: [&str; 6] = ["recover", "prodmq", "--strategy", "khepri-standalone", "--confirm", "prodmq"];
+const STANDALONE: [&str; 6] =
+    ["recover", "prodmq", "--strategy", "khepri-standalone", "--confirm", "prodmq"];
 
 fn with_one_khepri_volume() -> World {
     let world = trap();
@@ -320,8 +334,12 @@ fn with_one_khepri_volume() -> World {
 
 #[test]
 fn names_the_streams_that_the_only_volume_cannot_keep() {
-    let run = with_one_khepri_volume().run(&[&STANDALONE[..], &["--dry-run"]].concat()).assert_exit(0);
-    assert!(run.stdout.contains("streams with members only on prodmq-0, prodmq-1 come back empty"), "{run}");
+    let run =
+        with_one_khepri_volume().run(&[&STANDALONE[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(
+        run.stdout.contains("streams with members only on prodmq-0, prodmq-1 come back empty"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -346,7 +364,9 @@ fn is_not_back_with_a_truncated_stream() {
 #[test]
 fn starts_the_only_khepri_volume_alone() {
     let world = with_one_khepri_volume();
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
+    let run = world
+        .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
+        .assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies

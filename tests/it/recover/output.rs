@@ -12,8 +12,14 @@ use crate::recover::{AUTO, blank, deadlock, story, trap};
 fn rejects_strategies_that_contradict_the_evidence() {
     for strategy in ["together", "forget", "khepri-standalone", "force-boot", "repair"] {
         let world = trap();
-        let run = world.run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).assert_exit(78);
-        assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
+        let run = world
+            .run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"])
+            .assert_exit(78);
+        assert_eq!(
+            run.changing_verbs(),
+            ["apply"],
+            "the evidence is kept, and nothing else done: {run}"
+        );
         assert!(run.stderr.contains(&format!("error: {strategy} is refused: ")), "{run}");
     }
 }
@@ -24,7 +30,11 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
     PODS.iter().for_each(|pod| blank(&world, pod));
     let told = |args: &[&str]| {
         let run = world.run(args).assert_exit(78);
-        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+        run.stderr
+            .lines()
+            .skip_while(|line| !line.starts_with("error: "))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     let forced = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
@@ -83,7 +93,8 @@ fn dry_run_changes_nothing() {
 #[test]
 fn plan_note_and_dialog_contain_no_secrets() {
     let world = trap();
-    let script = world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run", "-v"]).assert_exit(0);
+    let script =
+        world.run(&["recover", "prodmq", "--strategy", "auto", "--dry-run", "-v"]).assert_exit(0);
     let run = world.run(&[&AUTO[..], &["-vv"]].concat()).assert_exit(0);
     for text in [script.to_string(), run.stdout.clone(), run.stderr.clone()] {
         for canary in [COOKIE, PASSWORD, &objects::base64(COOKIE), &objects::base64(PASSWORD)] {
@@ -95,8 +106,7 @@ fn plan_note_and_dialog_contain_no_secrets() {
 #[test]
 fn names_missing_permissions() {
     let world = trap();
-    let denied =
-        r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
+    let denied = r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
     world.respond("*create*SelfSubjectAccessReview*", 0, denied, "");
     let run = world.run(&AUTO).assert_exit(77);
     run.assert_unchanged();
@@ -108,9 +118,14 @@ fn names_missing_permissions() {
 fn rejects_a_release_without_a_statefulset() {
     let without_set = |world: World| {
         world.remove("cluster/statefulset.prodmq");
-        PODS.iter().for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
+        PODS.iter()
+            .for_each(|pod| drop(std::fs::remove_file(world.path(&format!("cluster/pod.{pod}")))));
         let run = world.run(&AUTO).assert_exit(78);
-        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+        run.stderr
+            .lines()
+            .skip_while(|line| !line.starts_with("error: "))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     assert_snapshot!(without_set(deadlock()), @"
     error: StatefulSet `prodmq` does not exist, and mqctl has no saved copy; nothing was changed

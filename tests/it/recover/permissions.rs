@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use mqctl::tools::kubectl::permissions::{describe, required_by};
-use mqctl::tools::process::{CommandSpec, Program, StdinPart};
 use serde_json::Value;
+use stand_in::Call;
 
 use crate::charts::external::{locked, release};
 use crate::harness::objects::PODS;
@@ -55,9 +54,12 @@ fn switched_on() -> World {
 /// Runs each strategy with each of its methods.
 fn runs() -> Vec<Transcript> {
     let forget = [&FORGET[..], &["prodmq"]].concat();
-    let force = |via| ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq", "--via", via];
+    let force =
+        |via| ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq", "--via", via];
     let mut runs: Vec<Transcript> =
-        [trap(), by_ordinals(), deadlock(), locked("stable", ""), refused_step()].map(|w| w.run(&AUTO)).into();
+        [trap(), by_ordinals(), deadlock(), locked("stable", ""), refused_step()]
+            .map(|w| w.run(&AUTO))
+            .into();
     runs.extend([one_volume_lost(), stranger(), majority_lost()].map(|world| world.run(&forget)));
     runs.extend(["live", "file", "statefulset"].map(|via| trap().run(&force(via))));
     runs.push(cut_short().run(&FORCE));
@@ -66,20 +68,62 @@ fn runs() -> Vec<Transcript> {
 
 /// Returns the permissions that the commands needed.
 fn needs(run: &Transcript) -> BTreeSet<String> {
-    let kubectl = run.calls.iter().filter(|call| call.program == "kubectl" && !call.is_lease_call());
-    let calls = kubectl.map(|call| {
-        CommandSpec::new(Program::Kubectl, &call.args).with_stdin(vec![StdinPart::Text(call.stdin.clone())])
-    });
-    calls.flat_map(|call| required_by(&call)).map(|right| describe(&right)).collect()
+    let kubectl =
+        run.calls.iter().filter(|call| call.program == "kubectl" && !call.is_lease_call());
+    kubectl.flat_map(permissions_of).collect()
+}
+
+/// What the API server checks for a call of kubectl, apart from reading an object by its name. The
+/// test derives it from the arguments, so that it does not rest on what mqctl states about its own
+/// operations.
+fn permissions_of(call: &Call) -> Vec<String> {
+    let words: Vec<&str> = call.args.iter().map(String::as_str).collect();
+    let mut words = &words[..];
+    while let ["--kubeconfig" | "--context" | "--namespace", _, rest @ ..] = words {
+        words = rest;
+    }
+
+    let manifest: Value = serde_json::from_str(&call.stdin).unwrap_or_default();
+    let (verbs, kinds): (&[&str], Vec<&str>) = match words {
+        ["exec", ..] => return vec!["get pods".into(), "create pods/exec".into()],
+        ["logs", ..] => return vec!["list pods".into(), "get pods/log".into()],
+        ["scale", ..] => return vec!["patch statefulsets/scale".into()],
+        ["get", kinds, "--selector", ..] => (&["list"], kinds.split(',').collect()),
+        ["wait", objects @ ..] => (&["list", "watch"], kinds_in(objects)),
+        ["delete", objects @ ..] => (&["delete"], kinds_in(objects)),
+        ["patch" | "annotate" | "label", objects @ ..] => (&["patch"], kinds_in(objects)),
+        ["apply", ..] => (&["create", "patch"], manifest["kind"].as_str().into_iter().collect()),
+        _ => return Vec::new(),
+    };
+
+    let mut permissions = Vec::new();
+    for kind in kinds {
+        let resource = format!("{}s", kind.to_lowercase().trim_end_matches('s'));
+        permissions.extend(verbs.iter().map(|verb| format!("{verb} {resource}")));
+    }
+    permissions
+}
+
+/// The kinds in arguments such as `statefulset q` or `--wait pod/q-0 pod/q-1`.
+fn kinds_in<'a>(words: &[&'a str]) -> Vec<&'a str> {
+    match words {
+        [kind, ..] if !kind.starts_with('-') && !kind.contains('/') => vec![kind],
+        _ => words.iter().filter_map(|word| Some(word.split_once('/')?.0)).collect(),
+    }
 }
 
 /// Returns the checked permissions, except for those of the Lease.
 fn asked(run: &Transcript) -> BTreeSet<String> {
     let review = run.calls.iter().find(|call| call.stdin.contains(REVIEW)).unwrap();
     let list: Value = serde_json::from_str(&review.stdin).unwrap();
-    let attributes = list["items"].as_array().unwrap().iter().map(|item| &item["spec"]["resourceAttributes"]);
+    let attributes =
+        list["items"].as_array().unwrap().iter().map(|item| &item["spec"]["resourceAttributes"]);
     let text = |right: &Value, key: &str| right[key].as_str().unwrap().to_owned();
-    let words = |right: &Value| match (text(right, "verb"), text(right, "resource"), text(right, "subresource")) {
+    let words = |right: &Value| match (
+        text(right, "verb"),
+        text(right, "resource"),
+        text(right, "subresource"),
+    ) {
         (verb, resource, sub) if sub.is_empty() => format!("{verb} {resource}"),
         (verb, resource, sub) => format!("{verb} {resource}/{sub}"),
     };
@@ -99,7 +143,11 @@ fn requested_permissions_match_the_commands() {
             of_review.extend(asked);
         }
     }
-    assert_eq!(of_review.difference(&of_calls).collect::<Vec<_>>(), [""; 0], "asked for, and no rung needs it");
+    assert_eq!(
+        of_review.difference(&of_calls).collect::<Vec<_>>(),
+        [""; 0],
+        "asked for, and no rung needs it"
+    );
 }
 
 fn denied(world: &World, verb: &str, resource: &str) {
@@ -131,13 +179,19 @@ fn checks_required_permissions_first() {
                 .iter()
                 .any(|word| call.to_string().contains(word) || call.stdin.contains(word))
         });
-        assert_eq!(beyond.len(), 0, "volumes are read and the evidence is kept, and nothing else is done: {run}");
+        assert_eq!(
+            beyond.len(),
+            0,
+            "volumes are read and the evidence is kept, and nothing else is done: {run}"
+        );
     }
 }
 
 #[test]
 fn does_not_check_other_permissions() {
-    for (verb, resource) in [("patch", "services"), ("delete", "persistentvolumeclaims"), ("watch", "statefulsets")] {
+    for (verb, resource) in
+        [("patch", "services"), ("delete", "persistentvolumeclaims"), ("watch", "statefulsets")]
+    {
         let world = trap();
         denied(&world, verb, resource);
         world.run(&AUTO).assert_exit(0);

@@ -8,10 +8,10 @@ use std::process::Command;
 
 use crate::recover::deadlock;
 
-const PROBE: &str = include_str!("../../../src/doctor/probe.sh");
+const PROBE: &str = include_str!("../../../src/commands/doctor/probe.sh");
 
-/// Returns the broker and the unknown files that the script finds on the volume of `q-0`. The chart stores the data in
-/// `nodes`.
+/// Returns the broker and the unknown files that the script finds on the volume of `q-0`. The chart
+/// stores the data in `nodes`.
 fn found(files: &[&str]) -> (String, String) {
     found_where(files, |_| ())
 }
@@ -33,7 +33,8 @@ fn found_where(files: &[&str], happens: impl FnOnce(&Path)) -> (String, String) 
 /// Runs the script as a normal user, because root can read all files.
 fn read(volume: &Path) -> (String, String) {
     let at = volume.display();
-    let script = format!("pod=q-0\nplace={at}/nodes\nvolume={at}\npods=\nvm=no\nquestion=\n{PROBE}");
+    let script =
+        format!("pod=q-0\nplace={at}/nodes\nvolume={at}\npods=\nvm=no\nquestion=\n{PROBE}");
     let mut sh = Command::new("sh");
     sh.args(["-c", &script]).env_clear().env("PATH", "/usr/bin:/bin").current_dir("/");
     if fs::metadata("/proc/self").unwrap().uid() == 0 {
@@ -47,10 +48,14 @@ fn read(volume: &Path) -> (String, String) {
 
 #[test]
 fn finds_the_data_folder_of_any_broker_name() {
-    let cases = ["rabbit@q-0", "rabbit@q-0.q-nodes.n.svc.cluster.local", "broker@q-0.q-nodes.n.svc"];
+    let cases =
+        ["rabbit@q-0", "rabbit@q-0.q-nodes.n.svc.cluster.local", "broker@q-0.q-nodes.n.svc"];
     for node in cases {
         let beside = format!("nodes/{node}-plugins-expand/x");
-        assert_eq!(found(&[&format!("nodes/{node}/schema.DAT"), &beside]), (node.to_owned(), String::new()));
+        assert_eq!(
+            found(&[&format!("nodes/{node}/schema.DAT"), &beside]),
+            (node.to_owned(), String::new())
+        );
     }
 }
 
@@ -63,14 +68,21 @@ fn volume_with_unknown_files_is_not_empty() {
     };
     let node = "mnesia/rabbit@q-0.q-nodes.n.svc";
     assert_eq!(elsewhere(&[&format!("{node}/schema.DAT")]), format!("VOLUME/{node}/schema.DAT"));
-    assert_eq!(elsewhere(&["nodes/rabbit@old-0/msg_stores/x"]), "VOLUME/nodes/rabbit@old-0/msg_stores");
+    assert_eq!(
+        elsewhere(&["nodes/rabbit@old-0/msg_stores/x"]),
+        "VOLUME/nodes/rabbit@old-0/msg_stores"
+    );
     let copy = "nodes/mqctl-copy-of-rabbit@q-0/coordination/x";
     assert_eq!(elsewhere(&[copy]), "VOLUME/nodes/mqctl-copy-of-rabbit@q-0/coordination");
 }
 
 #[test]
 fn volume_without_broker_files_is_empty() {
-    for files in [&[][..], &["lost+found/schema.DAT"], &[".erlang.cookie", "nodes/rabbit@q-0-plugins-expand/x"]] {
+    for files in [
+        &[][..],
+        &["lost+found/schema.DAT"],
+        &[".erlang.cookie", "nodes/rabbit@q-0-plugins-expand/x"],
+    ] {
         assert_eq!(found(files), (String::new(), String::new()), "{files:?}");
     }
 }
@@ -79,30 +91,44 @@ fn volume_without_broker_files_is_empty() {
 #[test]
 fn unreadable_volume_is_not_empty() {
     let files = ["nodes/rabbit@q-0/schema.DAT", "nodes/rabbit@q-0-feature_flags"];
-    for (closed, mode) in
-        [("rabbit@q-0", 0o000), ("rabbit@q-0", 0o444), ("rabbit@q-0-feature_flags", 0o000), (".", 0o000)]
-    {
+    for (closed, mode) in [
+        ("rabbit@q-0", 0o000),
+        ("rabbit@q-0", 0o444),
+        ("rabbit@q-0-feature_flags", 0o000),
+        (".", 0o000),
+    ] {
         let close = |volume: &Path| {
-            fs::set_permissions(volume.join("nodes").join(closed), Permissions::from_mode(mode)).unwrap();
+            fs::set_permissions(volume.join("nodes").join(closed), Permissions::from_mode(mode))
+                .unwrap();
         };
         let (_, elsewhere) = found_where(&files, close);
         assert!(elsewhere.contains("Permission denied"), "{closed} {mode:o}: {elsewhere}");
     }
 }
 
-/// If mqctl treated the volume as empty, it would remove the broker from the cluster and lose its data.
+/// If mqctl treated the volume as empty, it would remove the broker from the cluster and lose its
+/// data.
 #[test]
 fn never_gives_up_a_volume_read_at_the_wrong_path() {
     let file = "/data/b/rabbit@prodmq-1/schema.DAT";
-    not_given_up("", file, &format!("the volume has data, but not in the folder of this chart: {file}"));
+    not_given_up(
+        "",
+        file,
+        &format!("the volume has data, but not in the folder of this chart: {file}"),
+    );
     let words = "ls: can't open '/data/a/rabbit@prodmq-1/.': Permission denied";
-    not_given_up("rabbit@prodmq-1", words, &format!("not all files on the volume can be read: {words}"));
+    not_given_up(
+        "rabbit@prodmq-1",
+        words,
+        &format!("not all files on the volume can be read: {words}"),
+    );
 }
 
 fn not_given_up(node: &str, elsewhere: &str, why: &str) {
     let world = deadlock();
-    let read =
-        format!("\n@@ id\npod=prodmq-1 node={node} now=1795345200\n@@ elsewhere\n{elsewhere}\n@@ times\n\n@@ end\n");
+    let read = format!(
+        "\n@@ id\npod=prodmq-1 node={node} now=1795345200\n@@ elsewhere\n{elsewhere}\n@@ times\n\n@@ end\n"
+    );
     world.write("cluster/probe.prodmq-1", &read);
     let run = world.run(&["recover", "prodmq", "--yes"]).assert_exit(64);
     let words = run.output();

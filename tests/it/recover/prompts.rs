@@ -33,15 +33,25 @@ fn choose(session: &mut PtySession, item: usize) {
 
 /// Returns all changes of the cluster except for the saved evidence, which needs no confirmation.
 fn done(world: &World) -> Vec<String> {
-    let beyond = |text: &String| !text.contains("-mqctl-evidence\")") && !text.contains("read volumes");
+    let beyond =
+        |text: &String| !text.contains("-mqctl-evidence\")") && !text.contains("read volumes");
     let helpers = |text: &String| !text.contains("delete") || !text.contains("-mqctl-reader-");
     let calls = world.calls();
-    let work = calls.iter().filter(|call| !call.is_read() && !call.is_lease_call()).map(ToString::to_string);
+    let work = calls
+        .iter()
+        .filter(|call| !call.is_read() && !call.is_lease_call())
+        .map(ToString::to_string);
     work.filter(beyond).filter(helpers).collect()
 }
 
 /// Selects an item and answers its question. Returns the output and the exit code.
-fn answered(world: &World, args: &[&str], item: usize, prompt: &str, answer: &str) -> (String, i32) {
+fn answered(
+    world: &World,
+    args: &[&str],
+    item: usize,
+    prompt: &str,
+    answer: &str,
+) -> (String, i32) {
     let mut session = at_terminal(world, &[&["recover", "prodmq"], args].concat());
     choose(&mut session, item);
     session.exp_string(prompt).unwrap();
@@ -77,7 +87,13 @@ fn completes_each_offered_strategy() {
         (trap, 0, "start prodmq-1 and prodmq-2 first, then the others", CONSENT, "y"),
         (refused_step, 0, "boot all brokers on Khepri, which has the metadata now", CONSENT, "y"),
         (one_volume_lost, 0, "start prodmq-2, forget prodmq-1, let it join anew", NAME, "prodmq"),
-        (majority_lost, 0, "let prodmq-2 go on alone, and prodmq-0 and prodmq-1 join anew", NAME, "prodmq"),
+        (
+            majority_lost,
+            0,
+            "let prodmq-2 go on alone, and prodmq-0 and prodmq-1 join anew",
+            NAME,
+            "prodmq",
+        ),
     ];
     for (world, item, title, prompt, answer) in ways {
         let world = world();
@@ -94,7 +110,10 @@ fn plan_uses_the_selected_strategy() {
     let mut session = at_terminal(&world, &["recover", "prodmq"]);
     choose(&mut session, 1);
     let plan = session.exp_string(CONSENT).unwrap();
-    assert!(plan.contains("recover (newest-first)") && plan.contains("hold back prodmq-0, prodmq-1"), "{plan}");
+    assert!(
+        plan.contains("recover (newest-first)") && plan.contains("hold back prodmq-0, prodmq-1"),
+        "{plan}"
+    );
     session.send_line("n").unwrap();
     let (words, code) = to_the_end(session);
     assert_eq!((code, done(&world).len()), (1, 0), "{words}");
@@ -145,7 +164,10 @@ fn a_wrong_name_changes_nothing() {
         let world = one_volume_lost();
         let (words, code) = answered(&world, &["--yes"], 0, NAME, name);
         assert_eq!((code, done(&world).len()), (1, 0), "{name:?}: {words}");
-        assert!(words.contains("that is not the name of the release; nothing was changed"), "{words}");
+        assert!(
+            words.contains("that is not the name of the release; nothing was changed"),
+            "{words}"
+        );
     }
 }
 
@@ -178,7 +200,10 @@ fn ctrl_c_at_any_prompt_changes_nothing() {
         session.send_control('c').unwrap();
         let (words, code) = to_the_end(session);
         assert_eq!((code, done(&world).len()), (130, 0), "{prompt}: {words}");
-        assert!(words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"), "{words:?}");
+        assert!(
+            words.contains("\x1b[?25h") && words.contains("interrupted; nothing was changed"),
+            "{words:?}"
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! `mqctl doctor` and `mqctl recover` with queues that do not run, from recorded answers of real brokers.
+//! `mqctl doctor` and `mqctl recover` with queues that do not run, from recorded answers of real
+//! brokers.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -11,18 +12,23 @@ const RECOVER: [&str; 3] = ["recover", "prodmq", "--yes"];
 const DRY_RUN: [&str; 3] = ["recover", "prodmq", "--dry-run"];
 const QUESTION: &str = "kubectl * exec *queues:list*false*";
 
-/// Returns the answer that a cluster of RabbitMQ 4.3.6 gave in this state, with the brokers of this release.
+/// Returns the answer that a cluster of RabbitMQ 4.3.6 gave in this state, with the brokers of this
+/// release.
 pub fn recorded(state: &str, release: &str) -> Value {
     let file = format!("{}/scenarios/queues/{state}.json", env!("CARGO_MANIFEST_DIR"));
     serde_json::from_str(&std::fs::read_to_string(file).unwrap().replace("rmq", release)).unwrap()
 }
 
-/// The brokers give this answer to the doctor, and to the first question of `recover`. Afterwards all queues run.
+/// The brokers give this answer to the doctor, and to the first question of `recover`. Afterwards
+/// all queues run.
 fn answering(answer: &Value) -> World {
     let world = doctor::probed(World::installed());
     for pod in PODS {
         let with_queues = format!("\"login\":true,\"impaired\":{answer}");
-        world.write(&format!("cluster/probe.{pod}"), &doctor::probe(pod, true).replace("\"login\":true", &with_queues));
+        world.write(
+            &format!("cluster/probe.{pod}"),
+            &doctor::probe(pod, true).replace("\"login\":true", &with_queues),
+        );
     }
     world.respond_once(QUESTION, &format!("mqctl {answer}"));
     world
@@ -50,10 +56,13 @@ fn with_two_pods(world: World) -> World {
 
 #[test]
 fn names_and_plans_each_recorded_state() {
-    for state in ["stopped-processes", "stopped-vhost-and-raft-system", "lost-broker", "small-queues"] {
+    for state in
+        ["stopped-processes", "stopped-vhost-and-raft-system", "lost-broker", "small-queues"]
+    {
         let world = if state == "lost-broker" { with_two_pods(given(state)) } else { given(state) };
         let found = world.run(&DOCTOR).stdout;
-        let found: Vec<&str> = found.lines().skip_while(|line| !line.starts_with("broker")).collect();
+        let found: Vec<&str> =
+            found.lines().skip_while(|line| !line.starts_with("broker")).collect();
         let run = world.run(&DRY_RUN).assert_exit(0);
         run.assert_unchanged();
         assert_snapshot!(state, format!("{}\n\n{}", found.join("\n"), run.output()));
@@ -62,8 +71,13 @@ fn names_and_plans_each_recorded_state() {
 
 #[test]
 fn repairs_queues_and_reads_them_again() {
-    let run = given("stopped-processes").run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
-    assert_eq!(run.json()["done"].as_array().unwrap().last().unwrap()["title"], "all queues checked", "{run}");
+    let run =
+        given("stopped-processes").run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0);
+    assert_eq!(
+        run.json()["done"].as_array().unwrap().last().unwrap()["title"],
+        "all queues checked",
+        "{run}"
+    );
     assert!(!run.stderr.contains("rebuild"), "{run}");
 }
 
@@ -72,7 +86,9 @@ fn offers_a_rebuild_after_the_repairs_have_failed() {
     let world = lasting("lost-majority");
     let failed = json!([{"name": "orders", "reason": "the member has no data"}]);
     world.respond(r#"*"repair":"start"*"#, 0, &format!("mqctl {failed}"), "");
-    assert_snapshot!(world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(3).output());
+    assert_snapshot!(
+        world.run(&[&RECOVER[..], &["--timeout", "1s"]].concat()).assert_exit(3).output()
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! `mqctl recover` after a failed upgrade to 4.3. Brokers without metadata start with Khepri and all data.
+//! `mqctl recover` after a failed upgrade to 4.3. Brokers without metadata start with Khepri and
+//! all data.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -13,8 +14,7 @@ use crate::recover::{AUTO, khepri, stateful_set, story, trap};
 
 const OLD: &str = "rabbitmq:4.0.5-management";
 const NEW: &str = "rabbitmq:4.3.6-management";
-const DAMAGED: &str =
-    "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[],\"tables\":5}\n";
+const DAMAGED: &str = "\n@@ vm\nmqctl {\"running\":true,\"version\":\"4.0.5\",\"khepri\":false,\"downs\":[],\"tables\":5}\n";
 
 fn pod(name: &str, status: &Value, image: &str) -> Value {
     let mut pod = objects::pod(name, status);
@@ -22,7 +22,8 @@ fn pod(name: &str, status: &Value, image: &str) -> Value {
     pod
 }
 
-/// `prodmq-2` got the image of 4.3 and failed to start. The others stay ready, but have no users and queues.
+/// `prodmq-2` got the image of 4.3 and failed to start. The others stay ready, but have no users
+/// and queues.
 pub fn refused_step() -> World {
     let world = trap();
     let mut set = stateful_set("Parallel", true);
@@ -51,7 +52,8 @@ fn is_repaired(world: &World) {
         let probe = std::fs::read_to_string(world.path(&format!("cluster/probe.{name}"))).unwrap();
         assert!(probe.contains("[khepri_db,\n quorum_queue,\n stream_queue]."), "{probe}");
     }
-    let helpers = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-reader-"));
+    let helpers =
+        world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-reader-"));
     assert_eq!(helpers.count(), 0, "helper pods are removed");
 }
 
@@ -144,10 +146,12 @@ fn shows_the_lost_data_and_its_location() {
 #[test]
 fn rejects_all_other_strategies() {
     for strategy in ["together", "newest-first", "forget", "force-boot", "khepri-standalone"] {
-        let run =
-            refused_step().run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"]).assert_exit(78);
-        let refusal =
-            format!("error: {strategy} is refused: would make the damage worse: use `repair`; nothing was changed");
+        let run = refused_step()
+            .run(&["recover", "prodmq", "--strategy", strategy, "--confirm", "prodmq"])
+            .assert_exit(78);
+        let refusal = format!(
+            "error: {strategy} is refused: would make the damage worse: use `repair`; nothing was changed"
+        );
         assert!(run.stderr.contains(&refusal), "{run}");
         no_more_than_read(&run);
     }
@@ -188,7 +192,10 @@ fn keeps_a_broker_without_khepri_files() {
 fn assert_resumes(world: fn() -> World, again: &[&str]) {
     World::after_each_kill(world, &AUTO, |world| {
         let again = world.run(again).assert_exit(0);
-        assert!(again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"), "{again}");
+        assert!(
+            again.stdout.contains("prodmq is back") || again.stdout.contains("brokers run"),
+            "{again}"
+        );
         is_repaired(world);
     });
 }
@@ -231,7 +238,8 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     let failed = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": {"phase": "Failed"}});
     world.respond("kubectl * get * json pod/prodmq-mqctl-reader-2", 0, &failed.to_string(), "");
     let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).assert_exit(1);
-    let error: Vec<&str> = run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
+    let error: Vec<&str> =
+        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect();
     assert_snapshot!(error.join("\n"), @"
     error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2   # shows its output
@@ -248,7 +256,8 @@ fn all_stopped(tables: u32, booted: &str) -> World {
     let world = refused_step();
     for name in &PODS[..2] {
         world.remove(&format!("cluster/pod.{name}"));
-        let probe = probe(name, &PODS, &[], "").replace("@@ clean", &format!("@@ tables\n{tables}\n\n@@ clean"));
+        let probe = probe(name, &PODS, &[], "")
+            .replace("@@ clean", &format!("@@ tables\n{tables}\n\n@@ clean"));
         world.write(&format!("cluster/probe.{name}"), &probe);
     }
     let mut secret = objects::secret(objects::COOKIE, objects::PASSWORD);
@@ -267,7 +276,11 @@ fn repairs_stopped_brokers_through_helper_pods() {
     let run = world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
     let laid = |call: &&stand_in::Call| call.stdin.contains("FLAGS");
-    assert_eq!(run.plan_changes().into_iter().filter(laid).count(), 3, "through a helper pod each: {run}");
+    assert_eq!(
+        run.plan_changes().into_iter().filter(laid).count(),
+        3,
+        "through a helper pod each: {run}"
+    );
     assert_resumes(emptied, &AUTO);
 }
 
@@ -275,7 +288,11 @@ fn repairs_stopped_brokers_through_helper_pods() {
 fn rejects_mixed_metadata_stores_without_missing_tables() {
     let refusal = |world: &World| {
         let run = world.run(&AUTO).assert_exit(78);
-        run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+        run.stderr
+            .lines()
+            .skip_while(|line| !line.starts_with("error: "))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     assert_snapshot!([refusal(&all_stopped(8, "4.0.5")), refusal(&all_stopped(0, "4.3.6"))].join("\n"), @"
     error: no recovery strategy is possible: the brokers' files belong to different metadata stores, and `repair` is not possible: no broker has lost its Mnesia tables; nothing was changed

@@ -1,4 +1,5 @@
-//! Interrupted recoveries that run again, and `mqctl force-boot`, which always removes its temporary settings.
+//! Interrupted recoveries that run again, and `mqctl force-boot`, which always removes its
+//! temporary settings.
 
 use insta::assert_snapshot;
 
@@ -14,7 +15,8 @@ use crate::recover::{AUTO, blank, deadlock, khepri, stateful_set, story, trap};
 #[track_caller]
 pub fn nothing_is_left(world: &World) {
     assert!(!world.path("cluster/configmap.prodmq-hold").exists(), "nobody is held back");
-    let evidence = std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
+    let evidence =
+        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
     assert!(!evidence.contains("recovery.json"), "{evidence}");
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     assert!(!set.contains("mqctl/recovery") && !set.contains("OnDelete"), "{set}");
@@ -32,17 +34,25 @@ pub fn serves(world: &World) {
 
 fn assert_resumes(world: fn() -> World, args: &[&str]) {
     World::after_each_kill(world, args, |world| {
-        let ready = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
+        let ready =
+            std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
         if ready.contains("\"readyReplicas\":3") {
             serves(world);
             for pod in PODS {
-                world.write(&format!("cluster/log.{pod}"), &format!("[pod/{pod}/rabbitmq] Server startup complete\n"));
+                world.write(
+                    &format!("cluster/log.{pod}"),
+                    &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+                );
             }
         }
 
-        // After the last change there is nothing left to recover, which `force-boot` reports as a refusal.
+        // After the last change there is nothing left to recover, which `force-boot` reports as a
+        // refusal.
         let again = world.run(args);
-        assert!(again.code == Some(0) || again.stderr.contains("there is nothing to recover; nothing"), "{again}");
+        assert!(
+            again.code == Some(0) || again.stderr.contains("there is nothing to recover; nothing"),
+            "{again}"
+        );
         nothing_is_left(world);
     });
 }
@@ -70,7 +80,10 @@ fn status_reports_an_interrupted_recovery() {
     world.write("kill/after", "kubectl * annotate statefulset *\n");
     world.run_with_children(&AUTO);
     let status = world.run(&["status", "prodmq"]);
-    assert!(status.stdout.contains("recovery") && status.stdout.contains("mqctl recover prodmq"), "{status}");
+    assert!(
+        status.stdout.contains("recovery") && status.stdout.contains("mqctl recover prodmq"),
+        "{status}"
+    );
     let json = world.run(&["status", "prodmq", "-o", "json"]).json();
     assert_eq!(json["recovery"], "newest-first");
 }
@@ -83,10 +96,16 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     world.run_with_children(&AUTO);
     assert!(!world.path("cluster/statefulset.prodmq").exists());
     let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4);
-    assert!(doctor.stdout.contains("× RECOVERY  a recovery (together) was interrupted"), "{doctor}");
+    assert!(
+        doctor.stdout.contains("× RECOVERY  a recovery (together) was interrupted"),
+        "{doctor}"
+    );
     assert!(!doctor.stdout.contains("mqctl install"), "{doctor}");
     let status = world.run(&["status", "prodmq"]);
-    assert!(status.stdout.contains("recovery: together was interrupted: mqctl recover prodmq"), "{status}");
+    assert!(
+        status.stdout.contains("recovery: together was interrupted: mqctl recover prodmq"),
+        "{status}"
+    );
     let install = world.run(&["install", "prodmq"]).assert_exit(78);
     install.assert_unchanged();
     assert_snapshot!(install.stderr, @"
@@ -255,8 +274,15 @@ fn removes_the_force_boot_command_from_the_statefulset() {
 #[track_caller]
 fn refusal(world: &World, args: &[&str]) -> String {
     let run = world.run(&[&["force-boot", "prodmq"], args].concat()).assert_exit(78);
-    assert!(run.changing_verbs().iter().all(|verb| *verb == "apply"), "more than the evidence was kept: {run}");
-    run.stderr.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
+    assert!(
+        run.changing_verbs().iter().all(|verb| *verb == "apply"),
+        "more than the evidence was kept: {run}"
+    );
+    run.stderr
+        .lines()
+        .skip_while(|line| !line.starts_with("error: "))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[test]
@@ -299,7 +325,10 @@ fn force_boot_uses_a_safer_strategy_if_possible() {
     let world = trap();
     blank(&world, "prodmq-1");
     let run = world.run(&["force-boot", "prodmq", "--yes"]).assert_exit(64);
-    assert!(run.stderr.contains("confirm with --confirm prodmq"), "forgetting a member destroys data: {run}");
+    assert!(
+        run.stderr.contains("confirm with --confirm prodmq"),
+        "forgetting a member destroys data: {run}"
+    );
 }
 
 /// All brokers stopped at the same time, so starting them together is enough.
@@ -325,7 +354,11 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
 #[test]
 fn force_boot_requires_the_release_name() {
     let run = trap().run(&["force-boot", "prodmq", "--node", "prodmq-2", "--yes"]).assert_exit(64);
-    assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept, and nothing else done: {run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["apply"],
+        "the evidence is kept, and nothing else done: {run}"
+    );
     assert!(run.stderr.contains("confirm with --confirm prodmq"), "{run}");
 }
 
@@ -347,6 +380,9 @@ fn keeps_pods_that_the_user_released() {
     world.object("statefulset.prodmq", &set);
     let run = world.run(&AUTO).assert_exit(0);
     let work: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
-    assert!(work.iter().any(|call| call.contains("delete statefulset prodmq '--cascade=orphan'")), "{run}");
+    assert!(
+        work.iter().any(|call| call.contains("delete statefulset prodmq '--cascade=orphan'")),
+        "{run}"
+    );
     assert!(!work.iter().any(|call| call.contains("--grace-period")), "no pod is made anew: {run}");
 }

@@ -4,22 +4,27 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use insta::assert_snapshot;
-use mqctl::recovery::evidence::{Evidence, NodeEvidence, Quorum, ReadingSource, Verdict};
-use mqctl::recovery::node_reading::{MetadataStore, NodeReading, RaftPosition, VmReport};
-use mqctl::recovery::shutdown_order::{Confidence, ShutdownOrder};
-use mqctl::tools::kubectl::objects;
-use mqctl::tools::timestamp::Timestamp;
+use mqctl::commands::recover::evidence::broker_reading::{
+    BrokerReading, MetadataStore, RaftPosition, VmReport,
+};
+use mqctl::commands::recover::evidence::saved_readings::{SaveEffect, SavedReadings};
+use mqctl::commands::recover::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use mqctl::commands::recover::evidence::{
+    BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource,
+};
+use mqctl::kube::objects;
+use mqctl::system::timestamp::Timestamp;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/evidence");
 
 /// Returns the brokers of a recorded outage, each read through a helper pod.
-pub fn nodes(scenario: &str) -> Vec<NodeEvidence> {
+pub fn nodes(scenario: &str) -> Vec<BrokerEvidence> {
     let text = std::fs::read_to_string(Path::new(FOLDER).join(format!("{scenario}.txt"))).unwrap();
-    text.split("\n## ").skip(1).map(|text| node(NodeReading::parse(text).unwrap())).collect()
+    text.split("\n## ").skip(1).map(|text| node(BrokerReading::parse(text).unwrap())).collect()
 }
 
-fn node(reading: NodeReading) -> NodeEvidence {
-    NodeEvidence {
+fn node(reading: BrokerReading) -> BrokerEvidence {
+    BrokerEvidence {
         pod: reading.pod.clone(),
         state: "not created yet".to_owned(),
         runs: false,
@@ -33,16 +38,16 @@ fn node(reading: NodeReading) -> NodeEvidence {
     }
 }
 
-fn order(nodes: Vec<NodeEvidence>) -> ShutdownOrder {
-    match Evidence::assess(Timestamp::default(), nodes).verdict {
-        Verdict::Mnesia(order) => order,
+fn order(nodes: Vec<BrokerEvidence>) -> ShutdownOrder {
+    match Evidence::assess(Timestamp::default(), nodes).conclusion {
+        Conclusion::Mnesia(order) => order,
         other => panic!("{other:?}"),
     }
 }
 
-fn quorum(nodes: Vec<NodeEvidence>) -> Quorum {
-    match Evidence::assess(Timestamp::default(), nodes).verdict {
-        Verdict::Khepri(quorum) => quorum,
+fn quorum(nodes: Vec<BrokerEvidence>) -> Quorum {
+    match Evidence::assess(Timestamp::default(), nodes).conclusion {
+        Conclusion::Khepri(quorum) => quorum,
         other => panic!("{other:?}"),
     }
 }
@@ -50,7 +55,8 @@ fn quorum(nodes: Vec<NodeEvidence>) -> Quorum {
 /// Formats the order as `certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe`.
 fn in_words(order: &ShutdownOrder) -> String {
     let short = |pod: &str| pod.trim_start_matches("rmq-").to_owned();
-    let pairs: Vec<String> = order.before.iter().map(|(a, b)| format!("{}<{}", short(a), short(b))).collect();
+    let pairs: Vec<String> =
+        order.before.iter().map(|(a, b)| format!("{}<{}", short(a), short(b))).collect();
     format!(
         "{} {}, then {}; newest {}; {}; together {}",
         order.confidence.word(),
@@ -63,10 +69,15 @@ fn in_words(order: &ShutdownOrder) -> String {
 }
 
 fn told(scenario: &str) -> String {
-    match Evidence::assess(Timestamp::default(), nodes(scenario)).verdict {
-        Verdict::Mnesia(order) => in_words(&order),
-        Verdict::Khepri(quorum) => {
-            format!("Khepri, {} of {}: {}", quorum.with_data.len(), quorum.members.len(), quorum.with_data.join(" "))
+    match Evidence::assess(Timestamp::default(), nodes(scenario)).conclusion {
+        Conclusion::Mnesia(order) => in_words(&order),
+        Conclusion::Khepri(quorum) => {
+            format!(
+                "Khepri, {} of {}: {}",
+                quorum.with_data.len(),
+                quorum.members.len(),
+                quorum.with_data.join(" ")
+            )
         }
         other => format!("{other:?}"),
     }
@@ -75,7 +86,8 @@ fn told(scenario: &str) -> String {
 /// Returns the names of all recorded outages.
 pub fn scenarios() -> Vec<String> {
     let entries = std::fs::read_dir(FOLDER).unwrap().map(|entry| entry.unwrap().path());
-    let mut names: Vec<String> = entries.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
+    let mut names: Vec<String> =
+        entries.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
     names.sort();
     names
 }
@@ -128,7 +140,7 @@ fn finds_the_stop_order_of_each_recorded_outage() {
 }
 
 /// Returns the stop order as text after these changes to the recorded evidence.
-fn changed(scenario: &str, change: impl Fn(&mut [NodeEvidence])) -> String {
+fn changed(scenario: &str, change: impl Fn(&mut [BrokerEvidence])) -> String {
     let mut nodes = nodes(scenario);
     change(&mut nodes);
     in_words(&order(nodes))
@@ -137,28 +149,41 @@ fn changed(scenario: &str, change: impl Fn(&mut [NodeEvidence])) -> String {
 #[test]
 fn missing_evidence_never_gives_a_certain_order() {
     let unread = |n: usize| {
-        move |nodes: &mut [NodeEvidence]| {
+        move |nodes: &mut [BrokerEvidence]| {
             nodes[n].reading = None;
             nodes[n].unread = Some("forbidden".to_owned());
         }
     };
     let blank = |n: usize| {
-        move |nodes: &mut [NodeEvidence]| {
-            nodes[n].reading = Some(NodeReading::blank(&format!("rmq-{n}"), Timestamp::default()));
+        move |nodes: &mut [BrokerEvidence]| {
+            nodes[n].reading =
+                Some(BrokerReading::blank(&format!("rmq-{n}"), Timestamp::default()));
         }
     };
     let ordered = "4.0-clean-ordered-012";
     // Its going was seen by the others: nothing is missing.
-    assert_eq!(changed(ordered, unread(0)), "certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe");
-    assert_eq!(changed(ordered, blank(0)), "certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe");
-    assert_eq!(changed(ordered, unread(2)), "tie rmq-1, then rmq-2; newest rmq-1 rmq-2; 0<1; together LOSES");
-    assert_eq!(changed(ordered, blank(2)), "likely rmq-1, then rmq-2; newest rmq-1; 0<1; together LOSES");
+    assert_eq!(
+        changed(ordered, unread(0)),
+        "certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe"
+    );
+    assert_eq!(
+        changed(ordered, blank(0)),
+        "certain rmq-2, then rmq-1; newest rmq-2; 0<1 0<2 1<2; together safe"
+    );
+    assert_eq!(
+        changed(ordered, unread(2)),
+        "tie rmq-1, then rmq-2; newest rmq-1 rmq-2; 0<1; together LOSES"
+    );
+    assert_eq!(
+        changed(ordered, blank(2)),
+        "likely rmq-1, then rmq-2; newest rmq-1; 0<1; together LOSES"
+    );
 }
 
 #[test]
 fn ignores_a_pod_that_never_joined() {
     let mut nodes = nodes("4.0-clean-ordered-012");
-    nodes.push(node(NodeReading::blank("rmq-3", Timestamp::default())));
+    nodes.push(node(BrokerReading::blank("rmq-3", Timestamp::default())));
     assert_eq!(in_words(&order(nodes)), told("4.0-clean-ordered-012"));
 }
 
@@ -167,33 +192,50 @@ fn reports_contradicting_brokers() {
     let order = order({
         let mut nodes = nodes("3.10-kill9-all");
         for (n, list) in [(1, ["rmq-1"]), (2, ["rmq-2"])] {
-            nodes[n].reading.as_mut().unwrap().running_at_shutdown = Some(list.map(str::to_owned).to_vec());
+            nodes[n].reading.as_mut().unwrap().running_at_shutdown =
+                Some(list.map(str::to_owned).to_vec());
         }
         nodes
     });
     let pair = |a: &str, b: &str| (a.to_owned(), b.to_owned());
-    assert_eq!(order.contradictions.into_iter().collect::<Vec<_>>(), [pair("rmq-1", "rmq-2"), pair("rmq-2", "rmq-1")]);
-    assert_eq!((order.confidence, order.newest), (Confidence::Tie, vec!["rmq-1".to_owned(), "rmq-2".to_owned()]));
+    assert_eq!(
+        order.contradictions.into_iter().collect::<Vec<_>>(),
+        [pair("rmq-1", "rmq-2"), pair("rmq-2", "rmq-1")]
+    );
+    assert_eq!(
+        (order.confidence, order.newest),
+        (Confidence::Tie, vec!["rmq-1".to_owned(), "rmq-2".to_owned()])
+    );
 }
 
 #[test]
 fn ignores_member_lists_rewritten_while_waiting() {
     // As if rmq-1 and rmq-2 waited together: the one forgets rmq-2, which is as new as itself.
-    let waiting = |nodes: &mut [NodeEvidence]| {
-        let began = nodes[2].reading.as_ref().and_then(NodeReading::member_list_time).unwrap().plus(3600);
+    let waiting = |nodes: &mut [BrokerEvidence]| {
+        let began =
+            nodes[2].reading.as_ref().and_then(BrokerReading::member_list_time).unwrap().plus(3600);
         for node in &mut nodes[1..] {
             node.started = Some(began);
-            node.reading.as_mut().unwrap().written.insert("nodes_running_at_shutdown".to_owned(), began.plus(2));
+            node.reading
+                .as_mut()
+                .unwrap()
+                .written
+                .insert("nodes_running_at_shutdown".to_owned(), began.plus(2));
         }
-        nodes[1].reading.as_mut().unwrap().running_at_shutdown = Some(vec!["rmq-0".to_owned(), "rmq-1".to_owned()]);
+        nodes[1].reading.as_mut().unwrap().running_at_shutdown =
+            Some(vec!["rmq-0".to_owned(), "rmq-1".to_owned()]);
     };
     let words = "tie rmq-1, then rmq-2; newest rmq-1 rmq-2; 0<1 0<2; together LOSES";
-    assert_eq!(changed("decay-0", waiting), words, "Mnesia's own log of before still says who went first");
+    assert_eq!(
+        changed("decay-0", waiting),
+        words,
+        "Mnesia's own log of before still says who went first"
+    );
 }
 
 #[test]
 fn trusts_a_single_waiting_broker() {
-    let alone = |nodes: &mut [NodeEvidence]| {
+    let alone = |nodes: &mut [BrokerEvidence]| {
         let reading = nodes[2].reading.as_mut().unwrap();
         reading.peer_events.clear();
         let began = reading.member_list_time().unwrap().plus(3600);
@@ -209,7 +251,7 @@ fn trusts_a_single_waiting_broker() {
 
 #[test]
 fn ignores_shutdowns_before_the_last_start() {
-    let booted = |nodes: &mut [NodeEvidence]| {
+    let booted = |nodes: &mut [BrokerEvidence]| {
         let reading = nodes[0].reading.as_mut().unwrap();
         let later = reading.last_boot().unwrap().plus(7200);
         reading.written.insert("rabbit_serial".to_owned(), later);
@@ -223,10 +265,12 @@ fn ignores_shutdowns_before_the_last_start() {
     assert_eq!(order.confidence, Confidence::Tie);
 }
 
-fn with_raft(node: &mut NodeEvidence, term: u64, last_index: u64) {
+fn with_raft(node: &mut BrokerEvidence, term: u64, last_index: u64) {
     let raft = Some(RaftPosition { term, last_index, commit_index: last_index });
-    let members = Some(["rmq-0", "rmq-1", "rmq-2", "rmq-3", "rmq-4", "rmq-5"].map(str::to_owned).to_vec());
-    node.reading.as_mut().unwrap().vm = Some(VmReport { raft, members, running: Some(false), ..VmReport::default() });
+    let members =
+        Some(["rmq-0", "rmq-1", "rmq-2", "rmq-3", "rmq-4", "rmq-5"].map(str::to_owned).to_vec());
+    node.reading.as_mut().unwrap().vm =
+        Some(VmReport { raft, members, running: Some(false), ..VmReport::default() });
 }
 
 #[test]
@@ -234,42 +278,57 @@ fn khepri_needs_a_majority_of_volumes() {
     let lose = |pods: &[usize]| {
         let mut nodes = nodes("4.3-kill9-all");
         for &n in pods {
-            nodes[n].reading = Some(NodeReading::blank(&format!("rmq-{n}"), Timestamp::default()));
+            nodes[n].reading =
+                Some(BrokerReading::blank(&format!("rmq-{n}"), Timestamp::default()));
         }
         quorum(nodes)
     };
     assert!(lose(&[]).majority() && lose(&[1]).majority() && !lose(&[0, 1]).majority());
     let only = lose(&[0, 1]);
-    assert_eq!((only.confidence(), only.with_data.as_slice()), (Confidence::Likely, &["rmq-2".to_owned()][..]));
+    assert_eq!(
+        (only.confidence(), only.with_data.as_slice()),
+        (Confidence::Likely, &["rmq-2".to_owned()][..])
+    );
 }
 
 #[test]
 fn handles_two_lost_khepri_volumes() {
     let mut nodes = nodes("4.3-kubernetes-waiting");
-    nodes[0].reading = Some(NodeReading::blank("rmq-0", Timestamp::default()));
+    nodes[0].reading = Some(BrokerReading::blank("rmq-0", Timestamp::default()));
     assert!(quorum(nodes.clone()).majority(), "two of three are enough, whichever they are");
-    nodes[2].reading = Some(NodeReading::blank("rmq-2", Timestamp::default()));
+    nodes[2].reading = Some(BrokerReading::blank("rmq-2", Timestamp::default()));
     let left = quorum(nodes);
-    assert_eq!((left.majority(), left.with_data, left.members.len()), (false, vec!["rmq-1".to_owned()], 3));
+    assert_eq!(
+        (left.majority(), left.with_data, left.members.len()),
+        (false, vec!["rmq-1".to_owned()], 3)
+    );
 }
 
 #[test]
 fn ranks_khepri_members_by_term_and_index() {
     let mut five = nodes("4.3-loss-ord");
     for n in 3..6 {
-        five.push(NodeEvidence {
+        five.push(BrokerEvidence {
             pod: format!("rmq-{n}"),
-            ..node(NodeReading::blank(&format!("rmq-{n}"), Timestamp::default()))
+            ..node(BrokerReading::blank(&format!("rmq-{n}"), Timestamp::default()))
         });
     }
-    assert_eq!(quorum(five.clone()).confidence(), Confidence::Tie, "stopped nodes do not say how far they came");
+    assert_eq!(
+        quorum(five.clone()).confidence(),
+        Confidence::Tie,
+        "stopped nodes do not say how far they came"
+    );
     // As they answered while they waited.
     for (n, index) in [109, 114, 119].into_iter().enumerate() {
         with_raft(&mut five[n], 1, index);
     }
     with_raft(&mut five[0], 2, 90);
     let ranked = quorum(five);
-    assert_eq!(ranked.with_data, ["rmq-0", "rmq-2", "rmq-1"], "a later term goes before a higher index");
+    assert_eq!(
+        ranked.with_data,
+        ["rmq-0", "rmq-2", "rmq-1"],
+        "a later term goes before a higher index"
+    );
     assert_eq!((ranked.majority(), ranked.confidence()), (false, Confidence::Likely));
 }
 
@@ -277,20 +336,21 @@ fn ranks_khepri_members_by_term_and_index() {
 fn does_not_compare_different_metadata_stores() {
     let mut mixed = nodes("4.0-kill9-all");
     mixed[2] = nodes("4.3-kill9-all").remove(2);
-    assert_eq!(Evidence::assess(Timestamp::default(), mixed).verdict, Verdict::Mixed);
+    assert_eq!(Evidence::assess(Timestamp::default(), mixed).conclusion, Conclusion::Mixed);
     let mut both = nodes("4.0-kill9-all");
     both[0].reading.as_mut().unwrap().store = MetadataStore::Both;
-    assert_eq!(Evidence::assess(Timestamp::default(), both).verdict, Verdict::Mixed);
-    let blank = ["rmq-0", "rmq-1"].map(|pod| node(NodeReading::blank(pod, Timestamp::default()))).to_vec();
-    assert_eq!(Evidence::assess(Timestamp::default(), blank).verdict, Verdict::Blank);
+    assert_eq!(Evidence::assess(Timestamp::default(), both).conclusion, Conclusion::Mixed);
+    let blank = ["rmq-0", "rmq-1"]
+        .map(|pod| node(BrokerReading::blank(pod, Timestamp::default())))
+        .to_vec();
+    assert_eq!(Evidence::assess(Timestamp::default(), blank).conclusion, Conclusion::Blank);
 }
 
 mod kept {
     use super::*;
-    use mqctl::recovery::saved_readings::{SaveEffect, SavedReadings};
     use serde_json::json;
 
-    fn readings(scenario: &str) -> Vec<NodeReading> {
+    fn readings(scenario: &str) -> Vec<BrokerReading> {
         nodes(scenario).into_iter().filter_map(|node| node.reading).collect()
     }
 
@@ -299,7 +359,11 @@ mod kept {
         let mut object = kept.object("q-mqctl-evidence", "q");
         object["metadata"]["resourceVersion"] = json!("7");
         let read = SavedReadings::read(&objects::read(&object).unwrap());
-        assert_eq!(read.object("q-mqctl-evidence", "q"), object, "who writes in between is noticed by the version");
+        assert_eq!(
+            read.object("q-mqctl-evidence", "q"),
+            object,
+            "who writes in between is noticed by the version"
+        );
         read
     }
 
@@ -315,10 +379,15 @@ mod kept {
         assert!(chosen.iter().all(|(_, origin)| *origin == ReadingSource::Rewritten), "{chosen:?}");
         let nodes = chosen.into_iter().map(|(reading, _)| node(reading.unwrap())).collect();
         assert_eq!(in_words(&order(nodes)), told("decay-0"));
-        assert_eq!(first.select("rmq-1", None).1, ReadingSource::Kept, "also where it cannot be read any longer");
+        assert_eq!(
+            first.select("rmq-1", None).1,
+            ReadingSource::Kept,
+            "also where it cannot be read any longer"
+        );
     }
 
-    /// All brokers that can be read have started since, so the other saved evidence may be old, too.
+    /// All brokers that can be read have started since, so the other saved evidence may be old,
+    /// too.
     #[test]
     fn recognizes_saved_evidence_of_an_earlier_outage() {
         let (first, _) = SavedReadings::default().merge(&readings("decay-4"));
@@ -355,11 +424,16 @@ mod kept {
     #[test]
     fn does_not_save_empty_volumes_and_running_brokers() {
         let running = VmReport { running: Some(true), ..VmReport::default() };
-        let running = NodeReading { vm: Some(running), ..readings("decay-4").remove(0) };
-        let blank = NodeReading::blank("rmq-1", Timestamp::default());
-        assert_eq!(SavedReadings::default().merge(&[running, blank]), (SavedReadings::default(), SaveEffect::Nothing));
+        let running = BrokerReading { vm: Some(running), ..readings("decay-4").remove(0) };
+        let blank = BrokerReading::blank("rmq-1", Timestamp::default());
         assert_eq!(
-            SavedReadings::read(&objects::read(&json!({"data": {"evidence.json": "not ours"}})).unwrap()),
+            SavedReadings::default().merge(&[running, blank]),
+            (SavedReadings::default(), SaveEffect::Nothing)
+        );
+        assert_eq!(
+            SavedReadings::read(
+                &objects::read(&json!({"data": {"evidence.json": "not ours"}})).unwrap()
+            ),
             SavedReadings::default()
         );
     }

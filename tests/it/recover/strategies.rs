@@ -3,22 +3,22 @@
 use std::fmt::Write as _;
 
 use insta::assert_snapshot;
-use mqctl::recovery::evidence::{Evidence, NodeEvidence};
-use mqctl::recovery::node_reading::{MetadataStore, NodeReading, VmReport};
-use mqctl::recovery::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
-use mqctl::recovery::strategy_table::last_resort;
-use mqctl::tools::timestamp::Timestamp;
+use mqctl::commands::recover::evidence::broker_reading::{BrokerReading, MetadataStore, VmReport};
+use mqctl::commands::recover::evidence::{BrokerEvidence, Evidence};
+use mqctl::commands::recover::strategy::table::last_resort;
+use mqctl::commands::recover::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
+use mqctl::system::timestamp::Timestamp;
 
 use crate::doctor::scenarios::recorded;
 use crate::recover::stop_order::{nodes, scenarios};
 
-fn weighed(nodes: Vec<NodeEvidence>) -> Evidence {
+fn weighed(nodes: Vec<BrokerEvidence>) -> Evidence {
     Evidence::assess(Timestamp::default(), nodes)
 }
 
-fn blank(nodes: &mut [NodeEvidence], lost: &[usize]) {
+fn blank(nodes: &mut [BrokerEvidence], lost: &[usize]) {
     for &n in lost {
-        nodes[n].reading = Some(NodeReading::blank(&format!("rmq-{n}"), Timestamp::default()));
+        nodes[n].reading = Some(BrokerReading::blank(&format!("rmq-{n}"), Timestamp::default()));
     }
 }
 
@@ -29,11 +29,10 @@ fn told(evidence: &Evidence, node: Option<&str>) -> String {
     let mut text = String::new();
     for rung in &rungs {
         let mark = if Some(rung.strategy) == best { "->" } else { "" };
-        let words = rung
-            .details
-            .as_ref()
-            .err()
-            .map_or_else(|| format!("{}: {}", rung.title(), rung.risk), |why| format!("refused: {why}"));
+        let words = rung.details.as_ref().err().map_or_else(
+            || format!("{}: {}", rung.title(), rung.risk),
+            |why| format!("refused: {why}"),
+        );
         writeln!(text, "{mark:<2} {:<17} {words}", rung.strategy.word()).unwrap();
     }
     text
@@ -125,7 +124,12 @@ fn accepts_a_named_broker() {
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker runs without its metadata
     ");
-    assert!(rung(&trap, Strategy::Together, Some("rmq-7")).details.unwrap_err().contains("no pod `rmq-7`"));
+    assert!(
+        rung(&trap, Strategy::Together, Some("rmq-7"))
+            .details
+            .unwrap_err()
+            .contains("no pod `rmq-7`")
+    );
 }
 
 #[test]
@@ -195,16 +199,16 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
 }
 
 /// The broker serves clients and knows these members.
-fn serves(node: &mut NodeEvidence, members: &[&str]) {
+fn serves(node: &mut BrokerEvidence, members: &[&str]) {
     node.runs = true;
     let members: Vec<String> = members.iter().map(|&pod| pod.to_owned()).collect();
     let vm = VmReport { running: Some(true), ..VmReport::default() };
-    node.reading = Some(NodeReading {
+    node.reading = Some(BrokerReading {
         pod: node.pod.clone(),
         store: MetadataStore::Mnesia,
         members,
         vm: Some(vm),
-        ..NodeReading::default()
+        ..BrokerReading::default()
     });
 }
 
@@ -245,7 +249,12 @@ fn recommends_joining_the_running_brokers() {
     for n in [1, 2] {
         serves(&mut part[n], &["rmq-0", "rmq-1", "rmq-2"]);
     }
-    assert!(rung(&weighed(part), Strategy::ForceBoot, None).details.unwrap_err().contains("nothing to recover"));
+    assert!(
+        rung(&weighed(part), Strategy::ForceBoot, None)
+            .details
+            .unwrap_err()
+            .contains("nothing to recover")
+    );
 }
 
 #[test]
@@ -259,7 +268,11 @@ fn recommends_nothing_without_evidence() {
     }
     let mut mixed = nodes("4.0-kill9-all");
     mixed[2] = nodes("4.3-kill9-all").remove(2);
-    assert_eq!(recommended(&evaluate_all(&weighed(mixed), None)), None, "a migration was cut short");
+    assert_eq!(
+        recommended(&evaluate_all(&weighed(mixed), None)),
+        None,
+        "a migration was cut short"
+    );
 }
 
 /// The brokers know members beyond the replicas of the profile, and one of those may be the newest.
@@ -268,7 +281,7 @@ fn suggests_a_rebuild_only_if_all_volumes_are_empty() {
     let suggested = |nodes| last_resort("prodmq", &weighed(nodes));
     let mut lost = nodes("4.0-kill9-all");
     blank(&mut lost, &[0, 1, 2]);
-    assert!(suggested(lost).unwrap().contains("mqctl rebuild prodmq"));
+    assert!(suggested(lost).unwrap().to_string().contains("mqctl rebuild prodmq"));
     for count in [1, 2] {
         let known = nodes("4.0-kill9-all").into_iter().take(count).collect();
         assert_eq!(suggested(known), None, "{count} of 3 members");
@@ -278,18 +291,22 @@ fn suggests_a_rebuild_only_if_all_volumes_are_empty() {
 #[test]
 fn waits_with_an_empty_broker_that_khepri_does_not_know() {
     let mut scaled = nodes("4.3-kill9-all");
-    let vm = VmReport { members: Some((0..3).map(|n| format!("rmq-{n}")).collect()), ..VmReport::default() };
+    let vm = VmReport {
+        members: Some((0..3).map(|n| format!("rmq-{n}")).collect()),
+        ..VmReport::default()
+    };
     scaled[0].reading.as_mut().unwrap().vm = Some(vm);
     let mut new = scaled[2].clone();
     new.pod = "rmq-3".to_owned();
-    new.reading = Some(NodeReading::blank("rmq-3", Timestamp::default()));
+    new.reading = Some(BrokerReading::blank("rmq-3", Timestamp::default()));
     scaled.push(new);
     let together = rung(&weighed(scaled), Strategy::Together, None);
     assert_eq!(together.title(), "start rmq-0 and rmq-1 and rmq-2 together, then the others");
     assert_eq!(together.risk, "loses nothing");
 }
 
-/// All brokers stopped after a failed upgrade to 4.3. The volumes of the old brokers have this many tables left.
+/// All brokers stopped after a failed upgrade to 4.3. The volumes of the old brokers have this many
+/// tables left.
 fn stopped_after_a_refused_step(tables: Option<u64>) -> Evidence {
     let mut mixed = nodes("4.0-kill9-all");
     mixed[2] = nodes("4.3-kill9-all").remove(2);
@@ -304,9 +321,16 @@ fn repairs_a_failed_upgrade_after_a_full_shutdown() {
     let evidence = stopped_after_a_refused_step(Some(0));
     let told = told(&evidence, None);
     assert!(told.contains("-> repair            boot all brokers on Khepri"), "{told}");
-    assert_eq!(told.matches("belong to different metadata stores: use `repair`").count(), 5, "{told}");
+    assert_eq!(
+        told.matches("belong to different metadata stores: use `repair`").count(),
+        5,
+        "{told}"
+    );
     let repair = rung(&evidence, Strategy::Repair, None).details.unwrap().repair.unwrap();
-    assert!(repair.flags.contains(&"khepri_db".to_owned()) && !repair.flags.iter().any(|flag| flag.contains("4.3")));
+    assert!(
+        repair.flags.contains(&"khepri_db".to_owned())
+            && !repair.flags.iter().any(|flag| flag.contains("4.3"))
+    );
     assert_eq!((repair.damaged.len(), repair.refused.len()), (2, 1));
 }
 
@@ -315,8 +339,11 @@ fn keeps_tables_that_exist_or_were_not_read() {
     let why = |evidence: &Evidence| rung(evidence, Strategy::Repair, None).details.unwrap_err();
     let mut half = stopped_after_a_refused_step(Some(0)).nodes;
     half[1].reading.as_mut().unwrap().tables = Some(8);
-    let whys =
-        [why(&stopped_after_a_refused_step(Some(8))), why(&stopped_after_a_refused_step(None)), why(&weighed(half))];
+    let whys = [
+        why(&stopped_after_a_refused_step(Some(8))),
+        why(&stopped_after_a_refused_step(None)),
+        why(&weighed(half)),
+    ];
     assert_snapshot!(whys.join("\n"), @"
     no broker has lost its Mnesia tables
     no broker has lost its Mnesia tables
@@ -324,10 +351,13 @@ fn keeps_tables_that_exist_or_were_not_read() {
     ");
 }
 
-/// Two brokers of version 4.0 run without their tables. The volume of the third one has these files.
+/// Two brokers of version 4.0 run without their tables. The volume of the third one has these
+/// files.
 fn refused_step(flags: &str, file: &str) -> Evidence {
     let mut scenario = recorded("metadata-taken-away-by-a-refused-step");
-    let probe = scenario.probes[2].replace("[quorum_queue,", flags).replace("1795358244 schema.DAT\n", file);
+    let probe = scenario.probes[2]
+        .replace("[quorum_queue,", flags)
+        .replace("1795358244 schema.DAT\n", file);
     scenario.probes[2] = probe;
     scenario.picture().evidence
 }
@@ -363,7 +393,7 @@ fn recognizes_brokers_without_a_failed_upgrade() {
         why(&weighed(nodes("4.0-kill9-all"))),
         why(&weighed(nodes("4.3-kill9-all"))),
     ];
-    let changed = |change: fn(&mut Vec<NodeEvidence>)| {
+    let changed = |change: fn(&mut Vec<BrokerEvidence>)| {
         let mut nodes = refused_step("[khepri_db,", "").nodes;
         change(&mut nodes);
         why(&weighed(nodes))
@@ -386,5 +416,8 @@ fn recognizes_brokers_without_a_failed_upgrade() {
     ");
     let mut crashes = refused_step("[quorum_queue,", "1795358244 schema.DAT\n").nodes;
     crashes[2].crashes = true;
-    assert!(rung(&weighed(crashes), Strategy::Repair, None).details.is_ok(), "it has failed already");
+    assert!(
+        rung(&weighed(crashes), Strategy::Repair, None).details.is_ok(),
+        "it has failed already"
+    );
 }

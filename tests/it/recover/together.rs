@@ -26,8 +26,12 @@ fn restarts_pods_in_back_off_together() {
     set["status"]["readyReplicas"] = json!(3);
     world.object("statefulset.prodmq", &set);
     let run = world.run(&AUTO).assert_exit(0);
-    let deletes: Vec<String> =
-        run.plan_changes().iter().filter(|call| call.verb() == "delete").map(ToString::to_string).collect();
+    let deletes: Vec<String> = run
+        .plan_changes()
+        .iter()
+        .filter(|call| call.verb() == "delete")
+        .map(ToString::to_string)
+        .collect();
     assert_snapshot!(deletes.join("\n"), @"
     kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1
     kubectl --context test --namespace rabbitmq delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
@@ -68,21 +72,31 @@ fn counts_messages_first_if_a_broker_is_running() {
     let counted = run.json()["counted"].clone();
     let all = json!({"queues": 37, "messages": 1204});
     assert_eq!(counted, json!({"before": all, "after": all, "missing": [], "warnings": []}));
-    assert!(run.stderr.contains("37 queues, each with a leader, 1204 messages; before: 1204 messages"), "{run}");
+    assert!(
+        run.stderr.contains("37 queues, each with a leader, 1204 messages; before: 1204 messages"),
+        "{run}"
+    );
 }
 
 /// The first count finds this many queues, and all messages in the first of them.
 fn count_first(world: &World, queues: usize, messages: u64) {
-    let queue = |number| counted(&format!("q{number}"), "classic", Some(if number == 1 { messages } else { 0 }));
-    world.respond_once(COUNTS, &answer(&[0], &Vec::from_iter((1..=queues).map(queue))));
+    let queue = |number| {
+        counted(&format!("q{number}"), "classic", Some(if number == 1 { messages } else { 0 }))
+    };
+    world.respond_once(COUNTS, &answer(&[0], &(1..=queues).map(queue).collect::<Vec<_>>()));
 }
 
-/// Returns the output after the plan. The first count has these numbers, and the second one those of the fake broker.
+/// Returns the output after the plan. The first count has these numbers, and the second one those
+/// of the fake broker.
 fn told_after(names: usize, messages: u64, code: i32) -> String {
     let world = one_serves();
     count_first(&world, names, messages);
     let run = world.run(&AUTO).assert_exit(code);
-    run.stderr.lines().skip_while(|line| !line.contains("all queues checked")).collect::<Vec<_>>().join("\n")
+    run.stderr
+        .lines()
+        .skip_while(|line| !line.contains("all queues checked"))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[test]
@@ -109,19 +123,25 @@ fn accepts_the_loss_of_confirmed_queues() {
     blank(&world, "prodmq-1");
     world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::running(true)));
     count_first(&world, 38, 1204);
-    let run = world.run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"]).assert_exit(0);
+    let run = world
+        .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
+        .assert_exit(0);
     let told = "warning: 1 of 38 queues missing, as expected for lost volumes: `/ q38`";
     assert!(run.stderr.contains(told), "{run}");
 }
 
 /// Returns whether the command deletes a volume, a pod, or a member of the cluster or its queues.
 fn harms(call: &Call) -> bool {
-    let words = ["forget_cluster_node", "persistentvolumeclaim", " delete --ignore-not-found --grace-period"];
+    let words = [
+        "forget_cluster_node",
+        "persistentvolumeclaim",
+        " delete --ignore-not-found --grace-period",
+    ];
     words.iter().any(|word| call.to_string().contains(word)) || call.fits("*shrink_quorum_queues")
 }
 
-/// The run was killed after it opened the start gate. By the next run, the forgotten broker has joined and has data
-/// again.
+/// The run was killed after it opened the start gate. By the next run, the forgotten broker has
+/// joined and has data again.
 #[test]
 fn does_not_forget_a_broker_that_has_joined_again() {
     const FORGET: [&str; 6] = ["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"];
@@ -137,12 +157,14 @@ fn does_not_forget_a_broker_that_has_joined_again() {
         world.object("statefulset.prodmq", &set);
         let run = world.run(&FORGET).assert_exit(0);
         assert!(run.stderr.contains(" was interrupted: this finishes it"), "{run}");
-        let harm: Vec<String> = run.plan_changes().iter().filter(|call| harms(call)).map(ToString::to_string).collect();
+        let harm: Vec<String> =
+            run.plan_changes().iter().filter(|call| harms(call)).map(ToString::to_string).collect();
         assert_eq!(harm, [""; 0], "{run}");
     }
 }
 
-/// If the empty broker starts before the others, it creates a new cluster. This applies especially to the first pod.
+/// If the empty broker starts before the others, it creates a new cluster. This applies especially
+/// to the first pod.
 fn one_blank_of_khepri(blank_pod: &str) -> World {
     let world = trap();
     for pod in PODS {
@@ -157,12 +179,18 @@ fn starts_an_empty_khepri_member_after_the_majority() {
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
     let run = world.run(&AUTO).assert_exit(0);
     let said: Vec<&str> = run.stderr.lines().map(str::trim_start).collect();
-    let at =
-        |words: &str| said.iter().position(|line| line.contains(words)).unwrap_or_else(|| panic!("{words}: {run}"));
+    let at = |words: &str| {
+        said.iter()
+            .position(|line| line.contains(words))
+            .unwrap_or_else(|| panic!("{words}: {run}"))
+    };
     let offered = "start prodmq-1 and prodmq-2 together, then the others   classic queues of prodmq-0 come back empty";
     assert!(at(offered) < at("0.0s prodmq-0 held back"), "{run}");
     let served = at("0.0s clients are served by prodmq-1, prodmq-2");
-    assert!(at("0.0s prodmq-0 held back") < served && served < at("0.0s the start gate is open"), "{run}");
+    assert!(
+        at("0.0s prodmq-0 held back") < served && served < at("0.0s the start gate is open"),
+        "{run}"
+    );
     assert!(!run.stderr.contains("released"), "nobody is forced: {run}");
 }
 
@@ -176,9 +204,15 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
         world.run(&AUTO)
     };
     let between = without_gate("prodmq-1");
-    assert!(!between.stderr.contains("held back"), "the first pod has data, and no other begins a cluster: {between}");
+    assert!(
+        !between.stderr.contains("held back"),
+        "the first pod has data, and no other begins a cluster: {between}"
+    );
     let first = without_gate("prodmq-0");
-    assert!(first.stderr.contains("prodmq-0 held back") && first.to_string().contains("ordinals"), "{first}");
+    assert!(
+        first.stderr.contains("prodmq-0 held back") && first.to_string().contains("ordinals"),
+        "{first}"
+    );
 }
 
 #[test]

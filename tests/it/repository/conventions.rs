@@ -9,7 +9,9 @@ fn files_below(folder: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut folders = vec![Path::new(ROOT).join(folder)];
     while let Some(folder) = folders.pop() {
-        for path in std::fs::read_dir(&folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
+        for path in
+            std::fs::read_dir(&folder).into_iter().flatten().map(|entry| entry.unwrap().path())
+        {
             let foreign = [".git", "target"].iter().any(|name| path == Path::new(ROOT).join(name));
             match path.is_dir() {
                 true if !foreign => folders.push(path),
@@ -23,7 +25,10 @@ fn files_below(folder: &str) -> Vec<PathBuf> {
 }
 
 pub fn with_ending(folder: &str, ending: &str) -> Vec<PathBuf> {
-    files_below(folder).into_iter().filter(|file| file.extension().is_some_and(|e| e == ending)).collect()
+    files_below(folder)
+        .into_iter()
+        .filter(|file| file.extension().is_some_and(|e| e == ending))
+        .collect()
 }
 
 /// Returns the path relative to the repository.
@@ -48,11 +53,14 @@ fn changelog_contains_this_version() {
     let text = std::fs::read_to_string(Path::new(ROOT).join("CHANGELOG.md")).unwrap();
     let version = env!("CARGO_PKG_VERSION");
     let headings: Vec<&str> = text.lines().filter(|line| line.starts_with("## ")).collect();
-    assert!(headings.iter().any(|line| line.contains(version)), "no heading has {version}: {headings:?}");
+    assert!(
+        headings.iter().any(|line| line.contains(version)),
+        "no heading has {version}: {headings:?}"
+    );
 }
 
-/// Returns words for unfinished work and internal places. They are assembled here, so that this file does not contain
-/// them.
+/// Returns words for unfinished work and internal places. They are assembled here, so that this
+/// file does not contain them.
 fn forbidden() -> Vec<String> {
     let words = [
         ("TO", "DO"),
@@ -75,7 +83,9 @@ fn forbidden() -> Vec<String> {
 
 /// Returns all texts of the repository except for files that Cargo and Go generate.
 fn texts() -> Vec<(String, String)> {
-    let written = |file: &PathBuf| !["Cargo.lock", "go.sum", "go.mod"].iter().any(|name| file.ends_with(name));
+    let written = |file: &PathBuf| {
+        !["Cargo.lock", "go.sum", "go.mod"].iter().any(|name| file.ends_with(name))
+    };
     let read = |file: PathBuf| Some((short(&file), std::fs::read_to_string(&file).ok()?));
     files_below("").into_iter().filter(written).filter_map(read).collect()
 }
@@ -98,10 +108,14 @@ fn contains_no_forbidden_words() {
 /// The user may have another current context than the run that printed the command.
 #[test]
 fn suggested_commands_name_their_cluster() {
-    for file in with_ending("src", "rs").iter().filter(|file| !file.ends_with("tools/target.rs")) {
+    for file in with_ending("src", "rs").iter().filter(|file| !file.ends_with("kube/target.rs")) {
         let text = std::fs::read_to_string(file).unwrap();
         for literal in ["kubectl --namespace", "helm --namespace"] {
-            assert!(!text.contains(literal), "{}: `{literal}`: take `Target::kubectl` or `Target::helm`", short(file));
+            assert!(
+                !text.contains(literal),
+                "{}: `{literal}`: take `Target::kubectl` or `Target::helm`",
+                short(file)
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Each source file imports from its own layer and from the layers below it, as `CONTRIBUTING.md` lists them.
+//! Each source file imports from its own layer and from the layers below it, as `CONTRIBUTING.md`
+//! lists them.
 
 use std::path::Path;
 
@@ -8,10 +9,15 @@ use crate::program;
 
 /// Returns the layers from top to bottom, from the first column of the table.
 fn layers() -> Vec<String> {
-    let page = std::fs::read_to_string(Path::new(program::REPOSITORY).join("CONTRIBUTING.md")).unwrap();
-    let (_, table) = page.split_once("\n| layer | ").expect("CONTRIBUTING.md has the table of layers");
+    let page =
+        std::fs::read_to_string(Path::new(program::REPOSITORY).join("CONTRIBUTING.md")).unwrap();
+    let (_, table) =
+        page.split_once("\n| layer | ").expect("CONTRIBUTING.md has the table of layers");
     let rows = table.lines().skip(2).take_while(|line| line.starts_with("| `"));
-    rows.map(|row| row.split('`').nth(1).unwrap().trim_end_matches('/').trim_end_matches(".rs").to_owned()).collect()
+    rows.map(|row| {
+        row.split('`').nth(1).unwrap().trim_end_matches('/').trim_end_matches(".rs").to_owned()
+    })
+    .collect()
 }
 
 /// The top-level modules that a file imports.
@@ -62,8 +68,16 @@ fn upward_imports(path: &Path, layer: usize, layers: &[String], found: &mut Vec<
     } else if path.extension().is_some_and(|ending| ending == "rs") {
         let mut named = Named::default();
         named.visit_file(&syn::parse_file(&std::fs::read_to_string(path).unwrap()).unwrap());
-        let is_above = |module: &&String| layers.iter().position(|layer| layer == *module).is_some_and(|at| at < layer);
-        found.extend(named.0.iter().filter(is_above).map(|module| format!("{}: crate::{module}", path.display())));
+        let is_above = |module: &&String| {
+            layers.iter().position(|layer| layer == *module).is_some_and(|at| at < layer)
+        };
+        found.extend(
+            named
+                .0
+                .iter()
+                .filter(is_above)
+                .map(|module| format!("{}: crate::{module}", path.display())),
+        );
     }
 }
 

@@ -1,5 +1,5 @@
 //! Checks of the source code itself.
 
 pub mod conventions;
-mod embedded;
 mod layers;
+mod patterns;

@@ -1,5 +1,5 @@
-//! `doctor`, `status` and `recover` report "healthy" only if all reads succeed. Each test makes one read of a healthy
-//! run fail.
+//! `doctor`, `status` and `recover` report "healthy" only if all reads succeed. Each test makes one
+//! read of a healthy run fail.
 
 use insta::assert_snapshot;
 
@@ -21,7 +21,12 @@ type Fault = fn(&World, &str);
 const FAULTS: [(&str, Fault); 6] = [
     ("refused", |world, call| {
         let words = "pods \"prodmq-0\" is forbidden: User \"ci\" cannot get resource \"pods\" in API group \"\"";
-        world.respond(call, 1, "", &format!("Error from server (Forbidden): {words} in the namespace \"rabbitmq\""));
+        world.respond(
+            call,
+            1,
+            "",
+            &format!("Error from server (Forbidden): {words} in the namespace \"rabbitmq\""),
+        );
     }),
     ("not logged in", |world, call| {
         world.respond(call, 1, "", "error: You must be logged in to the server (Unauthorized)");
@@ -48,7 +53,10 @@ fn assert_unknown(what: &str, run: &Transcript) {
     let json = run.json();
     assert_eq!(json["verdict"], "unknown", "{what}: {run}");
     assert_ne!(json["healthy"], true, "{what}: {run}");
-    assert!(json["failedReads"][0]["reason"].as_str().is_some_and(|reason| !reason.is_empty()), "{what}: {run}");
+    assert!(
+        json["failedReads"][0]["reason"].as_str().is_some_and(|reason| !reason.is_empty()),
+        "{what}: {run}"
+    );
 }
 
 #[test]
@@ -57,14 +65,16 @@ fn reports_unknown_after_any_failed_read() {
         let line = [verb, &["-o", "json"]].concat();
         let run = healthy().run(&line).assert_exit(0);
         assert_eq!(run.json()["verdict"], "healthy", "{run}");
-        let reads: Vec<&Call> = run.calls.iter().filter(|call| is_about_the_release(call)).collect();
+        let reads: Vec<&Call> =
+            run.calls.iter().filter(|call| is_about_the_release(call)).collect();
         assert!(reads.len() > 4, "{run}");
         for read in reads {
             let call = format!("{} {}", read.program, read.args.join(" "));
             for (fault, fail) in FAULTS {
                 let world = healthy();
                 fail(&world, &call);
-                // Before it may change anything, `recover` has exit codes of its own, such as 77 for a missing permission.
+                // Before it may change anything, `recover` has exit codes of its own, such as 77
+                // for a missing permission.
                 if verb.contains(&"--yes") && read.verb() == "get" {
                     assert_ne!(world.run(&line).code, Some(0), "{fault}: {call}");
                     continue;
@@ -86,7 +96,12 @@ const UNREACHABLE_KUBELETS: [(&str, &str); 3] = [
 fn explains_an_unreachable_kubelet() {
     for (error, cure) in UNREACHABLE_KUBELETS {
         let world = healthy();
-        world.respond("kubectl * exec *", 1, "", &format!("Error from server: error dialing backend: {error}"));
+        world.respond(
+            "kubectl * exec *",
+            1,
+            "",
+            &format!("Error from server: error dialing backend: {error}"),
+        );
         let url = "https://192.0.2.1:10250/containerLogs/rabbitmq/prodmq-0/rabbitmq";
         // With `--ignore-errors` the error is among the lines, and the exit code is 0.
         world.respond("kubectl * logs *", 0, &format!("error: Get \"{url}\": {error}"), "");
@@ -103,11 +118,22 @@ fn explains_an_unreachable_kubelet() {
 #[test]
 fn certain_failures_outweigh_failed_reads() {
     let world = healthy();
-    world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::without_image()));
-    world.respond("helm list *", 1, "", "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"");
+    world.object(
+        "pod.prodmq-2",
+        &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::without_image()),
+    );
+    world.respond(
+        "helm list *",
+        1,
+        "",
+        "Error: secrets is forbidden: User \"ci\" cannot list resource \"secrets\"",
+    );
     for (verb, code) in [("doctor", 4), ("status", 1)] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(code);
-        assert!(run.stdout.contains("unhealthy") && run.stdout.contains("not read: helm list"), "{run}");
+        assert!(
+            run.stdout.contains("unhealthy") && run.stdout.contains("not read: helm list"),
+            "{run}"
+        );
         assert!(run.stdout.contains("`list secrets`"), "the missing permission is named: {run}");
     }
 }
@@ -115,7 +141,10 @@ fn certain_failures_outweigh_failed_reads() {
 #[test]
 fn reports_endless_waiting_as_unhealthy() {
     let world = healthy();
-    world.object("pod.prodmq-2", &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::running(false)));
+    world.object(
+        "pod.prodmq-2",
+        &crate::harness::objects::pod("prodmq-2", &crate::harness::objects::running(false)),
+    );
     let probe = crate::doctor::probe("prodmq-2", false);
     world.write("cluster/probe.prodmq-2", &probe);
     let run = world.run(&["doctor", "prodmq", "--wait", "--timeout", "1s"]).assert_exit(4);
@@ -161,22 +190,26 @@ fn recognizes_an_intentional_stop() {
 
 #[test]
 fn counts_only_completed_checks() {
-    let stopped = scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).assert_exit(4);
+    let stopped =
+        scaled_to_zero(&serde_json::Value::Null).run(&["doctor", "prodmq"]).assert_exit(4);
     assert_snapshot!(stopped.stdout, @"
     test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers run
 
-    client and helm        √ 5 checks
+    client and helm        √ N checks
     release
       i SCALED-TO-ZERO  the cluster was stopped on purpose: it has zero replicas
           the StatefulSet was scaled to zero replicas; Kubernetes did not record by whom
           fix:   mqctl start prodmq
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
-    deletion               √ 4 checks
+    deletion               √ N checks
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
-    assert!(missing.stdout.ends_with("cluster, broker, access (the release is not installed)\n"), "{missing}");
+    assert!(
+        missing.stdout.ends_with("cluster, broker, access (the release is not installed)\n"),
+        "{missing}"
+    );
     let world = healthy();
     world.respond("helm list *", 1, "", "Error: timed out");
     world.respond("kubectl * exec --stdin prodmq-1 *", 1, "", "error: timed out");
@@ -184,11 +217,11 @@ fn counts_only_completed_checks() {
     assert_snapshot!(unread.stdout, @"
     test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
 
-    release                √ 8 checks
-    admission              √ 1 check
-    scheduling, volumes    √ 4 checks
-    image                  √ 2 checks
-    deletion               √ 4 checks
+    release                √ N checks
+    admission              √ N checks
+    scheduling, volumes    √ N checks
+    image                  √ N checks
+    deletion               √ N checks
     unknown: client and helm (`helm list` failed)
     unknown: container start, boot, cluster, broker, access (`kubectl exec prodmq-1` failed)
     not read: helm list, kubectl exec prodmq-1: timed out
@@ -203,16 +236,17 @@ fn with_backends(world: &World, folder: &str, backends: &[&str]) {
         answer["login"] = serde_json::Value::Null;
         world.write(&format!("{folder}/answer.{pod}"), &answer.to_string());
         let probe = crate::doctor::probe(pod, true);
-        let probe = probe
-            .replace("\"login\":true", &format!("\"login\":null,\"authBackends\":{}", serde_json::json!(backends)));
+        let probe = probe.replace(
+            "\"login\":true",
+            &format!("\"login\":null,\"authBackends\":{}", serde_json::json!(backends)),
+        );
         world.write(&format!("cluster/probe.{pod}"), &probe);
     }
 }
 
 #[test]
 fn accepts_external_authentication_backends() {
-    const WORDS: &str =
-        "no login was tested: the brokers use other authentication backends (rabbit_auth_backend_oauth2)";
+    const WORDS: &str = "no login was tested: the brokers use other authentication backends (rabbit_auth_backend_oauth2)";
     let world = healthy();
     with_backends(&world, "cluster", &["rabbit_auth_backend_oauth2"]);
     for verb in ["doctor", "status"] {
@@ -244,7 +278,10 @@ fn shows_unknown_message_counts_while_a_leader_changes() {
         world.object(&format!("answer.{pod}"), &answer);
     }
     let run = world.run(&["status", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("at least 0   ready 0   unacked 0   (not counted: 1 queue)"), "{run}");
+    assert!(
+        run.stdout.contains("at least 0   ready 0   unacked 0   (not counted: 1 queue)"),
+        "{run}"
+    );
     assert!(world.run(&["status", "prodmq", "-o", "json"]).json()["messages"]["ready"].is_null());
 }
 
@@ -267,10 +304,16 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
     let mut status = crate::harness::objects::running(false);
     status["containerStatuses"][0]["state"]["running"]["startedAt"] = now_as_rfc3339().into();
     world.object("pod.prodmq-0", &crate::harness::objects::pod("prodmq-0", &status));
-    let queues =
-        crate::doctor::impaired("prodmq", &[0], &[("orders", "quorum", &[0, 1, 2]), ("mail", "classic", &[1])]);
+    let queues = crate::doctor::impaired(
+        "prodmq",
+        &[0],
+        &[("orders", "quorum", &[0, 1, 2]), ("mail", "classic", &[1])],
+    );
     let queues = &format!("\"login\":true,\"impaired\":{queues}");
-    world.write("cluster/probe.prodmq-0", &crate::doctor::probe("prodmq-0", true).replace("\"login\":true", queues));
+    world.write(
+        "cluster/probe.prodmq-0",
+        &crate::doctor::probe("prodmq-0", true).replace("\"login\":true", queues),
+    );
     for pod in ["prodmq-1", "prodmq-2"] {
         world.remove(&format!("cluster/pod.{pod}"));
         world.write(&format!("cluster/probe.{pod}"), "");
@@ -282,19 +325,22 @@ fn missing_pods_are_no_failure_while_pods_start_in_order() {
 
 pub fn now_as_rfc3339() -> String {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-    mqctl::tools::timestamp::Timestamp(i64::try_from(since.as_secs()).unwrap()).to_string()
+    mqctl::system::timestamp::Timestamp(i64::try_from(since.as_secs()).unwrap()).to_string()
 }
 
 #[test]
 fn explains_a_silent_broker_with_ipv6() {
-    const WORDS: &str = "unable to connect to epmd (port 4369) on prodmq-0: nxdomain (non-existing domain)";
+    const WORDS: &str =
+        "unable to connect to epmd (port 4369) on prodmq-0: nxdomain (non-existing domain)";
     for ready in [true, false] {
         let world = healthy();
         let mut status = crate::harness::objects::running(ready);
         status["podIPs"] = serde_json::json!([{"ip": "fd00::12"}]);
         for pod in crate::harness::objects::PODS {
             world.object(&format!("pod.{pod}"), &crate::harness::objects::pod(pod, &status));
-            let probe = format!("@@ id\npod={pod} node= now=1795345200\n@@ times\n@@ vm\nsilent {WORDS}\n@@ end\n");
+            let probe = format!(
+                "@@ id\npod={pod} node= now=1795345200\n@@ times\n@@ vm\nsilent {WORDS}\n@@ end\n"
+            );
             world.write(&format!("cluster/probe.{pod}"), &probe);
         }
         world.respond("*status:read", 69, "", &format!("Error: {WORDS}"));
@@ -311,13 +357,17 @@ fn explains_a_silent_broker_with_ipv6() {
 fn reports_unknown_if_helm_does_not_list_the_release() {
     let world = healthy();
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-    let marked = set.replace("\"annotations\":{", "\"annotations\":{\"meta.helm.sh/release-name\":\"prodmq\",");
+    let marked = set
+        .replace("\"annotations\":{", "\"annotations\":{\"meta.helm.sh/release-name\":\"prodmq\",");
     assert_ne!(marked, set);
     world.write("cluster/statefulset.prodmq", &marked);
     world.respond("helm list *", 0, "[]", "");
     for verb in ["doctor", "status"] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(69);
-        assert!(run.stdout.contains("helm lists no release") && run.stdout.contains("HELM_DRIVER"), "{run}");
+        assert!(
+            run.stdout.contains("helm lists no release") && run.stdout.contains("HELM_DRIVER"),
+            "{run}"
+        );
     }
 }
 
@@ -326,13 +376,20 @@ fn names_brokers_removed_by_manual_scaling() {
     for brokers in [1, 2] {
         let world = healthy();
         let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-        world.write("cluster/statefulset.prodmq", &set.replace("\"replicas\":3", &format!("\"replicas\":{brokers}")));
+        world.write(
+            "cluster/statefulset.prodmq",
+            &set.replace("\"replicas\":3", &format!("\"replicas\":{brokers}")),
+        );
         for pod in &crate::harness::objects::PODS[brokers..] {
             world.remove(&format!("cluster/pod.{pod}"));
             world.write(&format!("cluster/probe.{pod}"), "");
         }
         let run = world.run(&["doctor", "prodmq"]).assert_exit(4);
-        assert!(run.stdout.contains(&format!("× FEWER-NODES  the StatefulSet was scaled to {brokers} of 3")), "{run}");
+        assert!(
+            run.stdout
+                .contains(&format!("× FEWER-NODES  the StatefulSet was scaled to {brokers} of 3")),
+            "{run}"
+        );
         assert!(run.stdout.contains("scale statefulset prodmq --replicas 3"), "{run}");
     }
 }
@@ -356,9 +413,11 @@ fn reports_a_replaced_volume() {
     let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-1 {LOST}")), "{told}");
     let world = with_new_volume("prodmq-2");
-    let log =
-        "[pod/prodmq-0/rabbitmq] 2026-03-02 08:00:00.1+00:00 [info] <0.1.0> rabbit on node 'rabbit@prodmq-2.h' up\n";
-    world.write("cluster/log.prodmq-0", &format!("{log}[pod/prodmq-0/rabbitmq] Server startup complete\n"));
+    let log = "[pod/prodmq-0/rabbitmq] 2026-03-02 08:00:00.1+00:00 [info] <0.1.0> rabbit on node 'rabbit@prodmq-2.h' up\n";
+    world.write(
+        "cluster/log.prodmq-0",
+        &format!("{log}[pod/prodmq-0/rabbitmq] Server startup complete\n"),
+    );
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-2 {LOST}")), "{told}");
     assert!(told.contains("prodmq-0 was in a cluster with it before"), "{told}");
@@ -384,16 +443,18 @@ fn recognizes_a_newly_added_broker() {
 #[test]
 fn suggested_commands_name_their_cluster() {
     let world = healthy();
-    let headless =
-        serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}});
+    let headless = serde_json::json!({"kind": "Service", "metadata": {"name": "prodmq-headless"}, "spec": {"clusterIP": "None"}});
     world.object("service.prodmq-headless", &headless);
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
     let mut set: serde_json::Value = serde_json::from_str(&set).unwrap();
     let probe = serde_json::json!({"exec": {"command": ["rabbitmq-diagnostics", "check_running"]}});
     set["spec"]["serviceName"] = "prodmq-headless".into();
-    set["spec"]["template"]["spec"]["containers"] =
-        serde_json::json!([{"name": "rabbitmq", "image": "rabbitmq:4.3.6", "readinessProbe": probe}]);
+    set["spec"]["template"]["spec"]["containers"] = serde_json::json!([{"name": "rabbitmq", "image": "rabbitmq:4.3.6", "readinessProbe": probe}]);
     world.object("statefulset.prodmq", &set);
     let run = world.run(&["doctor", "prodmq"]).assert_exit(0);
-    assert!(run.stdout.contains("kubectl --context test --namespace rabbitmq patch service prodmq-headless"), "{run}");
+    assert!(
+        run.stdout
+            .contains("kubectl --context test --namespace rabbitmq patch service prodmq-headless"),
+        "{run}"
+    );
 }

@@ -29,7 +29,10 @@ fn with_release() -> World {
 #[test]
 fn lists_all_releases_with_three_reads() {
     let world = with_release();
-    world.object("statefulset.b", &stateful_set("shop", "prodmq", "registry:5000/rabbitmq:4.0.5@sha256:ab"));
+    world.object(
+        "statefulset.b",
+        &stateful_set("shop", "prodmq", "registry:5000/rabbitmq:4.0.5@sha256:ab"),
+    );
     world.object("statefulset.c", &stateful_set("shop", "db", "postgres:17"));
     let mut other = stateful_set("team", "bus", "registry:5000/rabbitmq");
     other["metadata"]["ownerReferences"] = json!([{"kind": "RabbitmqCluster"}]);
@@ -59,14 +62,18 @@ fn lists_all_releases_with_three_reads() {
 fn lists_releases_without_a_stateful_set() {
     let world = World::new();
     let add = |kind: &str, namespace: &str, release: &str, program: &str| {
-        let labels = json!({"app.kubernetes.io/name": program, "app.kubernetes.io/instance": release});
+        let labels =
+            json!({"app.kubernetes.io/name": program, "app.kubernetes.io/instance": release});
         let metadata = json!({"name": release, "namespace": namespace, "labels": labels});
-        let object = json!({"kind": kind, "metadata": metadata, "spec": {"ports": [{"port": 5672}]}});
+        let object =
+            json!({"kind": kind, "metadata": metadata, "spec": {"ports": [{"port": 5672}]}});
         world.object(&format!("{}.{release}", kind.to_lowercase()), &object);
     };
-    for (namespace, release, program) in
-        [("rabbitmq", "prodmq", "rabbitmq"), ("shop", "bus", "rabbitmq"), ("shop", "other", "artemis")]
-    {
+    for (namespace, release, program) in [
+        ("rabbitmq", "prodmq", "rabbitmq"),
+        ("shop", "bus", "rabbitmq"),
+        ("shop", "other", "artemis"),
+    ] {
         add("Service", namespace, release, program);
         add("PersistentVolumeClaim", namespace, release, program);
     }
@@ -84,7 +91,12 @@ fn lists_releases_without_a_stateful_set() {
     next: mqctl init bus --from-release bus -n shop
     next: mqctl status prodmq
     ");
-    world.respond("kubectl * services *", 1, "", "Error from server (Forbidden): services is forbidden");
+    world.respond(
+        "kubectl * services *",
+        1,
+        "",
+        "Error from server (Forbidden): services is forbidden",
+    );
     let run = world.run(&["list"]).assert_exit(69);
     assert!(run.stdout.contains("bus") && run.stdout.contains("not read: "), "{run}");
 }
@@ -92,7 +104,9 @@ fn lists_releases_without_a_stateful_set() {
 #[test]
 fn reads_raw_unless_a_path_selects_the_cluster() {
     let world = World::new();
-    for (server, is_raw) in [("https://api.example:6443", true), ("https://proxy.example/k8s/clusters/a", false)] {
+    for (server, is_raw) in
+        [("https://api.example:6443", true), ("https://proxy.example/k8s/clusters/a", false)]
+    {
         let contexts = "current-context: test\ncontexts: [{name: test, context: {cluster: a}}]";
         world.write(
             "home/kubeconfig",
@@ -161,18 +175,26 @@ fn falls_back_to_the_namespaces_of_the_profiles() {
         "Error from server (Forbidden): statefulsets.apps is forbidden",
     );
     let run = world.run(&["list"]).assert_exit(0);
-    assert!(run.stdout.starts_with("test / rabbitmq\nno permission to read all namespaces"), "{run}");
+    assert!(
+        run.stdout.starts_with("test / rabbitmq\nno permission to read all namespaces"),
+        "{run}"
+    );
     assert!(run.stdout.contains("mqctl doctor prodmq"), "{run}");
 }
 
 #[test]
 fn a_failed_read_is_not_an_empty_list() {
     assert!(World::new().run(&["list"]).assert_exit(0).stdout.contains("no RabbitMQ release"));
-    for (code, stdout, stderr) in [(0, "", ""), (0, "{\"items\":[", ""), (1, "", "Unable to connect to the server")] {
+    for (code, stdout, stderr) in
+        [(0, "", ""), (0, "{\"items\":[", ""), (1, "", "Unable to connect to the server")]
+    {
         let world = World::new();
         world.respond("kubectl *", code, stdout, stderr);
         let run = world.run(&["list"]).assert_exit(69);
-        assert!(run.stdout.contains("not read: ") && !run.stdout.contains("no RabbitMQ release"), "{run}");
+        assert!(
+            run.stdout.contains("not read: ") && !run.stdout.contains("no RabbitMQ release"),
+            "{run}"
+        );
     }
 }
 

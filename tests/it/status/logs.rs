@@ -1,4 +1,5 @@
-//! `mqctl logs` combines the logs of all pods, follows them through restarts, and leaves no process behind.
+//! `mqctl logs` combines the logs of all pods, follows them through restarts, and leaves no process
+//! behind.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
@@ -16,7 +17,9 @@ use crate::harness::world::World;
 fn says(world: &World, pod: &str, container: usize, second: usize, lines: &[&str]) {
     let stamped = lines.iter().enumerate().map(|(n, text)| {
         let second = second + n;
-        format!("2026-01-01T00:00:{second:02}.000000000Z 2026-01-01 00:00:{second:02}+00:00 {text}\n")
+        format!(
+            "2026-01-01T00:00:{second:02}.000000000Z 2026-01-01 00:00:{second:02}+00:00 {text}\n"
+        )
     });
     world.write(&format!("cluster/said.{pod}.{container}"), &stamped.collect::<String>());
 }
@@ -89,14 +92,19 @@ fn masks_secrets_in_logs() {
     // The password is of the profile's side, the cookie of the cluster's alone.
     world.write(crate::harness::world::SECRETS_FILE, &format!("password: \"{PASSWORD}\"\n"));
     let encoded = base64(PASSWORD);
-    let lines = [format!("[error] <0.1.0> login with {PASSWORD}"), format!("{encoded} cookie {COOKIE}")];
+    let lines =
+        [format!("[error] <0.1.0> login with {PASSWORD}"), format!("{encoded} cookie {COOKIE}")];
     says(&world, "prodmq-0", 1, 10, &lines.each_ref().map(String::as_str));
     for format in ["text", "json"] {
         let run = world.run(&["logs", "prodmq", "-vv", "-o", format]).assert_exit(0);
         for secret in [PASSWORD, COOKIE, encoded.trim_end_matches('=')] {
             assert!(!run.to_string().contains(secret), "{run}");
         }
-        assert!(run.stdout.contains("login with (password)") && run.stdout.contains("cookie (Erlang cookie)"), "{run}");
+        assert!(
+            run.stdout.contains("login with (password)")
+                && run.stdout.contains("cookie (Erlang cookie)"),
+            "{run}"
+        );
     }
 }
 
@@ -150,11 +158,17 @@ fn followers(world: &World) -> Vec<String> {
 fn all_gone(world: &World, count: usize) {
     let pids = followers(world);
     assert_eq!(pids.len(), count, "{pids:?}");
-    let runs =
-        |pid: &&String| std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
+    let runs = |pid: &&String| {
+        std::fs::read_to_string(format!("/proc/{pid}/stat"))
+            .is_ok_and(|stat| !stat.contains(") Z "))
+    };
     let end = Instant::now() + Duration::from_secs(10);
     while pids.iter().any(|pid| runs(&pid)) {
-        assert!(Instant::now() < end, "left behind: {:?}", pids.iter().filter(runs).collect::<Vec<_>>());
+        assert!(
+            Instant::now() < end,
+            "left behind: {:?}",
+            pids.iter().filter(runs).collect::<Vec<_>>()
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -162,7 +176,8 @@ fn all_gone(world: &World, count: usize) {
 /// Follows the logs and reads this many lines.
 fn followed(world: &World, args: &[&str], lines: usize) -> (Child, Vec<String>) {
     let mut command = world.command(&[&["logs", "prodmq", "--follow"], args].concat());
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let output = BufReader::new(child.stdout.take().unwrap());
     let read = output.lines().take(lines).map(Result::unwrap).collect();
     (child, read)
@@ -172,20 +187,28 @@ fn followed(world: &World, args: &[&str], lines: usize) -> (Child, Vec<String>) 
 fn follows_the_next_container_without_repeated_lines() {
     let world = World::installed();
     says(&world, "prodmq-0", 1, 10, &["[info] <0.1.0> one", "[info] <0.1.0> two"]);
-    // The kubelet begins at a whole second, so the last line comes again before what the new container says.
+    // The kubelet begins at a whole second, so the last line comes again before what the new
+    // container says.
     says(&world, "prodmq-0", 2, 11, &["[info] <0.1.0> two", "[info] <0.1.0> three"]);
     let (mut child, lines) = followed(&world, &["--pod", "0", "--tail", "5"], 3);
     let words: Vec<&str> = lines.iter().map(|line| line.rsplit(' ').next().unwrap()).collect();
     assert_eq!(words, ["one", "two", "three"]);
-    let ended = std::process::Command::new("/bin/kill").arg(child.id().to_string()).status().unwrap();
+    let ended =
+        std::process::Command::new("/bin/kill").arg(child.id().to_string()).status().unwrap();
     assert!(ended.success());
     assert_eq!(child.wait().unwrap().code(), Some(130));
     all_gone(&world, 1);
     let calls = world.calls();
-    let logs: Vec<String> =
-        calls.iter().filter(|call| call.verb() == "logs").map(|call| call.args[5..].join(" ")).collect();
+    let logs: Vec<String> = calls
+        .iter()
+        .filter(|call| call.verb() == "logs")
+        .map(|call| call.args[5..].join(" "))
+        .collect();
     let head = "prodmq-0 --container rabbitmq --timestamps --follow";
-    assert_eq!(logs, [format!("{head} --since-time=2026-01-01T00:00:11.000000000Z"), format!("{head} --tail=5")]);
+    assert_eq!(
+        logs,
+        [format!("{head} --since-time=2026-01-01T00:00:11.000000000Z"), format!("{head} --tail=5")]
+    );
 }
 
 #[test]
@@ -208,7 +231,8 @@ fn ends_without_an_error_if_the_reader_closes_the_pipe() {
 #[test]
 fn ctrl_c_ends_all_processes() {
     let world = talking();
-    let mut session = spawn_command(world.command(&["logs", "prodmq", "--follow"]), Some(30_000)).unwrap();
+    let mut session =
+        spawn_command(world.command(&["logs", "prodmq", "--follow"]), Some(30_000)).unwrap();
     // In whatever order the pods come.
     for _ in PODS {
         session.exp_string(": startup complete").unwrap();
@@ -229,7 +253,13 @@ fn shows_character_codes_as_text_without_secrets() {
     let world = World::installed();
     let password = PASSWORD.bytes().map(|code| code.to_string()).collect::<Vec<_>>().join(",");
     let rest = format!("[error] <0.1.0>     111,116,32,{password}]}}");
-    says(&world, PODS[0], 1, 0, &["[error] <0.1.0> {error,[67,97,110,110,", &rest, "[error] <0.1.0> {sizes,[1,2,"]);
+    says(
+        &world,
+        PODS[0],
+        1,
+        0,
+        &["[error] <0.1.0> {error,[67,97,110,110,", &rest, "[error] <0.1.0> {sizes,[1,2,"],
+    );
     let run = world.run(&["logs", "prodmq", "--pod", "0"]).assert_exit(0);
     assert!(run.stdout.contains("{error,\"Cannot ") && !run.stdout.contains(PASSWORD), "{run}");
     assert!(run.stdout.lines().count() == 2 && run.stdout.ends_with("{sizes,[1,2,\n"), "{run}");

@@ -183,7 +183,10 @@ fn reports_a_missing_pod_as_degraded() {
       last backup   none: mqctl definitions export prodmq
       next: mqctl doctor prodmq
     ");
-    assert_eq!(world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"], "degraded");
+    assert_eq!(
+        world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json()["state"],
+        "degraded"
+    );
 }
 
 #[test]
@@ -238,7 +241,10 @@ fn shows_a_dash_for_unknown_numbers() {
       next: mqctl doctor prodmq
     ");
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
-    assert_eq!((&json["queues"], &json["messages"]), (&json!(null), &json!({"ready": null, "unacked": null})));
+    assert_eq!(
+        (&json["queues"], &json["messages"]),
+        (&json!(null), &json!({"ready": null, "unacked": null}))
+    );
 }
 
 #[test]
@@ -265,7 +271,10 @@ fn reports_different_secrets_as_degraded() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", PASSWORD);
     let run = world.run(&["status", "prodmq"]).assert_exit(1);
-    assert!(run.stdout.contains("credentials   they differ: mqctl credentials verify prodmq"), "{run}");
+    assert!(
+        run.stdout.contains("credentials   they differ: mqctl credentials verify prodmq"),
+        "{run}"
+    );
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();
     assert_eq!((&json["credentialsAgree"], &json["state"]), (&json!(false), &json!("degraded")));
 }

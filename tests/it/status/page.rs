@@ -23,12 +23,19 @@ fn with_queues(impaired: &Value) -> World {
 #[test]
 fn queues_that_do_not_run_are_unhealthy() {
     let queue = |kind: &str, leader: Option<&str>, online: &[&str]| json!({"vhost": "/", "name": "q", "type": kind, "leader": leader, "members": ["a", "b", "c"], "online": online, "joining": []});
-    let queues =
-        [queue("classic", None, &[]), queue("quorum", Some("a"), &["a"]), queue("quorum", Some("a"), &["a", "b"])];
-    let world =
-        with_queues(&json!({"brokers": [], "running": [], "silent": [], "stoppedVhosts": [], "queues": queues}));
+    let queues = [
+        queue("classic", None, &[]),
+        queue("quorum", Some("a"), &["a"]),
+        queue("quorum", Some("a"), &["a", "b"]),
+    ];
+    let world = with_queues(
+        &json!({"brokers": [], "running": [], "silent": [], "stoppedVhosts": [], "queues": queues}),
+    );
     let run = world.run(&["status", "prodmq"]).assert_exit(1);
-    let lines = run.stdout.lines().filter(|line| line.starts_with("  queues") || line.starts_with("  largest"));
+    let lines = run
+        .stdout
+        .lines()
+        .filter(|line| line.starts_with("  queues") || line.starts_with("  largest"));
     assert_snapshot!(lines.collect::<Vec<_>>().join("\n"), @"
     queues        36: 34 running, 1 without a majority, 1 down
     largest       q300 300, q299 in shop 299, q20 20
@@ -50,7 +57,10 @@ fn shows_the_phase_of_a_booting_broker() {
     let line = "[pod/prodmq-1/rabbitmq] Waiting for Mnesia tables for 30000 ms, 7 retries left";
     world.respond("kubectl * logs *", 0, line, "");
     let run = world.run(&["status", "prodmq"]).assert_exit(1);
-    assert!(run.stdout.contains("prodmq-1   waiting for tables of its peers (7 tries left)"), "{run}");
+    assert!(
+        run.stdout.contains("prodmq-1   waiting for tables of its peers (7 tries left)"),
+        "{run}"
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Helm records with an API that the cluster does not serve. mqctl finds them before it runs Helm, and repairs them.
+//! Helm records with an API that the cluster does not serve. mqctl finds them before it runs Helm,
+//! and repairs them.
 
 use std::io::{Read as _, Write as _};
 
@@ -19,7 +20,8 @@ const CANARY: &str = "canary-of-the-values";
 
 const SET: &str = "---\n# Source: rabbitmq/templates/statefulset.yaml\napiVersion: apps/v1\nkind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  replicas: 3\n";
 pub const BUDGET: &str = "---\n# Source: rabbitmq/templates/pdb.yaml\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata:\n  name: prodmq\nspec:\n  maxUnavailable: 1\n";
-const RULE: &str = "---\napiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: prodmq\n";
+const RULE: &str =
+    "---\napiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: prodmq\n";
 
 /// Returns a revision in the format of Helm.
 fn revision(manifest: &str, status: &str) -> String {
@@ -37,8 +39,11 @@ pub fn packed(text: &str) -> String {
 
 /// The revision in a Secret of the world.
 fn unpacked(world: &World, file: &str) -> Value {
-    let object: Value = serde_json::from_str(&std::fs::read_to_string(world.path(file)).unwrap()).unwrap();
-    let bytes = STANDARD.decode(STANDARD.decode(object["data"]["release"].as_str().unwrap()).unwrap()).unwrap();
+    let object: Value =
+        serde_json::from_str(&std::fs::read_to_string(world.path(file)).unwrap()).unwrap();
+    let bytes = STANDARD
+        .decode(STANDARD.decode(object["data"]["release"].as_str().unwrap()).unwrap())
+        .unwrap();
     let mut text = String::new();
     flate2::read::GzDecoder::new(&*bytes).read_to_string(&mut text).unwrap();
     serde_json::from_str(&text).unwrap()
@@ -49,7 +54,8 @@ fn parsed(manifest: &str, status: &str) -> Value {
 }
 
 fn record(number: u32, manifest: &str, status: &str) -> Value {
-    let labels = json!({"name": "prodmq", "owner": "helm", "status": status, "version": number.to_string()});
+    let labels =
+        json!({"name": "prodmq", "owner": "helm", "status": status, "version": number.to_string()});
     let name = format!("sh.helm.release.v1.prodmq.v{number}");
     json!({
         "apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1",
@@ -110,9 +116,15 @@ fn rejects_a_record_with_a_removed_api() {
             let run = world.run(&[verb, "prodmq", "--no-input"]).assert_exit(78);
             run.assert_unchanged();
             assert!(run.stderr.contains("see: mqctl explain RECORD-API"), "{verb}: {run}");
-            assert!(!run.calls.iter().any(|call| call.program == "helm" && call.verb() != "list"), "{verb}: {run}");
+            assert!(
+                !run.calls.iter().any(|call| call.program == "helm" && call.verb() != "list"),
+                "{verb}: {run}"
+            );
         }
-        assert!(!world.run(&["delete", "prodmq"]).output().contains("mqctl upgrade"), "the hint is of this command");
+        assert!(
+            !world.run(&["delete", "prodmq"]).output().contains("mqctl upgrade"),
+            "the hint is of this command"
+        );
     }
     assert_snapshot!(broken("deployed").run(&["upgrade", "prodmq", "--yes"]).output(), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
@@ -144,10 +156,17 @@ fn plans_a_repair_of_the_record() {
 fn assert_repaired(world: &World, run: &Transcript) {
     let budget = BUDGET.replace("policy/v1beta1", "policy/v1");
     assert_eq!(unpacked(world, RECORD), parsed(&format!("{SET}{budget}"), "deployed"), "{run}");
-    let object: Value = serde_json::from_str(&std::fs::read_to_string(world.path(RECORD)).unwrap()).unwrap();
+    let object: Value =
+        serde_json::from_str(&std::fs::read_to_string(world.path(RECORD)).unwrap()).unwrap();
     let metadata = &object["metadata"];
-    assert_eq!((&metadata["labels"]["status"], &metadata["labels"]["owner"]), (&"deployed".into(), &"helm".into()));
-    assert_eq!((&metadata["resourceVersion"], &object["type"]), (&"17".into(), &"helm.sh/release.v1".into()));
+    assert_eq!(
+        (&metadata["labels"]["status"], &metadata["labels"]["owner"]),
+        (&"deployed".into(), &"helm".into())
+    );
+    assert_eq!(
+        (&metadata["resourceVersion"], &object["type"]),
+        (&"17".into(), &"helm.sh/release.v1".into())
+    );
 }
 
 #[test]
@@ -159,7 +178,10 @@ fn repairs_the_record_and_keeps_a_copy() {
         let copy = copy_of(&world);
         assert_eq!(unpacked(&world, &copy), parsed(&format!("{SET}{BUDGET}"), status));
         let kept = std::fs::read_to_string(world.path(&copy)).unwrap();
-        assert!(!kept.contains("\"owner\":\"helm\"") && kept.contains("\"app.kubernetes.io/managed-by\":\"mqctl\""));
+        assert!(
+            !kept.contains("\"owner\":\"helm\"")
+                && kept.contains("\"app.kubernetes.io/managed-by\":\"mqctl\"")
+        );
         assert_eq!(run.changing_verbs(), ["apply", "replace"], "{run}");
         assert!(run.stdout.contains("nothing to change (revision 4"), "the upgrade goes on: {run}");
         assert_secret(&run);
@@ -190,7 +212,10 @@ fn resumes_after_a_kill_at_any_change() {
         |world| {
             let run = world.run(&REPAIR).assert_exit(0);
             assert_repaired(world, &run);
-            let copies = world.files_below("cluster").into_keys().filter(|file| file.contains("-mqctl-record-v"));
+            let copies = world
+                .files_below("cluster")
+                .into_keys()
+                .filter(|file| file.contains("-mqctl-record-v"));
             assert_eq!(copies.count(), 1, "{run}");
         },
     );
@@ -201,20 +226,31 @@ fn delete_repairs_the_record_and_purge_removes_the_copy() {
     let world = broken("uninstalling");
     let run = world.run(&["delete", "prodmq", "--repair-record", "--yes"]).assert_exit(0);
     let verbs = run.changing_verbs();
-    assert_eq!((&verbs[..2], verbs.last()), (&["apply", "replace"][..], Some(&"uninstall")), "{run}");
+    assert_eq!(
+        (&verbs[..2], verbs.last()),
+        (&["apply", "replace"][..], Some(&"uninstall")),
+        "{run}"
+    );
     assert!(!copy_of(&world).is_empty());
     world.remove(RECORD);
     let purge = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(purge.stderr.contains("old Helm release records deleted"), "{purge}");
-    let left = world.files_below("cluster").into_keys().any(|file| file.contains("-mqctl-record-v"));
+    let left =
+        world.files_below("cluster").into_keys().any(|file| file.contains("-mqctl-record-v"));
     assert!(!left, "{purge}");
 }
 
 #[test]
 fn checks_the_deployed_and_the_last_revision() {
     let world = with_record(SET, "failed");
-    world.object("secret.sh.helm.release.v1.prodmq.v3", &record(3, &format!("{SET}{BUDGET}"), "deployed"));
-    world.object("secret.sh.helm.release.v1.prodmq.v2", &record(2, &format!("{SET}{BUDGET}"), "superseded"));
+    world.object(
+        "secret.sh.helm.release.v1.prodmq.v3",
+        &record(3, &format!("{SET}{BUDGET}"), "deployed"),
+    );
+    world.object(
+        "secret.sh.helm.release.v1.prodmq.v2",
+        &record(2, &format!("{SET}{BUDGET}"), "superseded"),
+    );
     let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     assert!(run.stderr.contains("(revision 3)"), "{run}");
     let run = world.run(&REPAIR).assert_exit(0);
@@ -222,7 +258,8 @@ fn checks_the_deployed_and_the_last_revision() {
     // Where another one is deployed, an uninstall has failed on one that was not.
     let world = broken("uninstalling");
     world.object("secret.sh.helm.release.v1.prodmq.v3", &record(3, SET, "deployed"));
-    let plan = world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).assert_exit(0).stdout;
+    let plan =
+        world.run(&["upgrade", "prodmq", "--repair-record", "--dry-run"]).assert_exit(0).stdout;
     assert!(plan.contains("status: uninstalling -> failed"), "{plan}");
 }
 
@@ -232,7 +269,10 @@ fn ignores_apis_that_still_exist() {
     speak(&world, "bitnami", "");
     world.object("release", &release("16.0.16"));
     let monitor = "---\napiVersion: monitoring.coreos.com/v1\nkind: ServiceMonitor\nmetadata:\n  name: prodmq\n";
-    world.object("secret.sh.helm.release.v1.prodmq.v1", &record(1, &format!("{SET}{monitor}"), "deployed"));
+    world.object(
+        "secret.sh.helm.release.v1.prodmq.v1",
+        &record(1, &format!("{SET}{monitor}"), "deployed"),
+    );
     let there = json!({"resources": [{"kind": "ServiceMonitor"}]}).to_string();
     world.respond("kubectl * get --raw /apis/monitoring.coreos.com/v1", 0, &there, "");
     world.run(&["upgrade", "prodmq", "--repair-record", "--yes"]).assert_exit(0).assert_unchanged();
@@ -269,8 +309,7 @@ fn offers_the_repair_at_a_terminal() {
 #[test]
 fn keeps_a_record_that_changes_during_the_repair() {
     let world = broken("deployed");
-    let words =
-        "Error from server (Conflict): error when replacing \"STDIN\": Operation cannot be fulfilled on secrets";
+    let words = "Error from server (Conflict): error when replacing \"STDIN\": Operation cannot be fulfilled on secrets";
     world.respond("kubectl * replace * <*sh.helm.release*", 1, "", words);
     let run = world.run(&REPAIR).assert_exit(1);
     assert!(run.stderr.contains("Operation cannot be fulfilled"), "{run}");

@@ -6,7 +6,8 @@ use super::DEPLOYED;
 use crate::harness::world::{PROFILE, World};
 
 fn hook(name: &str, events: &str) -> Value {
-    let pod = json!({"initContainers": [{"image": "first:1"}], "containers": [{"image": "second:2"}]});
+    let pod =
+        json!({"initContainers": [{"image": "first:1"}], "containers": [{"image": "second:2"}]});
     let metadata = json!({"name": name, "annotations": {"helm.sh/hook": events}});
     json!({"manifest": json!({"kind": "Job", "metadata": metadata, "spec": {"template": {"spec": pod}}}).to_string()})
 }
@@ -21,10 +22,14 @@ fn hooks() -> Value {
     ])
 }
 
-/// Lets the profile use a copy of the built-in chart, which Helm renders with hooks as this revision.
+/// Lets the profile use a copy of the built-in chart, which Helm renders with hooks as this
+/// revision.
 fn with_hooks(world: World, revision: u32) -> World {
     world.run(&["chart", "export", "copy"]).assert_exit(0);
-    world.profile("prodmq", &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {{podLabels: {{a: b}}}}\n"));
+    world.profile(
+        "prodmq",
+        &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {{podLabels: {{a: b}}}}\n"),
+    );
     world.write("cluster/manifest", DEPLOYED);
     world.object("next", &json!({"manifest": DEPLOYED, "version": revision, "hooks": hooks()}));
     world.object("status", &json!({"version": 2, "hooks": hooks()}));
@@ -34,16 +39,22 @@ fn with_hooks(world: World, revision: u32) -> World {
 /// Checks the text, the JSON and the summary that a pipeline gets.
 #[track_caller]
 fn assert_lists(world: &World, verb: &str, name: &str, events: &[&str]) {
-    let line = format!("runs Helm hook Job/{name} ({}): image first:1, image second:2", events.join(", "));
+    let line =
+        format!("runs Helm hook Job/{name} ({}): image first:1, image second:2", events.join(", "));
     let text = world.run(&[verb, "prodmq", "--dry-run"]).assert_exit(0);
     assert!(text.stdout.contains(&line) && text.stdout.matches("Helm hook").count() == 1, "{text}");
 
     let pipeline = world.run(&[verb, "prodmq"]).assert_exit(64);
     assert!(pipeline.stderr.contains(&line), "{pipeline}");
 
-    let plan: Value = serde_json::from_str(&world.run(&[verb, "prodmq", "--dry-run", "-o", "json"]).stdout).unwrap();
+    let plan: Value =
+        serde_json::from_str(&world.run(&[verb, "prodmq", "--dry-run", "-o", "json"]).stdout)
+            .unwrap();
     let expected = json!([{"object": format!("Job/{name}"), "events": events, "images": ["first:1", "second:2"]}]);
-    assert!(plan["steps"].as_array().unwrap().iter().any(|step| step["hooks"] == expected), "{plan:#}");
+    assert!(
+        plan["steps"].as_array().unwrap().iter().any(|step| step["hooks"] == expected),
+        "{plan:#}"
+    );
 }
 
 #[test]
@@ -65,8 +76,15 @@ fn a_rollback_lists_the_hooks_of_the_previous_revision() {
     world.object("release", &release);
 
     let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
-    assert!(run.stdout.contains("runs Helm hook Job/undo (pre-rollback)") && run.stdout.contains("Job/tidy"), "{run}");
-    assert!(run.calls.iter().any(|call| call.args.join(" ").contains("--output json --revision 1")), "{run}");
+    assert!(
+        run.stdout.contains("runs Helm hook Job/undo (pre-rollback)")
+            && run.stdout.contains("Job/tidy"),
+        "{run}"
+    );
+    assert!(
+        run.calls.iter().any(|call| call.args.join(" ").contains("--output json --revision 1")),
+        "{run}"
+    );
 }
 
 #[test]
@@ -83,7 +101,12 @@ fn an_error_of_helm_names_the_hook_that_did_not_complete() {
     let mut hooks = hooks();
     hooks[1]["last_run"] = json!({"phase": "Failed"});
     world.object("status", &json!({"version": 2, "hooks": hooks}));
-    world.respond("helm upgrade * --history-max *", 1, "", "Error: UPGRADE FAILED: context deadline exceeded");
+    world.respond(
+        "helm upgrade * --history-max *",
+        1,
+        "",
+        "Error: UPGRADE FAILED: context deadline exceeded",
+    );
 
     let run = world.run(&["upgrade", "prodmq", "--yes"]);
     assert!(run.stderr.contains("a Helm hook did not complete: Job/tidy (pre-upgrade"), "{run}");

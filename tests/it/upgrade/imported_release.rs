@@ -1,5 +1,5 @@
-//! The first upgrade of a release of plain Helm. The pods switch to the Secret of mqctl, and the old Secret is deleted
-//! when no pod uses it.
+//! The first upgrade of a release of plain Helm. The pods switch to the Secret of mqctl, and the
+//! old Secret is deleted when no pod uses it.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -18,7 +18,9 @@ const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
 fn taken_over(family: &Family) -> World {
     let world = plain(family);
     let chart = format!("./charts/{}-like", family.chart);
-    world.run(&["init", "prodmq", "--from-release", "prodmq", "--chart", &chart, "--yes"]).assert_exit(0);
+    world
+        .run(&["init", "prodmq", "--from-release", "prodmq", "--chart", &chart, "--yes"])
+        .assert_exit(0);
     world.write("cluster/next", &json!({"manifest": family.manifest(MINE)}).to_string());
     // What the upgrade puts into the cluster.
     let mut set = family.stateful_set(MINE);
@@ -66,7 +68,9 @@ fn plan_explains_the_change_of_the_secret() {
       PDB-DRAIN  no PodDisruptionBudget: draining nodes may stop all brokers at once
                  fix: kubectl --context test --namespace rabbitmq create poddisruptionbudget prodmq --selector '' --max-unavailable 1
     ");
-    let run = taken_over(&bitnami()).run(&["plan", "prodmq", "--detailed-exitcode", "-vv"]).assert_exit(2);
+    let run = taken_over(&bitnami())
+        .run(&["plan", "prodmq", "--detailed-exitcode", "-vv"])
+        .assert_exit(2);
     assert!(run.stdout.contains("delete Secret prodmq"), "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
 }
@@ -108,8 +112,11 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
        0.0s Secret prodmq deleted
        0.0s the release matches the profile
     ");
-    let lines: Vec<String> =
-        run.plan_changes().iter().map(|call| call.to_string().lines().next().unwrap().to_owned()).collect();
+    let lines: Vec<String> = run
+        .plan_changes()
+        .iter()
+        .map(|call| call.to_string().lines().next().unwrap().to_owned())
+        .collect();
     assert_snapshot!(lines.join("\n"), @"
     kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/outgoing-secrets=prodmq'
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
@@ -125,25 +132,22 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
 
 #[test]
 fn next_run_deletes_the_secret_after_an_interrupted_upgrade() {
-    for (moment, pattern) in [
-        ("kill/before", "kubectl * annotate secret prodmq --overwrite helm.sh*"),
-        ("kill/after", "kubectl * annotate secret prodmq --overwrite helm.sh*"),
-        ("kill/after", "helm upgrade *--timeout*"),
-        ("kill/before", "kubectl * delete *"),
-        ("kill/after", "kubectl * delete *"),
-    ] {
-        let world = taken_over(&stable());
-        world.write(moment, &format!("{pattern}\n"));
-        assert_eq!(world.run_with_children(&UPGRADE).code, Some(128 + 9), "{moment} {pattern}");
-        let upgraded = text(&world, "cluster/statefulset.prodmq").contains(MINE);
-        if upgraded {
+    World::after_each_kill(
+        || taken_over(&stable()),
+        &UPGRADE,
+        |world| {
+            let is_upgraded = text(world, "cluster/statefulset.prodmq").contains(MINE);
+            if is_upgraded {
+                world.write("cluster/manifest", &stable().manifest(MINE));
+            }
+
+            let run = world.run(&UPGRADE).assert_exit(0);
+            assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
+
             world.write("cluster/manifest", &stable().manifest(MINE));
-        }
-        let run = world.run(&UPGRADE).assert_exit(0);
-        assert!(!world.path("cluster/secret.prodmq").exists(), "{moment} {pattern}\n{run}");
-        world.write("cluster/manifest", &stable().manifest(MINE));
-        world.run(&UPGRADE).assert_exit(0).assert_unchanged();
-    }
+            world.run(&UPGRADE).assert_exit(0).assert_unchanged();
+        },
+    );
 }
 
 #[test]
@@ -166,5 +170,8 @@ fn keeps_a_secret_with_the_resource_policy_keep() {
         .replace("\"annotations\":{", "\"annotations\":{\"helm.sh/resource-policy\":\"keep\",");
     world.write("cluster/manifest", &kept);
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-    assert!(!run.stdout.contains("Secret prodmq,") && !run.stdout.contains("- Secret/prodmq"), "{run}");
+    assert!(
+        !run.stdout.contains("Secret prodmq,") && !run.stdout.contains("- Secret/prodmq"),
+        "{run}"
+    );
 }

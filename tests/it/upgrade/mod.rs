@@ -53,7 +53,12 @@ pub fn changed(new: &str) -> World {
 }
 
 pub fn more_memory() -> World {
-    changed(&DEPLOYED.replace("512Mi", "1Gi").replace("heartbeat = 60", "heartbeat = 30").replace("= old", "= new"))
+    changed(
+        &DEPLOYED
+            .replace("512Mi", "1Gi")
+            .replace("heartbeat = 60", "heartbeat = 30")
+            .replace("= old", "= new"),
+    )
 }
 
 #[test]
@@ -98,9 +103,17 @@ fn saves_definitions_before_running_helm() {
 
 #[test]
 fn enables_feature_flags_last_and_only_on_request() {
-    let run = more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
+    let run =
+        more_memory().run(&["upgrade", "prodmq", "--yes", "--enable-feature-flags"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["upgrade", "exec"], "{run}");
-    assert!(run.plan_changes().last().unwrap().args.ends_with(&["enable_feature_flag".into(), "all".into()]), "{run}");
+    assert!(
+        run.plan_changes()
+            .last()
+            .unwrap()
+            .args
+            .ends_with(&["enable_feature_flag".into(), "all".into()]),
+        "{run}"
+    );
     // Without a change: where there are any.
     let world = World::installed();
     brokers_say(&world, &json!({"flagsOff": []}));
@@ -143,7 +156,10 @@ fn refused(run: &Transcript, code: i32) -> String {
 fn rejects_immutable_changes_before_running_helm() {
     let storage = changed(&DEPLOYED.replace("8Gi", "16Gi"));
     for verb in ["upgrade", "install"] {
-        assert!(refused(&storage.run(&[verb, "prodmq", "--yes"]), 78).contains("spec.volumeClaimTemplates"));
+        assert!(
+            refused(&storage.run(&[verb, "prodmq", "--yes"]), 78)
+                .contains("spec.volumeClaimTemplates")
+        );
     }
     assert_snapshot!(refused(&storage.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
@@ -163,9 +179,12 @@ fn rejects_immutable_changes_before_running_helm() {
 #[test]
 fn replaces_a_field_unless_helm_would_keep_the_old_one() {
     let accepted = "statefulset.apps/prodmq\n";
-    for (replaced, metadata, code) in
-        [(accepted, "{}", 0), (accepted, r#"{"applyMethod":"ssa"}"#, 78), ("", "{}", 65), (accepted, "", 1)]
-    {
+    for (replaced, metadata, code) in [
+        (accepted, "{}", 0),
+        (accepted, r#"{"applyMethod":"ssa"}"#, 78),
+        ("", "{}", 65),
+        (accepted, "", 1),
+    ] {
         let world = more_memory();
         world.write("cluster/conflicts", "The StatefulSet \"prodmq\" is invalid: spec.template.spec.initContainers[0].env[0].valueFrom: Invalid value: \"\": may not be specified when `value` is not empty\n");
         world.respond("kubectl * replace --dry-run*", 0, replaced, "");
@@ -205,7 +224,10 @@ fn broker_says(world: &World, pod: &str, change: &Value) {
 fn from_to(from: &str, to: &str, said: &Value) -> World {
     let world = changed(DEPLOYED);
     let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace(mqctl::profile::Image::TAG, from));
+    world.write(
+        "cluster/secret.prodmq-mqctl-credentials",
+        &secret.replace(mqctl::profile::Image::TAG, from),
+    );
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: {to}}}\n"));
     brokers_say(&world, said);
     world
@@ -217,13 +239,26 @@ fn new_image_tag_keeps_the_credentials() {
     let world = from_to("4.3.6-management", "4.3.7-management", &ready);
     let detail = |world: &World| {
         let run = world.run(&["plan", "prodmq"]).assert_exit(0);
-        let step = run.stdout.lines().find_map(|line| Some(line.split_once("Secret prodmq-mqctl-credentials  ")?.1));
+        let step = run
+            .stdout
+            .lines()
+            .find_map(|line| Some(line.split_once("Secret prodmq-mqctl-credentials  ")?.1));
         step.unwrap_or_else(|| panic!("{run}")).trim().to_owned()
     };
-    assert_eq!(detail(&world), "records the image tag 4.3.7-management; cookie and password unchanged");
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
-    world.write("cluster/secret.prodmq-mqctl-credentials", &secret.replace("\"password\":", "\"lost\":"));
-    world.object("runs-with", &objects::broker_credentials(None, objects::PASSWORD, objects::PASSWORD));
+    assert_eq!(
+        detail(&world),
+        "records the image tag 4.3.7-management; cookie and password unchanged"
+    );
+    let secret =
+        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    world.write(
+        "cluster/secret.prodmq-mqctl-credentials",
+        &secret.replace("\"password\":", "\"lost\":"),
+    );
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(None, objects::PASSWORD, objects::PASSWORD),
+    );
     assert_eq!(detail(&world), "password from prodmq.secrets.yaml");
 }
 
@@ -259,8 +294,7 @@ fn estimates_restarts_from_previous_startup_times() {
     let world = more_memory();
     for pod in PODS {
         let mut status = objects::running(true);
-        status["conditions"] =
-            json!([{"type": "Ready", "status": "True", "lastTransitionTime": "2026-11-22T08:58:45Z"}]);
+        status["conditions"] = json!([{"type": "Ready", "status": "True", "lastTransitionTime": "2026-11-22T08:58:45Z"}]);
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &status));
     }
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);

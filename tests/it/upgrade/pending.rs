@@ -23,10 +23,18 @@ fn cut_short(chart: &str, version: &str, status: &str) -> World {
 fn clears_a_pending_release_of_an_external_chart() {
     for (chart, version) in [("stable", "6.18.2"), ("bitnami", "16.0.16")] {
         for (status, clears) in STATUSES {
-            let run = cut_short(chart, version, status).run(&["install", "prodmq", "--yes"]).assert_exit(0);
+            let run = cut_short(chart, version, status)
+                .run(&["install", "prodmq", "--yes"])
+                .assert_exit(0);
             let verbs = run.changing_verbs();
-            assert_eq!((verbs[0], verbs.contains(&"upgrade")), (clears, true), "{chart} {status}: {run}");
-            let unlock = cut_short(chart, version, status).run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
+            assert_eq!(
+                (verbs[0], verbs.contains(&"upgrade")),
+                (clears, true),
+                "{chart} {status}: {run}"
+            );
+            let unlock = cut_short(chart, version, status)
+                .run(&["unlock", "prodmq", "--yes"])
+                .assert_exit(0);
             assert_eq!(unlock.changing_verbs(), [clears], "{chart} {status}: {unlock}");
         }
     }

@@ -1,4 +1,5 @@
-//! `install` and `upgrade` compare the release with its profile, and `plan` and `status` see the same differences.
+//! `install` and `upgrade` compare the release with its profile, and `plan` and `status` see the
+//! same differences.
 
 use serde_json::{Value, json};
 
@@ -21,8 +22,8 @@ fn booting_with(profile: &str, fields: &Value) -> World {
     world
 }
 
-/// Checks that the installation fails with this difference, that the next one does too without a change, and that
-/// `status` and `plan` show it.
+/// Checks that the installation fails with this difference, that the next one does too without a
+/// change, and that `status` and `plan` show it.
 #[track_caller]
 fn assert_fails_with(world: &World, code: i32, difference: &str) -> Transcript {
     let first = world.run(&INSTALL).assert_exit(code);
@@ -40,14 +41,17 @@ fn assert_fails_with(world: &World, code: i32, difference: &str) -> Transcript {
 
 /// Returns the words of the first hint.
 fn hint(run: &Transcript) -> Vec<String> {
-    shell_words::split(run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap()).unwrap()
+    shell_words::split(run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap())
+        .unwrap()
 }
 
 #[track_caller]
 fn run_hint(world: &World, run: &Transcript) -> Transcript {
     let words = hint(run);
     assert_eq!(words[0], "mqctl");
-    world.run(&words[1..].iter().map(String::as_str).chain(["--yes"]).collect::<Vec<_>>()).assert_exit(0)
+    world
+        .run(&words[1..].iter().map(String::as_str).chain(["--yes"]).collect::<Vec<_>>())
+        .assert_exit(0)
 }
 
 fn set_claims(world: &World, folder: &str, request: &str, status: &Value) {
@@ -61,14 +65,16 @@ fn set_claims(world: &World, folder: &str, request: &str, status: &Value) {
 
 fn requested_size(world: &World) -> Value {
     let claim = std::fs::read(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
-    serde_json::from_slice::<Value>(&claim).unwrap()["spec"]["resources"]["requests"]["storage"].clone()
+    serde_json::from_slice::<Value>(&claim).unwrap()["spec"]["resources"]["requests"]["storage"]
+        .clone()
 }
 
 #[test]
 fn fails_if_the_brokers_lack_a_setting() {
     let differing = json!({"differingSettings": [{"key": "channel_max", "found": "2047"}]});
     let world = booting_with("configuration: channel_max = 777", &differing);
-    let run = assert_fails_with(&world, 78, "`channel_max` is 2047 on prodmq-2, the profile wants 777");
+    let run =
+        assert_fails_with(&world, 78, "`channel_max` is 2047 on prodmq-2, the profile wants 777");
     assert!(run_hint(&world, &run).stderr.contains("prodmq-2 restarted"));
 }
 
@@ -82,7 +88,8 @@ fn fails_if_a_plugin_does_not_run() {
 #[test]
 fn fails_if_the_image_contains_another_version() {
     let world = with_answers(&json!({"version": "4.3.1"}));
-    let run = assert_fails_with(&world, 78, "the brokers run RabbitMQ 4.3.1, the profile wants 4.3.6");
+    let run =
+        assert_fails_with(&world, 78, "the brokers run RabbitMQ 4.3.1, the profile wants 4.3.6");
 
     let line = run.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
     world.profile("prodmq", &format!("{PROFILE}{line}\n"));
@@ -92,10 +99,10 @@ fn fails_if_the_image_contains_another_version() {
 #[test]
 fn fails_if_a_volume_does_not_grow() {
     let world = World::installed();
-    let pending =
-        json!({"capacity": {"storage": "1181116006400m"}, "conditions": [{"type": "FileSystemResizePending"}]});
+    let pending = json!({"capacity": {"storage": "1181116006400m"}, "conditions": [{"type": "FileSystemResizePending"}]});
     set_claims(&world, "cluster", "8Gi", &pending);
-    let run = assert_fails_with(&world, 75, "volume data-prodmq-0 has not grown from 1.1Gi to 8Gi yet");
+    let run =
+        assert_fails_with(&world, 75, "volume data-prodmq-0 has not grown from 1.1Gi to 8Gi yet");
     run_hint(&world, &run);
 
     set_claims(&world, "cluster", "8Gi", &json!({"capacity": {"storage": "10Gi"}}));
@@ -116,7 +123,11 @@ fn fails_if_a_service_of_the_chart_gets_another_address() {
     service["spec"] = json!({"type": "LoadBalancer", "loadBalancerIP": "192.0.2.39"});
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
     world.chart("service.prodmq", &service);
-    let run = assert_fails_with(&world, 78, "Service prodmq has the address 192.0.2.1 instead of 192.0.2.39");
+    let run = assert_fails_with(
+        &world,
+        78,
+        "Service prodmq has the address 192.0.2.1 instead of 192.0.2.39",
+    );
     assert!(hint(&run).ends_with(&["describe", "service", "prodmq"].map(String::from)), "{run}");
 }
 
@@ -137,7 +148,10 @@ fn enlarges_claims_that_are_older_than_their_template() {
     let world = installed();
     set_claims(&world, "cluster", "1181116006400m", &json!({"phase": "Bound"}));
     let status = world.run(&["status", "prodmq"]);
-    assert!(status.stdout.contains("have 1.1Gi, the profile wants 8Gi: mqctl upgrade prodmq\n"), "{status}");
+    assert!(
+        status.stdout.contains("have 1.1Gi, the profile wants 8Gi: mqctl upgrade prodmq\n"),
+        "{status}"
+    );
     let purge = world.run(&["delete", "prodmq", "--purge", "--dry-run"]);
     assert!(purge.stdout.contains("3379Mi"), "{purge}");
 
@@ -154,5 +168,8 @@ fn asks_only_for_settings_that_mqctl_can_resolve() {
     speak(&world, "stable", &values.replace("\n  ", "  "));
 
     let run = world.run(&["status", "prodmq"]);
-    assert!(run.calls.iter().any(|call| call.input()["conf"] == "channel_max = 777\nheartbeat = 1\n"), "{run}");
+    assert!(
+        run.calls.iter().any(|call| call.input()["conf"] == "channel_max = 777\nheartbeat = 1\n"),
+        "{run}"
+    );
 }

@@ -13,7 +13,8 @@ const HIGHEST_FIRST: [&str; 3] = ["pod/prodmq-2", "pod/prodmq-1", "pod/prodmq-0"
 
 fn stateful_set() -> Value {
     let mut set = objects::stateful_set(3, "");
-    let token = json!({"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "extra", "key": "used"}}});
+    let token =
+        json!({"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "extra", "key": "used"}}});
     let broker = json!({
         "name": "rabbitmq", "env": [token], "envFrom": [{"configMapRef": {"name": "variables"}}],
         "volumeMounts": [{"name": "data", "mountPath": "/opt/bitnami/rabbitmq/var/lib/rabbitmq"}],
@@ -35,7 +36,8 @@ fn manifest() -> String {
     objects.map(|object| format!("---\n{object}\n")).concat()
 }
 
-/// An installed release of such a chart. The next revision changes the value that begins with this prefix.
+/// An installed release of such a chart. The next revision changes the value that begins with this
+/// prefix.
 fn changing(prefix: &str) -> World {
     let world = World::installed();
     speak(&world, "stable", "");
@@ -50,12 +52,16 @@ fn changing(prefix: &str) -> World {
     world.object("secret.prodmq-mqctl-credentials", &secret);
 
     world.write("cluster/manifest", &manifest());
-    world.object("next", &json!({"manifest": manifest().replace(&format!("{prefix}-1"), &format!("{prefix}-2"))}));
+    world.object(
+        "next",
+        &json!({"manifest": manifest().replace(&format!("{prefix}-1"), &format!("{prefix}-2"))}),
+    );
     keep_pods(&world, &PODS);
     world
 }
 
-/// Gives these pods the uids from before the change. The fake Helm and the fake kubectl create pods without one.
+/// Gives these pods the uids from before the change. The fake Helm and the fake kubectl create pods
+/// without one.
 fn keep_pods(world: &World, pods: &[&str]) {
     for name in pods {
         let mut pod = objects::pod(name, &objects::running(true));
@@ -65,7 +71,8 @@ fn keep_pods(world: &World, pods: &[&str]) {
 }
 
 fn deploy_next(world: &World) {
-    let next: Value = serde_json::from_slice(&std::fs::read(world.path("cluster/next")).unwrap()).unwrap();
+    let next: Value =
+        serde_json::from_slice(&std::fs::read(world.path("cluster/next")).unwrap()).unwrap();
     world.write("cluster/manifest", next["manifest"].as_str().unwrap());
 }
 
@@ -78,12 +85,20 @@ fn deleted_pods(run: &Transcript) -> Vec<&str> {
 fn restarts_each_broker_for_a_changed_config_map() {
     let world = changing("conf");
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0);
-    for words in ["3 restarts", "the chart restarts no pod for ConfigMap/prodmq-config", "save the definitions"] {
+    for words in [
+        "3 restarts",
+        "the chart restarts no pod for ConfigMap/prodmq-config",
+        "save the definitions",
+    ] {
         assert!(plan.stdout.contains(words), "{words}: {plan}");
     }
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["annotate", "upgrade", "delete", "delete", "delete"], "{run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["annotate", "upgrade", "delete", "delete", "delete"],
+        "{run}"
+    );
     assert_eq!(deleted_pods(&run), HIGHEST_FIRST);
 
     deploy_next(&world);
@@ -100,7 +115,9 @@ fn restarts_only_for_content_that_the_pods_read() {
 
 #[test]
 fn next_upgrade_restarts_the_brokers_that_an_interruption_has_left() {
-    for (killed_after, left) in [("helm upgrade * --timeout *", 3), ("kubectl * delete * pod/prodmq-2", 2)] {
+    for (killed_after, left) in
+        [("helm upgrade * --timeout *", 3), ("kubectl * delete * pod/prodmq-2", 2)]
+    {
         let world = changing("conf");
         world.run_killed("kill/after", killed_after, &UPGRADE);
         deploy_next(&world);
@@ -108,7 +125,9 @@ fn next_upgrade_restarts_the_brokers_that_an_interruption_has_left() {
 
         let status = world.run(&["status", "prodmq"]);
         let pods = PODS[..left].join(", ");
-        let drift = format!("the configuration has changed since the start of {pods}: mqctl upgrade prodmq");
+        let drift = format!(
+            "the configuration has changed since the start of {pods}: mqctl upgrade prodmq"
+        );
         assert!(status.stdout.contains(&drift), "{status}");
 
         let run = world.run(&UPGRADE).assert_exit(0);
@@ -125,15 +144,17 @@ fn restarts_no_broker_while_a_queue_waits_for_another_member() {
             "vhost": "/", "name": "orders", "type": "quorum", "leader": brokers[2],
             "members": members, "online": online, "joining": [],
         });
-        let cluster =
-            json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": [queue]});
+        let cluster = json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": [queue]});
         let world = changing("conf");
         world.respond("*exec --stdin prodmq-2 *queues:list", 0, &format!("mqctl {cluster}"), "");
         world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"])
     };
 
     let run = run_with(&brokers, &brokers[1..]).assert_exit(75);
-    assert!(deleted_pods(&run).is_empty() && run.stderr.contains("no majority without `prodmq-2`"), "{run}");
+    assert!(
+        deleted_pods(&run).is_empty() && run.stderr.contains("no majority without `prodmq-2`"),
+        "{run}"
+    );
 
     // A queue with one member never has a majority without its broker.
     assert_eq!(deleted_pods(&run_with(&brokers[2..], &brokers[2..]).assert_exit(0)), HIGHEST_FIRST);
@@ -156,10 +177,14 @@ fn restarts_brokers_that_lack_a_setting_of_a_later_revision() {
 #[test]
 fn restart_of_a_broker_without_a_volume_needs_the_name_of_the_release() {
     let world = changing("conf");
-    let without_claims =
-        |text: String| text.replace(r#""volumeClaimTemplates":[{"metadata":{"name":"data"}}]"#, r#""a":1"#);
+    let without_claims = |text: String| {
+        text.replace(r#""volumeClaimTemplates":[{"metadata":{"name":"data"}}]"#, r#""a":1"#)
+    };
     world.write("cluster/manifest", &without_claims(manifest()));
-    world.object("next", &json!({"manifest": without_claims(manifest().replace("conf-1", "conf-2"))}));
+    world.object(
+        "next",
+        &json!({"manifest": without_claims(manifest().replace("conf-1", "conf-2"))}),
+    );
 
     world.run(&UPGRADE).assert_exit(64).assert_unchanged();
 }

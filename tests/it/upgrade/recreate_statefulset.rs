@@ -68,7 +68,9 @@ fn suggests_recreating_the_statefulset() {
 
 #[test]
 fn plan_explains_the_effect_of_each_immutable_field() {
-    let plan = |world: World| world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--dry-run"]).assert_exit(0);
+    let plan = |world: World| {
+        world.run(&["upgrade", "prodmq", "--recreate-statefulset", "--dry-run"]).assert_exit(0)
+    };
     let policy = plan(at_once());
     policy.assert_unchanged();
     assert_snapshot!(policy.stdout, @"
@@ -111,8 +113,10 @@ fn plan_explains_the_effect_of_each_immutable_field() {
 /// Returns the commands with a summary of their input.
 fn calls(run: &Transcript) -> String {
     let call = |call: &&stand_in::Call| {
-        let words: Vec<&String> = call.args.iter().skip(4).filter(|arg| !arg.contains("timeout")).collect();
-        let kept = if call.stdin.contains("stateful-set.json") { " <StatefulSet kept>" } else { "" };
+        let words: Vec<&String> =
+            call.args.iter().skip(4).filter(|arg| !arg.contains("timeout")).collect();
+        let kept =
+            if call.stdin.contains("stateful-set.json") { " <StatefulSet kept>" } else { "" };
         format!("{} {}{kept}", call.program, shell_words::join(words))
     };
     run.plan_changes().iter().map(call).collect::<Vec<_>>().join("\n")
@@ -145,9 +149,11 @@ fn expands_volumes_before_recreating_the_statefulset() {
     assert_eq!(pods(), before, "no pod was changed");
     let kept = run.plan_changes()[1].stdin.clone();
     let kept: Value = serde_json::from_str(&kept).unwrap();
-    let set: Value = serde_json::from_str(kept["data"]["stateful-set.json"].as_str().unwrap()).unwrap();
+    let set: Value =
+        serde_json::from_str(kept["data"]["stateful-set.json"].as_str().unwrap()).unwrap();
     assert_eq!((&set["kind"], &set["spec"]["replicas"]), (&"StatefulSet".into(), &3.into()));
-    let claim = std::fs::read_to_string(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
+    let claim =
+        std::fs::read_to_string(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
     assert!(claim.contains("\"storage\":\"16Gi\""), "{claim}");
     world.write("cluster/manifest", &DEPLOYED.replace("8Gi", "16Gi"));
     world.run(&RECREATE).assert_exit(0).assert_unchanged();
@@ -180,7 +186,8 @@ fn resumes_after_a_kill_at_any_change() {
     });
 }
 
-/// The StatefulSet is deleted and its manifest saved. Helm has begun the upgrade but not completed it.
+/// The StatefulSet is deleted and its manifest saved. Helm has begun the upgrade but not completed
+/// it.
 fn cut_short() -> World {
     let world = larger();
     world.write("kill/after", "kubectl * delete statefulset *\n");
@@ -194,7 +201,10 @@ fn clears_an_interrupted_helm_upgrade() {
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&RECREATE).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete", "upgrade", "apply"], "{run}");
-    assert!(run.plan_changes()[0].args.contains(&"secret/sh.helm.release.v1.prodmq.v2".to_owned()), "{run}");
+    assert!(
+        run.plan_changes()[0].args.contains(&"secret/sh.helm.release.v1.prodmq.v2".to_owned()),
+        "{run}"
+    );
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
@@ -204,7 +214,10 @@ fn clears_an_interrupted_helm_upgrade() {
 #[test]
 fn install_completes_an_interrupted_recreation() {
     let page = cut_short().run(&["status", "prodmq"]).assert_exit(1).stdout;
-    assert!(page.contains("the pods run without their StatefulSet: mqctl install prodmq"), "{page}");
+    assert!(
+        page.contains("the pods run without their StatefulSet: mqctl install prodmq"),
+        "{page}"
+    );
     let run = cut_short().run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
 }
@@ -219,7 +232,8 @@ fn stopped_without_set(kept: bool) -> World {
     set["metadata"].as_object_mut().unwrap().remove("generation");
     world.remove("cluster/statefulset.prodmq");
     let data = if kept { json!({"stateful-set.json": set.to_string()}) } else { json!({}) };
-    let object = json!({"kind": "ConfigMap", "metadata": {"name": "prodmq-mqctl-evidence"}, "data": data});
+    let object =
+        json!({"kind": "ConfigMap", "metadata": {"name": "prodmq-mqctl-evidence"}, "data": data});
     world.object("configmap.prodmq-mqctl-evidence", &object);
     world
 }
@@ -229,8 +243,10 @@ fn recovery_restores_the_saved_statefulset() {
     let run = stopped_without_set(false).run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("has no saved copy"), "{run}");
     let run = stopped_without_set(true).run(&AUTO).assert_exit(0);
-    let made =
-        run.plan_changes().iter().any(|call| call.verb() == "apply" && call.stdin.contains("\"kind\":\"StatefulSet\""));
+    let made = run
+        .plan_changes()
+        .iter()
+        .any(|call| call.verb() == "apply" && call.stdin.contains("\"kind\":\"StatefulSet\""));
     assert!(made, "{run}");
 }
 
@@ -244,7 +260,8 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     hint: mqctl init prodmq-new --size 4Gi   # a second release with new volumes: see mqctl explain VOLUMES
     see: mqctl explain VOLUMES
     ");
-    let class = changed(&DEPLOYED.replace("spec: {resources", "spec: {storageClassName: fast, resources"));
+    let class =
+        changed(&DEPLOYED.replace("spec: {resources", "spec: {storageClassName: fast, resources"));
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     assert_snapshot!(refused(&class.run(&RECREATE)), @"
@@ -272,7 +289,10 @@ fn rejects_changes_of_pod_or_volume_names() {
         DEPLOYED.split("  volumeClaimTemplates").next().unwrap().to_owned(),
     ] {
         let words = refused(&changed(&new).run(&RECREATE));
-        assert!(words.contains("a recreated StatefulSet would not find its pods and data"), "{words}");
+        assert!(
+            words.contains("a recreated StatefulSet would not find its pods and data"),
+            "{words}"
+        );
     }
 }
 
@@ -285,16 +305,20 @@ fn takes_ownership_of_fields_except_in_the_statefulset() {
     );
     let run = world.run(&RECREATE).assert_exit(0);
     let taken: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
-    let kinds: Vec<&Value> = taken["items"].as_array().unwrap().iter().map(|object| &object["kind"]).collect();
+    let kinds: Vec<&Value> =
+        taken["items"].as_array().unwrap().iter().map(|object| &object["kind"]).collect();
     assert_eq!(kinds, ["ConfigMap", "PodDisruptionBudget"], "{run}");
-    let tried = run.calls.iter().filter(|call| call.args.contains(&"--force-conflicts=true".to_owned()));
-    assert!(tried.clone().all(|call| call.stdin.contains("StatefulSet")) && tried.count() == 1, "{run}");
+    let tried =
+        run.calls.iter().filter(|call| call.args.contains(&"--force-conflicts=true".to_owned()));
+    assert!(
+        tried.clone().all(|call| call.stdin.contains("StatefulSet")) && tried.count() == 1,
+        "{run}"
+    );
 }
 
 #[test]
 fn checks_permissions_only_if_the_plan_needs_them() {
-    let denied =
-        r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
+    let denied = r#"{"spec":{"resourceAttributes":{"verb":"delete","resource":"statefulsets"}},"status":{"allowed":false}}"#;
     let world = larger();
     world.respond("kubectl * create * <*SelfSubjectAccessReview*", 0, denied, "");
     let run = world.run(&RECREATE).assert_exit(77);

@@ -15,7 +15,10 @@ const RECORDED: &str = include_str!("../../scenarios/upgrade/3.10.8.json");
 fn running(version: &str) -> World {
     let tag = format!("{version}-management");
     let world = on_mnesia(&tag, &tag);
-    brokers_say(&world, &serde_json::from_str::<Value>(&RECORDED.replace("3.10.8", version)).unwrap());
+    brokers_say(
+        &world,
+        &serde_json::from_str::<Value>(&RECORDED.replace("3.10.8", version)).unwrap(),
+    );
     world.profile("prodmq", &format!("{PROFILE}version: {version} # ours\n"));
     world
 }
@@ -36,8 +39,12 @@ fn steps(run: &Transcript) -> String {
 #[test]
 fn shows_all_steps_from_3_10_as_one_plan() {
     let world = running("3.10.8");
-    let image =
-        |version| DEPLOYED.replace("resources: {limits", &format!("image: 'rabbitmq:{version}', resources: {{limits"));
+    let image = |version| {
+        DEPLOYED.replace(
+            "resources: {limits",
+            &format!("image: 'rabbitmq:{version}', resources: {{limits"),
+        )
+    };
     world.write("cluster/manifest", &image("3.10.8-management"));
     world.object("next", &json!({"manifest": image("3.11.28-management")}));
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
@@ -69,7 +76,10 @@ fn shows_all_steps_from_3_10_as_one_plan() {
 
     warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
     ");
-    assert_eq!((run.changing_verbs(), version_line(&world).as_str()), (vec![], "version: 3.10.8 # ours\n"));
+    assert_eq!(
+        (run.changing_verbs(), version_line(&world).as_str()),
+        (vec![], "version: 3.10.8 # ours\n")
+    );
     let plan = upgrade(&world, "4.3", &["--dry-run", "-o", "json"]).assert_exit(0).json();
     assert_eq!([&plan["kind"], &plan["steps"][0]["detail"]], ["Plan", "version: 4.3.6"]);
 }
@@ -77,7 +87,12 @@ fn shows_all_steps_from_3_10_as_one_plan() {
 #[test]
 fn takes_all_steps_and_writes_the_profile() {
     for (from, to, expected, written) in [
-        ("3.10.8", "4.3", "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.6", "4.3.6"),
+        (
+            "3.10.8",
+            "4.3",
+            "all 3.11.28 all 3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.6",
+            "4.3.6",
+        ),
         ("3.11.28", "4.0", "all 3.12.14 all 3.13.7 all 4.0.9", "4.0.9"),
         ("3.13.7", "4.1.3", "all 4.1.3", "4.1.3"),
     ] {
@@ -101,7 +116,10 @@ fn stops_at_the_first_failed_step_and_resumes_there() {
     let world = running("3.11.28");
     world.profile("prodmq", &format!("{PROFILE}{profile}"));
     refused(&world.run(&["install", "prodmq", "--yes"]), 78);
-    assert_eq!(steps(&upgrade(&world, "4.3", &[]).assert_exit(0)), "3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.1");
+    assert_eq!(
+        steps(&upgrade(&world, "4.3", &[]).assert_exit(0)),
+        "3.12.14 all 3.13.7 all 4.2.5 all khepri_db 4.3.1"
+    );
 }
 
 #[test]
@@ -110,8 +128,10 @@ fn refuses_impossible_versions_without_writing_the_profile() {
     for malformed in ["4.2.5.1", "04.2"] {
         assert!(refused(&upgrade(&world, malformed, &[]), 64).contains("is not a version"));
     }
-    let mut all =
-        vec![refused(&upgrade(&world, "latest", &[]), 64), refused(&upgrade(&world, "3.11.28-alpine", &[]), 65)];
+    let mut all = vec![
+        refused(&upgrade(&world, "latest", &[]), 64),
+        refused(&upgrade(&world, "3.11.28-alpine", &[]), 65),
+    ];
     all.extend(["3.10", "4.9", "4.3"].map(|to| refused(&upgrade(&world, to, &[]), 78)));
     all.push(refused(&upgrade(&running("3.10.8"), "3.12", &["--via", "3.11.2"]), 78));
     all.push(
@@ -168,7 +188,9 @@ fn plan_shows_the_steps_of_enable_feature_flags() {
     let world = on_mnesia("4.0.5", "4.3.6");
     refused(&world.run(&["plan", "prodmq"]), 78);
     let plan = world.run(&["plan", "prodmq", "--enable-feature-flags"]).assert_exit(0);
-    let dry_run = world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run"]).assert_exit(0);
-    let titles = |run: &Transcript| run.stdout.lines().filter(|line| line.contains("enable f")).count();
+    let dry_run =
+        world.run(&["upgrade", "prodmq", "--enable-feature-flags", "--dry-run"]).assert_exit(0);
+    let titles =
+        |run: &Transcript| run.stdout.lines().filter(|line| line.contains("enable f")).count();
     assert_eq!([titles(&plan), titles(&dry_run)], [3, 3], "{plan}");
 }

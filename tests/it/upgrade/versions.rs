@@ -48,10 +48,12 @@ fn rejects_unsupported_version_steps() {
 
 #[test]
 fn hint_names_version_if_the_profile_has_it() {
-    for (from, hint) in
-        [("4.0.5-management", "version: 4.0.5"), ("4.0.5", "replace `version` with image: {tag: 4.0.5}")]
-    {
-        let world = from_to(from, "3.13.7", &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
+    for (from, hint) in [
+        ("4.0.5-management", "version: 4.0.5"),
+        ("4.0.5", "replace `version` with image: {tag: 4.0.5}"),
+    ] {
+        let world =
+            from_to(from, "3.13.7", &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
         world.profile("prodmq", &format!("{PROFILE}version: 3.13.7\n"));
         let text = refused(&world.run(&UPGRADE), 78);
         assert!(text.contains(&format!("hint: {hint}   #")), "{text}");
@@ -60,11 +62,20 @@ fn hint_names_version_if_the_profile_has_it() {
 
 /// An upgrade from 4.0 was interrupted after the pod with the highest ordinal had started with 4.1.
 fn half_way(wished: &str) -> World {
-    let world = from_to("4.0.5-management", wished, &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}));
-    let secret = std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
+    let world = from_to(
+        "4.0.5-management",
+        wished,
+        &json!({"version": "4.0.5", "khepri": false, "flagsOff": []}),
+    );
+    let secret =
+        std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     let intended = secret.replace(r#"image-tag":"4.0.5"#, r#"image-tag":"4.1.2"#);
     world.write("cluster/secret.prodmq-mqctl-credentials", &intended);
-    broker_says(&world, "prodmq-2", &json!({"version": "4.1.2", "khepri": false, "flagsOff": ["rabbitmq_4.1.0"]}));
+    broker_says(
+        &world,
+        "prodmq-2",
+        &json!({"version": "4.1.2", "khepri": false, "flagsOff": ["rabbitmq_4.1.0"]}),
+    );
     world
 }
 
@@ -78,7 +89,10 @@ fn rejects_a_downgrade_after_a_partial_upgrade() {
     see: mqctl explain VERSION-STEP
     ");
     for verb in ["install", "plan"] {
-        assert!(refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"), "{verb}");
+        assert!(
+            refused(&world.run(&[verb, "prodmq"]), 78).contains("`prodmq-2` runs 4.1.2"),
+            "{verb}"
+        );
     }
     // Helm itself was cut short in it: what the brokers run decides all the same.
     world.object("release", &objects::release("pending-upgrade", "2"));
@@ -135,12 +149,12 @@ fn accepts_a_supported_version_step() {
 }
 
 pub(super) fn on_mnesia(version: &str, to: &str) -> World {
-    let answer =
-        json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"], "defined": {"policies": []}});
+    let answer = json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"], "defined": {"policies": []}});
     let world = from_to(version, to, &answer);
     for name in objects::PODS {
         let mut pod = objects::pod(name, &objects::running(true));
-        pod["spec"]["containers"] = json!([{"name": "rabbitmq", "image": format!("rabbitmq:{version}")}]);
+        pod["spec"]["containers"] =
+            json!([{"name": "rabbitmq", "image": format!("rabbitmq:{version}")}]);
         world.object(&format!("pod.{name}"), &pod);
     }
     world
@@ -152,7 +166,8 @@ pub(super) fn flags_and_tags(run: &Transcript) -> String {
     for call in run.plan_changes() {
         match call.verb() {
             "exec" => words.push(call.args.last().unwrap().as_str()),
-            "upgrade" => words.push(call.stdin.split_once(r#""tag":""#).unwrap().1.split('"').next().unwrap()),
+            "upgrade" => words
+                .push(call.stdin.split_once(r#""tag":""#).unwrap().1.split('"').next().unwrap()),
             _ => {}
         }
     }
@@ -180,20 +195,27 @@ fn stays_on_4_2_if_khepri_cannot_be_enabled() {
 #[test]
 fn needs_intermediate_tags_for_other_images() {
     let world = on_mnesia("4.0.5", "4.3.6-ours");
-    assert!(refused(&world.run(&WITH_FLAGS), 78).contains("--via TAG with a tag that begins with 4.2"));
+    assert!(
+        refused(&world.run(&WITH_FLAGS), 78).contains("--via TAG with a tag that begins with 4.2")
+    );
     let via = |tag| world.run(&[&WITH_FLAGS[..], &["--via", tag]].concat());
     for tag in ["4.1.3", "4.3.0", "latest"] {
         refused(&via(tag), 64);
     }
-    assert_eq!(flags_and_tags(&via("4.2.1-ours").assert_exit(0)), "all 4.2.1-ours all khepri_db 4.3.6-ours all");
+    assert_eq!(
+        flags_and_tags(&via("4.2.1-ours").assert_exit(0)),
+        "all 4.2.1-ours all khepri_db 4.3.6-ours all"
+    );
 }
 
 #[test]
 fn checks_the_version_of_the_pods_if_the_secret_is_missing() {
     let world = on_mnesia("4.0.5", "4.3.6");
     world.remove("cluster/secret.prodmq-mqctl-credentials");
-    world
-        .object("runs-with", &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD));
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD),
+    );
     for verb in ["install", "upgrade"] {
         let text = refused(&world.run(&[verb, "prodmq", "--yes"]), 78);
         assert!(text.contains("VERSION-STEP"), "{text}");
@@ -205,7 +227,10 @@ fn never_rolls_an_interrupted_version_step_back() {
     let world = half_way("4.1.2-management");
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert!(!run.changing_verbs().contains(&"rollback") && run.stderr.contains("definitions saved"), "{run}");
+    assert!(
+        !run.changing_verbs().contains(&"rollback") && run.stderr.contains("definitions saved"),
+        "{run}"
+    );
 }
 
 #[test]
@@ -222,8 +247,12 @@ fn offers_all_version_steps_at_a_terminal() {
     let world = on_mnesia("4.0.5", "4.3.6");
     world.object("next", &json!({"manifest": super::DEPLOYED.replace("512Mi", "1Gi")}));
     let mut session = at_terminal(&world, &["upgrade", "prodmq"]);
-    let page = session.exp_string("Continue?").unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(page.contains("enable flags of 4.2") && page.contains("then 4.3.6 with 3 restarts"), "{page}");
+    let page =
+        session.exp_string("Continue?").unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        page.contains("enable flags of 4.2") && page.contains("then 4.3.6 with 3 restarts"),
+        "{page}"
+    );
     session.send_line("n").unwrap();
     assert_eq!(to_the_end(session).1, 1);
     assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);

@@ -13,13 +13,21 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING")
         },
         Fault {
-            repair: Some(|release| change_pod(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}))),
+            repair: Some(|release| {
+                change_pod(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
+                roll_out_from(release, 0);
+            }),
             evidence: &["mq-2 finds no address for mq-"],
             ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
         },
         Fault {
             repair: Some(|release| set_liveness_probe(release, &Value::Null)),
-            ..Fault::new("a probe kills the starting broker", ONE_BROKER, impatient_probe, "PROBE-KILL")
+            ..Fault::new(
+                "a probe kills the starting broker",
+                ONE_BROKER,
+                impatient_probe,
+                "PROBE-KILL",
+            )
         },
         Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
         Fault {
@@ -29,15 +37,29 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-/// Changes the template of the pods, and replaces the last one. A StatefulSet never replaces a pod that is not ready.
+/// Changes the template of the pods, and replaces the last one. A StatefulSet never replaces a pod
+/// that is not ready.
 fn change_pod(release: &mut Release, spec: &Value) {
     let world = &release.world;
     let patch = json!({"spec": {"template": {"spec": spec}}}).to_string();
     world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
-    world.namespace.kubectl(&["delete", "pod", world.brokers().last().expect("a broker"), "--ignore-not-found"]);
+    world.namespace.kubectl(&[
+        "delete",
+        "pod",
+        world.brokers().last().expect("a broker"),
+        "--ignore-not-found",
+    ]);
+}
+
+/// Keeps a changed template away from the pods below this ordinal.
+fn roll_out_from(release: &Release, ordinal: u32) {
+    let patch = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": ordinal}}}});
+    release.world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
 }
 
 fn no_name_server(release: &mut Release) {
+    // The last broker becomes ready if the others connect to it. The fault must not reach them then.
+    roll_out_from(release, 2);
     change_pod(release, &json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}));
 }
 
@@ -50,8 +72,7 @@ fn set_liveness_probe(release: &mut Release, probe: &Value) {
 }
 
 fn impatient_probe(release: &mut Release) {
-    let probe =
-        json!({"exec": {"command": ["false"]}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
+    let probe = json!({"exec": {"command": ["false"]}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
     set_liveness_probe(release, &probe);
 }
 
@@ -67,7 +88,9 @@ fn pending_release(release: &mut Release) {
     let rewrite = r#"kubectl --namespace "$0" get "$1" --output 'jsonpath={.data.release}' | base64 -d | base64 -d | gunzip |
         sed -e 's/"status":"deployed"/"status":"pending-upgrade"/' -e 's/"last_deployed":"20../"last_deployed":"2020/' |
         gzip | base64 -w0"#;
-    let record = World::run(world.command("sh").args(["-c", rewrite, &world.namespace.0, &secret])).expect(0).stdout;
+    let record = World::run(world.command("sh").args(["-c", rewrite, &world.namespace.0, &secret]))
+        .expect(0)
+        .stdout;
 
     let patch = json!({"stringData": {"release": record}, "metadata": {"labels": {"status": "pending-upgrade"}}});
     world.namespace.patch(&secret, &patch);

@@ -29,7 +29,8 @@ const RECOVER_SEES_NOTHING: &str = "`recover` says healthy";
 const STATUS_SEES_NOTHING: &str = "`status` says healthy";
 
 /// The setups that the soak runs side by side.
-pub(super) const SOAKED: [(&str, Setup); 3] = [("3.10", ON_3_10), ("4.0", ON_MNESIA), ("4.3", ON_KHEPRI)];
+pub(super) const SOAKED: [(&str, Setup); 3] =
+    [("3.10", ON_3_10), ("4.0", ON_MNESIA), ("4.3", ON_KHEPRI)];
 
 /// One row of the drill.
 #[derive(Clone, Copy)]
@@ -41,17 +42,20 @@ pub(super) struct Fault {
     pub(super) finding: &'static str,
     /// Texts that the findings must contain.
     pub(super) evidence: &'static [&'static str],
-    /// The part of the fix that lies outside mqctl, such as repairing the network. It comes before the printed commands.
+    /// The part of the fix that lies outside mqctl, such as repairing the network. It comes before
+    /// the printed commands.
     pub(super) repair: Option<fn(&mut Release)>,
     /// Another way out than the printed fix.
     pub(super) remedy: Option<fn(&mut Release)>,
     /// Texts that the commands of the way out must print.
     pub(super) says: &'static [&'static str],
-    /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their classic queues.
+    /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their
+    /// classic queues.
     pub(super) lost_volumes: &'static [u32],
     /// Whether the only way out is a rebuild, which loses all messages.
     pub(super) needs_rebuild: bool,
-    /// Promises that mqctl is known to break here, as parts of the drill's complaints. The drill only prints these.
+    /// Promises that mqctl is known to break here, as parts of the drill's complaints. The drill
+    /// only prints these.
     pub(super) known_gaps: &'static [&'static str],
     /// Whether the next row can use the release.
     pub(super) leaves_whole: bool,
@@ -60,7 +64,12 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    fn new(name: &'static str, setup: Setup, cause: fn(&mut Release), finding: &'static str) -> Self {
+    fn new(
+        name: &'static str,
+        setup: Setup,
+        cause: fn(&mut Release),
+        finding: &'static str,
+    ) -> Self {
         Self {
             name,
             setup,
@@ -80,7 +89,8 @@ impl Fault {
 
     /// Replicated queues keep every confirmed message while a majority of the volumes exists.
     pub(super) fn may_lose(&self, world: &World) -> Loss {
-        let classic_queues_of = self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
+        let classic_queues_of =
+            self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
         let newest = 2 * self.lost_volumes.len() > world.brokers().len();
         Loss { classic_queues_of, newest, all_messages: self.needs_rebuild }
     }
@@ -88,7 +98,10 @@ impl Fault {
 
 /// Returns all rows. Neighbours are of different kinds, so that they rarely need the same release.
 pub(super) fn all() -> Vec<Fault> {
-    let kinds = [shutdowns::rows(), volumes::rows(), brokers::rows(), queues::rows(), kubernetes::rows()];
+    let kinds =
+        [shutdowns::rows(), volumes::rows(), brokers::rows(), queues::rows(), kubernetes::rows()];
     let longest = kinds.iter().map(Vec::len).max().unwrap_or_default();
-    (0..longest).flat_map(|index| kinds.iter().filter_map(move |rows| rows.get(index).copied())).collect()
+    (0..longest)
+        .flat_map(|index| kinds.iter().filter_map(move |rows| rows.get(index).copied()))
+        .collect()
 }

@@ -17,29 +17,57 @@ pub(super) fn rows() -> Vec<Fault> {
                 "`classic.mq-0`: crashed or failed to recover on mq-0",
             ],
             says: &["start queues on mq-0", "start queues on mq-1"],
-            ..Fault::new("queues of each type crash, 3.10", ON_3_10, crashed_processes, "QQ-LEADERLESS")
+            ..Fault::new(
+                "queues of each type crash, 3.10",
+                ON_3_10,
+                crashed_processes,
+                "QQ-LEADERLESS",
+            )
         },
         Fault {
             evidence: &["`quorum`: 2 of 3 members online; crashed or failed to recover on mq-1"],
             says: &["replace dead members on mq-1"],
             is_core: true,
-            ..Fault::new("a member loses its data, Khepri", ON_KHEPRI, member_without_data, "QQ-MEMBERS")
+            ..Fault::new(
+                "a member loses its data, Khepri",
+                ON_KHEPRI,
+                member_without_data,
+                "QQ-MEMBERS",
+            )
         },
         Fault {
-            evidence: &["virtual host `/` is stopped on mq-0", "the Raft system has stopped on mq-1"],
+            evidence: &[
+                "virtual host `/` is stopped on mq-0",
+                "the Raft system has stopped on mq-1",
+            ],
             says: &["start virtual hosts on mq-0", "restart the broker in mq-1"],
-            ..Fault::new("a virtual host and a Raft system stop", ON_MNESIA, stopped_virtual_host, "STOPPED-Q")
+            ..Fault::new(
+                "a virtual host and a Raft system stop",
+                ON_MNESIA,
+                stopped_virtual_host,
+                "STOPPED-Q",
+            )
         },
         Fault {
             evidence: &["`quorum`, `stream`: 2 of 3 members online; broker lost: mq-2"],
             remedy: Some(remove_and_add_members),
-            ..Fault::new("a broker is scaled away by hand, Khepri", ON_KHEPRI, |release| scale(release, 2), "TWO-NODES")
+            ..Fault::new(
+                "a broker is scaled away by hand, Khepri",
+                ON_KHEPRI,
+                |release| scale(release, 2),
+                "TWO-NODES",
+            )
         },
         Fault {
             remedy: Some(last_resort),
             needs_rebuild: true,
             leaves_whole: false, // the classic queues may come back on other brokers
-            ..Fault::new("two members lose their data, 3.10", ON_3_10, majority_without_data, "QQ-LEADERLESS")
+            ..Fault::new(
+                "two members lose their data, 3.10",
+                ON_3_10,
+                majority_without_data,
+                "QQ-LEADERLESS",
+            )
         },
     ]
 }
@@ -65,7 +93,8 @@ fn last_resort(release: &mut Release) {
     let refusal = "failed for `quorum`: the queue has no leader with a majority";
     let ran = release.world.mqctl(&["recover", NAME, "--yes"]).expect(3).assert_stderr(&[refusal]);
 
-    let hint = ran.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
+    let hint =
+        ran.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
     assert!(release.advised.execute(&mut release.world, hint), "{}", release.transcript());
 }
 
@@ -85,7 +114,8 @@ fn scale(release: &mut Release, replicas: u32) {
     });
 }
 
-/// Lets `recover` remove the members of the missing broker, and brings it back. The advice then adds them again.
+/// Lets `recover` remove the members of the missing broker, and brings it back. The advice then
+/// adds them again.
 fn remove_and_add_members(release: &mut Release) {
     release
         .world

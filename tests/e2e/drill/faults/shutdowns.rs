@@ -1,6 +1,8 @@
 //! All brokers stop, and cannot start again without help.
 
-use super::{BITNAMI, CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
+use super::{
+    BITNAMI, CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR,
+};
 use crate::drill::release::Release;
 use crate::drill::remedies::{self, force_boot};
 use crate::harness::outage::{BOOT, PODS, Removed, cut, deadlock, halt, hold};
@@ -18,7 +20,12 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             says: &["1   start all together"],
             is_core: true,
-            ..Fault::new("all brokers stop at once, Khepri", ON_KHEPRI, all_at_once, "KHEPRI-LEADER")
+            ..Fault::new(
+                "all brokers stop at once, Khepri",
+                ON_KHEPRI,
+                all_at_once,
+                "KHEPRI-LEADER",
+            )
         },
         Fault {
             says: &["1   start all together"],
@@ -26,11 +33,21 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             says: &[" first, then the others"],
-            ..Fault::new("the oldest broker has waited for minutes, 3.10", ON_3_10, oldest_waits_for_minutes, WAITS)
+            ..Fault::new(
+                "the oldest broker has waited for minutes, 3.10",
+                ON_3_10,
+                oldest_waits_for_minutes,
+                WAITS,
+            )
         },
         Fault {
             says: &[" first, then the others"],
-            ..Fault::new("newest first without a start gate, bitnami", BITNAMI, first_pod_is_older, WAITS)
+            ..Fault::new(
+                "newest first without a start gate, bitnami",
+                BITNAMI,
+                first_pod_is_older,
+                WAITS,
+            )
         },
         Fault {
             remedy: Some(|release| force_boot(release, "live")),
@@ -38,7 +55,12 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             remedy: Some(|release| force_boot(release, "statefulset")),
-            ..Fault::new("force boot by the StatefulSet, operator", OPERATOR, held_at_the_gate, "RECOVERY")
+            ..Fault::new(
+                "force boot by the StatefulSet, operator",
+                OPERATOR,
+                held_at_the_gate,
+                "RECOVERY",
+            )
         },
         Fault {
             remedy: Some(|release| force_boot(release, "chart")),
@@ -47,7 +69,12 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             remedy: Some(remedies::force_boot_during_restarts),
             says: &["succeeded after"],
-            ..Fault::new("force boot by a file during restarts, bitnami", BITNAMI, first_pod_is_older, WAITS)
+            ..Fault::new(
+                "force boot by a file during restarts, bitnami",
+                BITNAMI,
+                first_pod_is_older,
+                WAITS,
+            )
         },
     ]
 }
@@ -56,7 +83,8 @@ fn all_at_once(release: &mut Release) {
     deadlock(&release.world, &[&PODS]);
 }
 
-/// Clients go on after `mq-0` has stopped. A start with the data of `mq-0` would lose what they wrote.
+/// Clients go on after `mq-0` has stopped. A start with the data of `mq-0` would lose what they
+/// wrote.
 fn first_pod_is_older(release: &mut Release) {
     let world = &release.world;
     let set = Removed::new(world, NAME);
@@ -70,10 +98,9 @@ fn first_pod_is_older(release: &mut Release) {
 /// Each retry changes the files of `mq-0`, so they become the newest.
 fn oldest_waits_for_minutes(release: &mut Release) {
     first_pod_is_older(release);
-    release
-        .world
-        .namespace
-        .until("mq-0 has retried", BOOT, |namespace| namespace.log("mq-0").contains(", 6 retries left"));
+    release.world.namespace.until("mq-0 has retried", BOOT, |namespace| {
+        namespace.log("mq-0").contains(", 6 retries left")
+    });
 }
 
 /// Like `first_pod_is_older`, for a StatefulSet that the operator would restore at once.

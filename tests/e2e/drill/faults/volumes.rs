@@ -22,7 +22,12 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             says: &[" forgotten"],
             lost_volumes: &[2],
-            ..Fault::new("a volume is lost while the others run", ON_MNESIA, lost_beside_running, "EMPTY-BROKER")
+            ..Fault::new(
+                "a volume is lost while the others run",
+                ON_MNESIA,
+                lost_beside_running,
+                "EMPTY-BROKER",
+            )
         },
         Fault {
             says: &["streams shrunk"],
@@ -32,7 +37,12 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault {
             says: &[" forgotten"],
             lost_volumes: &[0],
-            ..Fault::new("the newest volume is lost, operator", OPERATOR, newest_is_lost, "RECOVERY")
+            ..Fault::new(
+                "the newest volume is lost, operator",
+                OPERATOR,
+                newest_is_lost,
+                "RECOVERY",
+            )
         },
         Fault {
             remedy: Some(remedies::killed_after_each_step),
@@ -49,19 +59,34 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             leaves_whole: false, // the repair moves the metadata to Khepri
-            ..Fault::new("4.3 starts on the volumes of Mnesia", ON_MNESIA, unsupported_upgrade, "METADATA-LOST")
+            ..Fault::new(
+                "4.3 starts on the volumes of Mnesia",
+                ON_MNESIA,
+                unsupported_upgrade,
+                "METADATA-LOST",
+            )
         },
         Fault {
             evidence: &["brokers that started as an empty cluster"],
             lost_volumes: &[1, 2],
-            ..Fault::new("two empty brokers serve clients, Khepri", ON_KHEPRI, two_start_empty, "EMPTY-BROKER")
+            ..Fault::new(
+                "two empty brokers serve clients, Khepri",
+                ON_KHEPRI,
+                two_start_empty,
+                "EMPTY-BROKER",
+            )
         },
     ]
 }
 
 fn delete_claims(world: &World, ordinals: &[u32]) {
     for ordinal in ordinals {
-        world.namespace.kubectl(&["delete", "persistentvolumeclaim", &world.claim(*ordinal), "--wait=false"]);
+        world.namespace.kubectl(&[
+            "delete",
+            "persistentvolumeclaim",
+            &world.claim(*ordinal),
+            "--wait=false",
+        ]);
     }
 }
 
@@ -98,11 +123,13 @@ fn newest_is_lost(release: &mut Release) {
     world.namespace.kubectl(&["delete", "pod", world.pod(0), "--force", "--grace-period", "0"]);
     world.namespace.until("the pod is held with a new volume", BOOT, |namespace| {
         let claim = namespace.object("persistentvolumeclaim", &world.claim(0));
-        is_held(&namespace.object("pod", world.pod(0))) && claim.pointer("/metadata/deletionTimestamp").is_none()
+        is_held(&namespace.object("pod", world.pod(0)))
+            && claim.pointer("/metadata/deletionTimestamp").is_none()
     });
 }
 
-/// The others do not let the blank broker join, so it starts as a cluster of its own behind the same Service.
+/// The others do not let the blank broker join, so it starts as a cluster of its own behind the
+/// same Service.
 fn lost_beside_running(release: &mut Release) {
     delete_claims(&release.world, &[2]);
     halt(&release.world, &["mq-2"]);

@@ -1,0 +1,232 @@
+//! The command line: the list of commands, their help, and the dispatch.
+//!
+//! A new command needs a variant of [`Command`], an arm in `run`, and a place in `OVERVIEW`.
+
+use anyhow::Result;
+use clap::{CommandFactory as _, Parser, Subcommand};
+
+use crate::commands::deploy::{install, plan, scale, upgrade};
+use crate::commands::doctor::bundle;
+use crate::commands::export::chart;
+use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
+use crate::commands::recover::force_boot;
+use crate::commands::{
+    check, connect, credentials, definitions, doctor, explain, export, expose, init, inspect, list,
+    logs, migrate, profile, rebuild, recover, status, version,
+};
+use crate::context::Context;
+use crate::context::globals::Globals;
+use crate::error::exit_code::ExitCode;
+use crate::text::command_name;
+
+pub use parse::parse;
+
+mod completions;
+mod help;
+mod kubectl_plugin;
+mod man;
+mod parse;
+
+/// Run RabbitMQ clusters on Kubernetes
+///
+/// mqctl installs, upgrades, diagnoses and recovers RabbitMQ clusters through helm and kubectl. A
+/// profile is a small file that describes the desired cluster. `mqctl init` creates it, and most
+/// commands take its name.
+///
+/// mqctl uses the current context of your kubeconfig, unless the profile or --context names
+/// another. It shows a plan and asks for confirmation before it changes the cluster. In scripts,
+/// pass --yes. Steps that can lose data need --confirm RELEASE.
+///
+/// Exit codes: 0 success, 1 failure, 64 usage error or missing confirmation, 65 invalid profile, 69
+/// cluster state unknown, 75 timeout (safe to run again), 77 missing permission, 78 profile and
+/// cluster do not match, 130 interrupted. Other codes are described with the commands that use
+/// them.
+#[derive(Debug, Parser)]
+#[command(
+    name = "mqctl",
+    version,
+    propagate_version = false,
+    disable_help_subcommand = true,
+    max_term_width = 100
+)]
+#[command(after_help = "\
+Examples:
+  mqctl init prodmq        create a profile
+  mqctl plan prodmq        show what an installation would do
+  mqctl install prodmq     install the release, or resume an interrupted installation
+  mqctl status prodmq      show whether the release is healthy
+  mqctl explain            list the error codes")]
+pub struct Cli {
+    #[command(flatten)]
+    pub globals: Globals,
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// The commands. Their arguments and help are built only when they are needed, so that mqctl starts
+/// faster.
+#[derive(Debug, Subcommand)]
+#[command(defer = true)]
+pub enum Command {
+    Check(check::CheckArgs),
+    Init(init::InitArgs),
+    Inspect(inspect::InspectArgs),
+    Install(install::InstallArgs),
+    Plan(plan::PlanArgs),
+    Upgrade(upgrade::UpgradeArgs),
+    List(list::ListArgs),
+    Status(status::StatusArgs),
+    Connect(connect::ConnectArgs),
+    Doctor(doctor::DoctorArgs),
+    Bundle(bundle::BundleArgs),
+    Stop(stop::StopArgs),
+    Start(start::StartArgs),
+    Restart(restart::RestartArgs),
+    Scale(scale::ScaleArgs),
+    Delete(delete::DeleteArgs),
+    Expose(expose::ExposeArgs),
+    Migrate(migrate::MigrateArgs),
+    Unlock(unlock::UnlockArgs),
+    Logs(logs::LogsArgs),
+    Recover(recover::RecoverArgs),
+    ForceBoot(force_boot::ForceBootArgs),
+    Rebuild(rebuild::RebuildArgs),
+    Credentials(credentials::CredentialsArgs),
+    Definitions(definitions::DefinitionsArgs),
+    Profile(profile::ProfileArgs),
+    Chart(chart::ChartArgs),
+    Export(export::ExportArgs),
+    Explain(explain::ExplainArgs),
+    Completions(completions::CompletionsArgs),
+    Man(man::ManArgs),
+    Version(version::VersionArgs),
+    Help(help::HelpArgs),
+}
+
+pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
+    match command {
+        Command::Check(args) => check::run(args, context),
+        Command::Init(args) => init::run(args, context),
+        Command::Inspect(args) => inspect::run(args, context),
+        Command::Install(args) => install::run(args, context),
+        Command::Plan(args) => plan::run(args, context),
+        Command::Upgrade(args) => upgrade::run(args, context),
+        Command::List(args) => list::run(args, context),
+        Command::Status(args) => status::run(args, context),
+        Command::Connect(args) => connect::run(args, context),
+        Command::Doctor(args) => doctor::run(args, context),
+        Command::Bundle(args) => bundle::run(args, context),
+        Command::Stop(args) => stop::run(args, context),
+        Command::Start(args) => start::run(args, context),
+        Command::Restart(args) => restart::run(args, context),
+        Command::Scale(args) => scale::run(args, context),
+        Command::Delete(args) => delete::run(args, context),
+        Command::Expose(args) => expose::run(args, context),
+        Command::Migrate(args) => migrate::run(args, context),
+        Command::Unlock(args) => unlock::run(args, context),
+        Command::Logs(args) => logs::run(args, context),
+        Command::Recover(args) => recover::run(args, context),
+        Command::ForceBoot(args) => force_boot::run(args, context),
+        Command::Rebuild(args) => rebuild::run(args, context),
+        Command::Credentials(args) => credentials::run(args, context),
+        Command::Definitions(args) => definitions::run(args, context),
+        Command::Profile(args) => profile::run(args, context),
+        Command::Chart(args) => chart::run(args, context),
+        Command::Export(args) => export::run(args, context),
+        Command::Explain(args) => explain::run(args, context),
+        Command::Completions(args) => Ok(completions::run(args)),
+        Command::Help(args) => help::run(args),
+        Command::Man(args) => man::run(args, context),
+        Command::Version(_) => Ok(version::run(context)),
+    }
+}
+
+/// The commands as `mqctl --help` lists them: each group has rows of names and a summary.
+const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
+    (
+        "Start",
+        &[
+            ("check", "Check tools, permissions, storage and admission rules"),
+            ("init", "Create a profile"),
+            ("install", "Install the cluster, or resume an installation"),
+            ("connect", "Get a URL for a client, or open the management UI"),
+        ],
+    ),
+    (
+        "Change",
+        &[
+            ("plan, upgrade", "Preview, then apply a changed profile or a new version"),
+            ("credentials", "Show or change the password and the Erlang cookie"),
+            ("definitions", "Back up, restore or sync users, queues and policies"),
+            ("expose", "Create a Service for clients outside Kubernetes"),
+            ("stop, start", "Stop all brokers, and start them again"),
+            ("restart, scale", "Restart one broker at a time, or change their number"),
+            ("delete", "Uninstall the cluster and keep its data"),
+        ],
+    ),
+    (
+        "Look",
+        &[
+            ("list", "List all RabbitMQ releases"),
+            ("status, logs", "Show the state or the logs of all brokers"),
+        ],
+    ),
+    (
+        "Repair",
+        &[
+            ("doctor", "Find the cause of a problem"),
+            ("recover", "Start a cluster that is stuck after a full shutdown"),
+            ("explain", "Explain an error code, or search for a word"),
+        ],
+    ),
+    (
+        "More",
+        &[
+            ("inspect, profile, chart, migrate, force-boot, rebuild, unlock", ""),
+            ("export, bundle, completions, man, version, help", ""),
+        ],
+    ),
+];
+
+/// Returns the command line with the arguments and the help of all commands.
+pub fn command() -> clap::Command {
+    complete(parser())
+}
+
+/// Adds the arguments and the help of all commands to a `parser`. They inherit its global flags and
+/// its name.
+fn complete(mut command: clap::Command) -> clap::Command {
+    command.build();
+    if command_name::is_plugin() { kubectl_plugin::reworded(command) } else { command }
+}
+
+/// Returns the command line under the name that the program was started by. Its commands are still
+/// empty.
+fn parser() -> clap::Command {
+    if command_name::is_plugin() { kubectl_plugin::renamed(Cli::command()) } else { Cli::command() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn command_line_definition_is_valid() {
+        Cli::command().debug_assert();
+        kubectl_plugin::renamed(Cli::command()).debug_assert();
+    }
+
+    #[test]
+    fn each_command_is_in_the_overview_once() {
+        let rows = OVERVIEW.iter().flat_map(|(_, rows)| *rows);
+        let mut listed: Vec<&str> = rows.flat_map(|(names, _)| names.split(", ")).collect();
+        listed.sort_unstable();
+
+        let parser = parser();
+        let mut commands: Vec<&str> =
+            parser.get_subcommands().map(clap::Command::get_name).collect();
+        commands.sort_unstable();
+
+        assert_eq!(listed, commands);
+    }
+}

@@ -1,0 +1,82 @@
+//! The certificate in `mqctl credentials show` and `mqctl credentials rotate`.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::adopt::read_to_rotate;
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::permissions::CERTIFICATE_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::certificate::Certificate;
+use crate::ui::page::{Page, Table};
+
+pub mod planner;
+mod tasks;
+
+pub(super) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
+    context.require_tools()?;
+    let state = read_to_rotate(context, release, &CERTIFICATE_PERMISSIONS)?;
+
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let plan = Plan { timeout, ..planner::renew(release, &state)? };
+    context.run_plan(&plan, &mut state.secret.unwrap_or_default())
+}
+
+/// The brokers' certificate and its authority.
+pub(super) struct Certificates<'a> {
+    secret: &'a str,
+    own: Option<Certificate>,
+    authority: Option<Certificate>,
+}
+
+impl<'a> Certificates<'a> {
+    /// Returns `None` if the profile has no `tls`.
+    pub(super) fn from_state(release: &'a Release, state: &ClusterState) -> Option<Self> {
+        let name = release.profile.tls_secret()?;
+        let secret = state.tls_secret(name);
+        let with_authority =
+            secret.or_else(|| state.tls_secret(&release.profile.authority_secret()));
+
+        Some(Self {
+            secret: name,
+            own: secret.and_then(|secret| secret.chain.first().cloned()),
+            authority: with_authority.and_then(|secret| secret.authorities.first().cloned()),
+        })
+    }
+
+    pub(super) fn page(&self) -> Page {
+        let mut page = Page::from(Table::new([
+            [format!("Secret {}", self.secret), "SHA-256".to_owned(), "valid until".to_owned()],
+            row("certificate", self.own.as_ref()),
+            row("certificate authority", self.authority.as_ref()),
+        ]));
+        if let Some(own) = &self.own {
+            page.fact("names: ", own.names.join(", "));
+        }
+        page
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "secret": self.secret,
+            "certificate": self.own.as_ref().map(certificate_json),
+            "authority": self.authority.as_ref().map(certificate_json),
+        })
+    }
+}
+
+fn row(title: &str, certificate: Option<&Certificate>) -> [String; 3] {
+    let Some(certificate) = certificate else { return [title, "-", "-"].map(str::to_owned) };
+    [title.to_owned(), certificate.fingerprint[..12].to_owned(), certificate.not_after.to_string()]
+}
+
+fn certificate_json(certificate: &Certificate) -> Value {
+    json!({
+        "fingerprint": format!("sha256:{}", certificate.fingerprint),
+        "notAfter": certificate.not_after,
+        "names": certificate.names,
+    })
+}

@@ -1,0 +1,430 @@
+//! `mqctl install NAME`, and the way from a profile to a plan, which `upgrade`, `plan`, `scale`,
+//! `migrate` and `rebuild` share with it.
+
+use std::path::Path;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::Value;
+
+use super::change_preview::ChangePreview;
+use super::prerequisites::{self, OperatorArgs};
+use super::release_change::{Operation, OptIns, ReleaseChange};
+use super::steps::{pending_release, read_back, scale, secret_values};
+use super::{network_policies, planner, preconditions, scaling, upgrade_path};
+use crate::chart::lookup::LookupPolicy;
+use crate::commands::credentials::certificate;
+use crate::commands::definitions::export_first;
+use crate::commands::definitions::pending::PendingDefinitions;
+use crate::commands::expose::open_users;
+use crate::commands::rebuild;
+use crate::context::Context;
+use crate::engine::{Impact, Plan, lease};
+use crate::error::exit_code::ExitCode;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::profile::definitions::{Definitions, DefinitionsFile};
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::tls_login::{self, TlsLogin};
+use crate::release::credentials::{self, ResolvedCredentials};
+use crate::release::drift::{Difference, DriftInput, exposure};
+use crate::release::lint::LintWarning;
+use crate::release::observe::{
+    self, StateQuery, fetch_recovery_note, fetch_state, require_can_change, require_permissions_for,
+};
+use crate::release::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
+use crate::release::preview::require_accepted;
+use crate::release::state::{ClusterState, Existence};
+use crate::release::{chart_match, lint, users};
+use crate::system::git;
+use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
+use crate::system::timestamp::Timestamp;
+use crate::text::mqctl;
+use crate::ui::output;
+
+/// The installation of the operator or the end of an interrupted rollout, the repair of Helm's
+/// release record, and the adoption of existing objects.
+const MAX_PREREQUISITES: usize = 3;
+
+/// Install a release, or resume an interrupted installation
+///
+/// Finds the Erlang cookie and the password, or generates them if no volume exists yet. Then mqctl
+/// installs the chart, and waits until all brokers form one cluster and accept a login. Both
+/// secrets are stored outside the Helm release, so that `mqctl delete` keeps them.
+///
+/// You can run this command again at any time: it does only what is missing. It also applies
+/// changes of the profile. Prefer `mqctl upgrade` for a running release, because it saves the
+/// definitions first. Only `mqctl upgrade` can change the minor version of RabbitMQ.
+///
+/// Exit code 75 means that a wait timed out, and 78 that the profile does not match the cluster.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl install prodmq                         show the plan and ask
+  mqctl install prodmq --dry-run               show the plan only
+  mqctl install prodmq --yes --timeout 15m     for scripts")]
+pub struct InstallArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Adopt existing objects that Helm does not manage yet
+    ///
+    /// The chart replaces their content. At a terminal, the plan contains this step without the
+    /// flag, unless you pass --yes.
+    #[arg(long)]
+    pub adopt_objects: bool,
+    /// Do only what the chart lacks, if another tool deploys it
+    ///
+    /// mqctl creates the namespace and the Secrets with the credentials and the generated
+    /// certificate. If the StatefulSet exists, it also adds the external Service, the definitions
+    /// and the users. See `mqctl export`.
+    #[arg(long, conflicts_with = "adopt_objects")]
+    pub without_chart: bool,
+    #[command(flatten)]
+    pub operator: OperatorArgs,
+}
+
+pub(crate) fn run(args: &InstallArgs, context: &Context) -> Result<ExitCode> {
+    let opt_ins = OptIns {
+        adopt: context.allows(args.adopt_objects),
+        without_chart: args.without_chart,
+        operator_manifest: args.operator.install_operator.as_deref(),
+        ..OptIns::default()
+    };
+
+    run_with_prerequisites(context, || {
+        prepare(args.name.as_deref(), Some(Operation::Install), opt_ins, context)
+    })
+}
+
+/// A plan, and the secrets that it needs.
+pub(crate) struct PreparedPlan {
+    pub(crate) plan: Plan,
+    pub(crate) found: ResolvedCredentials,
+    /// The plan is a prerequisite. The actual change can be planned only after it.
+    pub(crate) is_prerequisite: bool,
+}
+
+impl PreparedPlan {
+    fn prerequisite(plan: Plan, credentials: ResolvedCredentials) -> Self {
+        Self { plan, found: credentials, is_prerequisite: true }
+    }
+}
+
+/// Runs each prerequisite with its own confirmation, and then plans again. The actual change runs
+/// last.
+pub(super) fn run_with_prerequisites(
+    context: &Context,
+    prepare: impl Fn() -> Result<PreparedPlan>,
+) -> Result<ExitCode> {
+    let mut next = prepare()?;
+    for _ in 0..MAX_PREREQUISITES {
+        if !next.is_prerequisite || context.globals.dry_run {
+            break;
+        }
+        let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
+        if exit_code != ExitCode::Success {
+            return Ok(exit_code);
+        }
+        next = prepare()?;
+    }
+
+    let plan_again = || Ok(prepare()?.plan);
+    context.run_renewable_plan(&next.plan, &mut next.found.secrets, Some(&plan_again))
+}
+
+/// Loads the profile, observes the release, checks the secrets, previews the change and plans it.
+/// `mqctl plan` passes no `operation`: an existing release is upgraded, a missing one is installed.
+pub(super) fn prepare(
+    name: Option<&str>,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+    context: &Context,
+) -> Result<PreparedPlan> {
+    let release = context.load_with_policy(name, LookupPolicy::Always)?;
+    context.require_tools()?;
+    let local = read_local_credentials(context, &release.profile)?;
+
+    if operation == Some(Operation::Install)
+        && let Some(plan) =
+            prerequisites::operator(context, &release, "install", opt_ins.operator_manifest)?
+    {
+        return Ok(PreparedPlan::prerequisite(plan, local));
+    }
+    prepare_for(context, &release, local, operation, opt_ins)
+}
+
+/// Prepares the plan for a profile that may not exist as a file yet. `local` contains the secrets
+/// that are already known without the cluster.
+pub(crate) fn prepare_for(
+    context: &Context,
+    release: &Release,
+    local: ResolvedCredentials,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+) -> Result<PreparedPlan> {
+    let profile = &release.profile;
+    let mut state = read_to_change(context, release, operation.is_none(), opt_ins)?;
+    rebuild::planner::require_finished(profile, &state)?;
+    state.users = users::fetch(&context.tools, release, &state)?;
+
+    // Helm must be able to work on the release, and an earlier version step must have ended.
+    if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
+        return Ok(PreparedPlan::prerequisite(plan, local));
+    }
+    pending_release::require_no_running_helm(release, &state, context.now())?;
+    if matches!(operation, Some(Operation::Upgrade { .. })) {
+        let timeout = context.timeout_or(profile.timeouts.boot);
+        if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {
+            return Ok(PreparedPlan::prerequisite(plan, local));
+        }
+    }
+
+    observe::fetch_interrupted_upgrade(&context.tools, release, &mut state)?;
+    let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    plan_change(context, release, &state, credentials, operation, opt_ins)
+}
+
+/// Previews the change and plans it. Each paragraph adds what it has learned to the input of the
+/// planner.
+pub(crate) fn plan_change(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    credentials: ResolvedCredentials,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+) -> Result<PreparedPlan> {
+    // If the upgrade needs intermediate versions, the first of them gets all checks below.
+    let version_steps = if opt_ins.feature_flags {
+        upgrade_path::releases(release, state, opt_ins.intermediate_tags)?
+    } else {
+        Vec::new()
+    };
+    let (release, later) = version_steps.split_first().unwrap_or((release, &[]));
+    let Release { profile, target, .. } = release;
+
+    // Refuse at once what the profile and the state already rule out.
+    let mut change = ReleaseChange {
+        release,
+        later,
+        state,
+        credentials: &credentials,
+        chart: profile.chart_source(&context.cache()?),
+        timeout: context.timeout_or(profile.timeouts.boot),
+        address_timeout: context.timeout_or(exposure::LIMIT),
+        operation: operation.unwrap_or_else(|| Operation::for_state(state, opt_ins)),
+        opt_ins,
+        next: None,
+        import: None,
+        forecast: &[],
+        drift: &[],
+    };
+    preconditions::check_local(&change)?;
+    secret_values::require_all(&change)?;
+
+    // Ask the brokers for their queues if their number changes, and for their definitions.
+    let state_with_leaving = scaling::fetch_leaving(context, &change)?;
+    let scaling = scaling::fetch_checked(context, &change, state_with_leaving.as_ref())?;
+    let pending_definitions = PendingDefinitions::fetch(context, &change)?;
+    change.import = pending_definitions.import.as_ref();
+
+    // Helm renders the next revision. It may refuse because of objects that mqctl can adopt, so its
+    // error counts only after that check.
+    let definitions = DefinitionsFile::readable(profile);
+    let preview = ChangePreview::fetch(context, &change, operation.is_none(), definitions.as_ref());
+    if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
+        return Ok(PreparedPlan::prerequisite(plan, credentials));
+    }
+    let preview = preview?;
+    require_matching_chart(&change, &preview.objects)?;
+    require_new_objects_accepted(context, &change, &preview.objects)?;
+    change.next = preview.next.as_ref();
+
+    // Find the risks of the next revision, and the differences of the present one.
+    let forecast = find_risks(&change, &preview.objects);
+    let drift = find_drift(&change, definitions);
+    change.forecast = &forecast;
+    change.drift = &drift;
+
+    // Plan the change itself, then add the steps of the features around it.
+    let mut plan = planner::install(&change)?;
+    pending_definitions.add_to(&mut plan);
+    add_tls_steps(context, &mut plan, &change)?;
+    add_network_warnings(context, &mut plan, &change, &preview.objects)?;
+    scale::add_to(&mut plan, &change, scaling.as_ref());
+    read_back::add_to(&mut plan, &change);
+
+    // Only the complete plan shows whether it needs a backup, and which permissions.
+    if plan.impact() == Impact::Destructive {
+        export_first::unless_down(context, &mut plan, state, mqctl!["doctor", profile.name])?;
+    }
+    require_permissions_for(plan.ops(), state, target)?;
+    if let Some(state) = &state_with_leaving {
+        require_permissions_for(plan.ops(), state, target)?;
+    }
+
+    Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false })
+}
+
+/// Reads the secrets that are known without the cluster, and warns if they are easy to get.
+pub(super) fn read_local_credentials(
+    context: &Context,
+    profile: &Profile,
+) -> Result<ResolvedCredentials> {
+    let local = credentials::local(context, profile)?;
+
+    warn_if_tracked(context, &local.file);
+    for name in local.short() {
+        output::print_warning(format!(
+            "the {name} has fewer than {MIN_SECRET_LENGTH} characters: \
+             it can be guessed, for example from its fingerprint or from a masked log"
+        ));
+    }
+    Ok(local)
+}
+
+/// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
+fn warn_if_tracked(context: &Context, file: &Path) {
+    if git::folders_above(file).is_empty() {
+        return;
+    }
+
+    let reply = context.tools.run(&git::tracked(file), &SecretStore::default());
+    if git::is_tracked(reply) == Some(true) {
+        output::print_warning(git::tracked_warning(file));
+        output::print_hint(git::untrack(file));
+    }
+}
+
+/// Reads the state of the release and checks that it can be changed. If the command only shows the
+/// plan (`is_plan`), it does not wait for other mqctl processes.
+pub(crate) fn read_to_change(
+    context: &Context,
+    release: &Release,
+    is_plan: bool,
+    opt_ins: OptIns<'_>,
+) -> Result<ClusterState> {
+    let profile = &release.profile;
+    let mut permissions = install_permissions(profile);
+    if profile.expose.is_some() {
+        permissions.extend(EXPOSE_PERMISSIONS);
+    }
+    if opt_ins.recreate {
+        permissions.extend(RECREATE_PERMISSIONS);
+    }
+
+    let storage_class = profile.storage.class.as_deref();
+    let query = StateQuery { release, storage_class, permissions: &permissions };
+    let mut state = if is_plan {
+        fetch_state(&context.tools, &query)?
+    } else {
+        lease::fetch_when_free(context, &query, fetch_state)?
+    };
+    fetch_recovery_note(&context.tools, &query, &mut state)?;
+    observe::fetch_former_claims(&context.tools, release, &mut state)?;
+
+    require_can_change(&state, &release.target)?;
+    certificate::planner::require_usable(release, &state, Timestamp(context.now().as_second()))?;
+    Ok(state)
+}
+
+fn require_matching_chart(change: &ReleaseChange<'_>, objects: &[Value]) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+
+    // The API server's dry run and the forecast report a malformed StatefulSet.
+    let rendered = StatefulSet::find(objects, &release.names.stateful_set).ok().flatten();
+    let rendered_spec = rendered.as_ref().map(|set| &set.spec);
+    chart_match::require_match(release, state.stateful_set_spec(), rendered_spec)?;
+    Ok(())
+}
+
+/// Asks the API server whether it accepts the objects of a first installation or of a rebuild.
+fn require_new_objects_accepted(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<()> {
+    let state = change.state;
+    let target = &change.release.target;
+    let namespace = match change.opt_ins.replaces_release {
+        // The old objects still exist and use up the quota, so the check runs in the namespace
+        // `default`.
+        true if target.namespace != "default" => Existence::Missing,
+        false if state.release.is_none() && state.stateful_set.is_none() => state.namespace,
+        _ => return Ok(()),
+    };
+
+    require_accepted(&context.tools, target, namespace, objects)
+}
+
+fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<LintWarning> {
+    let ReleaseChange { release, state, .. } = *change;
+    let profile = &release.profile;
+
+    // Without values, the built-in chart has no risks to report.
+    let is_default_installation =
+        profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_none();
+    let risks =
+        if is_default_installation { Vec::new() } else { lint::of_profile(release, objects) };
+    lint::beside(risks, state, release)
+}
+
+/// The differences between the profile and the release, including those that the brokers report.
+fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
+    let ReleaseChange { release, state, .. } = *change;
+    let answers = change
+        .answers()
+        .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
+        .collect();
+
+    DriftInput { release, state, answers, definitions }.differences()
+}
+
+/// Adds the steps for a generated certificate, and ends the plan with a login over TLS.
+fn add_tls_steps(context: &Context, plan: &mut Plan, change: &ReleaseChange<'_>) -> Result<()> {
+    let Release { profile, target, names } = change.release;
+    let now = Timestamp(context.now().as_second());
+    certificate::planner::add_to(plan, change.release, change.state, now)?;
+
+    if change.awaits_chart() {
+        return Ok(());
+    }
+    let Some(secret) = profile.tls_secret() else { return Ok(()) };
+
+    // An empty plan gets the login only if a broker refuses it now, so that a second run does not
+    // hide the failure of the first.
+    if plan.steps.is_empty() {
+        let login = tls_login::command(target, &names.pods[0], &profile.credentials.username);
+        let reply = context.tools.run(&login, &change.credentials.secrets)?;
+        if !matches!(tls_login::parse(&reply), TlsLogin::Failed(_)) {
+            return Ok(());
+        }
+    }
+
+    plan.steps.push(certificate::planner::log_in(profile, secret, names.pods.clone()));
+    Ok(())
+}
+
+/// Warns if the change may let more clients reach the brokers.
+///
+/// # Errors
+/// The change exposes brokers that have a user with a guessable password.
+fn add_network_warnings(
+    context: &Context,
+    plan: &mut Plan,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+    let is_exposed_by_chart = objects.iter().any(|object| {
+        object["kind"] == "Service"
+            && matches!(object["spec"]["type"].as_str(), Some("NodePort" | "LoadBalancer"))
+    });
+    let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
+
+    if state.stateful_set.is_some() && (is_exposed_by_chart || adds_external_service) {
+        plan.warnings.extend(open_users::refuse(context, &release.target, state, &[])?);
+    }
+    plan.warnings.extend(network_policies::warning(context, change)?);
+    Ok(())
+}

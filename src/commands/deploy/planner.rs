@@ -1,0 +1,453 @@
+//! Plans an installation or an upgrade: checks, credentials, Secret, Helm, boot, login.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::release_change::ReleaseChange;
+use super::steps::{
+    default_queue_type, distribution, pending_release, protection, reconfigure,
+    recreate_statefulset, replaced_secrets, secret_values, store_credentials, upgrade, users,
+};
+use super::{notes, object_changes, preconditions, rollout, upgrade_path};
+use crate::chart::ChartRef;
+use crate::commands::expose;
+use crate::engine::health::{self, VerifyHealth};
+use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
+use crate::helm;
+use crate::helm::HelmRelease;
+use crate::kube::annotations::DELETED_BROKERS;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, recovery};
+use crate::profile::exposure::ExposedPort;
+use crate::profile::helm::{expected_digest, overrides};
+use crate::profile::listeners::Listeners;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::BrokerStatus;
+use crate::release::drift;
+use crate::release::state::{ClusterState, PodState, StatefulSet};
+use crate::system::units;
+use crate::text::{Style, Text, mqctl, text};
+
+/// Plans an installation or an upgrade. After an interruption, the next run plans what is left.
+///
+/// # Errors
+/// A check fails: for example, the StorageClass does not exist, the release has another chart, or
+/// the external Service has another owner.
+pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
+    let ReleaseChange { release, state, .. } = *change;
+    preconditions::check_all(change)?;
+    if change.awaits_chart() {
+        return Ok(before_chart(change));
+    }
+
+    let expose_input = change.expose_input();
+    let external_service = match &expose_input {
+        Some(input) => expose::planner::apply(input)?,
+        None => None,
+    };
+
+    // The Secrets and the Helm release.
+    let mut steps = change_release(change);
+    let runs_helm = !steps.is_empty() && !change.opt_ins.without_chart;
+    let outdated_pods = reconfigure::outdated_pods(change, runs_helm);
+    if !distribution::needs_shutdown(change) {
+        steps.extend(withdraw_announcement(&release.target, state));
+    }
+    let must_boot = !steps.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
+    steps.extend(protection::record(release, state));
+
+    // The Service is created before the wait, so that the load balancer gets its address while the
+    // brokers boot.
+    steps.extend(external_service);
+    if must_boot {
+        if change.has_pending_password() {
+            let secret = store_credentials::secret_of(change, None);
+            steps.extend(store_credentials::apply_password(&secret, state));
+        }
+        steps.push(boot(change));
+    }
+    steps.extend(reconfigure::restart_pods(change, &outdated_pods));
+
+    // The content of the running brokers.
+    if let Some(import) = change.import {
+        steps.push(import.step(change));
+    }
+    if must_boot {
+        steps.push(log_in(release));
+    }
+    steps.extend(users::write(change)?);
+    steps.extend(users::delete(change));
+
+    // What has to wait until all brokers run the new revision.
+    steps.extend(replaced_secrets::delete(change));
+    steps.extend(upgrade_path::later_steps(change));
+    steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
+    steps.extend(recreate_statefulset::enlarge_older_claims(change));
+    steps.extend(expose_input.as_ref().and_then(expose::planner::reach));
+
+    Ok(Plan { notes: notes::notes(change, runs_helm), ..plan(change, steps) })
+}
+
+/// Plans what must exist before another tool deploys the chart.
+fn before_chart(change: &ReleaseChange<'_>) -> Plan {
+    let install = mqctl!["install", change.release.profile.name, "--without-chart"];
+    let next = text!["deploy the chart, then: ", install];
+
+    Plan {
+        no_change_message: format!("the Secrets exist; {next}"),
+        next_steps: vec![text!["the Secrets are stored; ", next]],
+        ..plan(change, store_credentials::store(change))
+    }
+}
+
+fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
+    let ReleaseChange { release, state, .. } = *change;
+    let brokers = units::count(release.profile.replicas, "broker");
+    let revision = match &state.release {
+        Some(deployed) => format!("revision {}, ", deployed.revision),
+        None => String::new(),
+    };
+
+    Plan {
+        summary: about(change.final_profile()),
+        changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
+        warnings: warnings(change),
+        no_change_message: format!("nothing to change ({revision}{brokers} ready)"),
+        next_steps: how_to_connect(release),
+        timeout: change.timeout,
+        ..Plan::new(change.operation.command_name(), release, state, steps)
+    }
+}
+
+/// `builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard`
+pub(crate) fn about(profile: &Profile) -> String {
+    format!(
+        "{chart} · RabbitMQ {tag} · {brokers} · {size} {class}",
+        chart = profile.chart_title(),
+        tag = profile.image.tag,
+        brokers = units::count(profile.replicas, "broker"),
+        size = profile.storage.size,
+        class = profile.storage.class.as_deref().unwrap_or("default class"),
+    )
+}
+
+fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
+
+    let mut warnings = notes::warnings(change);
+    warnings.extend(distribution::warnings(change));
+    warnings.extend(preconditions::password_warning(change));
+    warnings.extend(masked_removal(change));
+    warnings.extend(replaced_secrets::warnings(change));
+    warnings.extend(users::warning(change));
+    warnings.extend(protection::warning(release, state));
+    if let Some(import) = change.import {
+        warnings.extend(import.warnings.iter().map(Text::from));
+    }
+
+    // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other
+    // commands wait for it.
+    if let Some(lease) = &state.lease
+        && !lease.is_expired
+    {
+        warnings.push(format!("another mqctl process is changing this release: {lease}").into());
+    }
+
+    // Another program may keep the cluster stopped on purpose.
+    if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
+        let name = &release.target.release;
+        warnings.push(format!("`{name}` has zero replicas: this plan starts its brokers").into());
+    }
+    warnings
+}
+
+fn how_to_connect(release: &Release) -> Vec<Text> {
+    let Release { profile, target, names } = release;
+    let name = &profile.name;
+
+    let listeners = Listeners::from_profile(profile);
+    let (protocol, port) = match listeners.amqps() {
+        Some(port) if profile.tls_secret().is_some() => (ExposedPort::AMQPS, port),
+        _ => listeners.amqp(),
+    };
+    let host = format!("{}.{}.svc", names.client_service(), target.namespace);
+    let inside = protocol.url(&profile.credentials.username, &host, port);
+    let outside: Text = if profile.expose.is_some() {
+        "the address above".into()
+    } else {
+        mqctl!["expose", name].into()
+    };
+
+    vec![
+        ready_line(release),
+        text!["  inside the cluster   ", inside],
+        text!["  from this computer   ", mqctl!["connect", name]],
+        text!["  from outside         ", outside],
+        text!["  password             ", mqctl!["credentials", "show", name, "--reveal"]],
+    ]
+}
+
+/// The first line after a plan that leaves all brokers running.
+pub(crate) fn ready_line(release: &Release) -> Text {
+    text![&release.target.release, " is ready.   ", mqctl!["status", release.profile.name]]
+}
+
+/// The steps that change the release. There are none if Helm has deployed exactly this already.
+fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
+    if change.opt_ins.without_chart {
+        return store_credentials::store(change);
+    }
+    let values = change.values();
+    if is_unchanged(change, &values) {
+        return Vec::new();
+    }
+
+    let target = &change.release.target;
+    let mut steps = Vec::new();
+    steps.extend(pending_release::clear(target, change.state, change.removes_brokers()));
+    steps.extend(store_credentials::store(change));
+    steps.extend(upgrade::before_helm(change));
+    steps.extend(replaced_secrets::keep_until_rollout(change));
+    steps.extend(reconfigure::record_outdated_pods(change));
+    steps.extend(recreate_statefulset::before_helm(change));
+
+    steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)));
+
+    // As long as the Secret differs from the secrets file, the next run knows that Helm still needs
+    // the new values.
+    steps.extend(store_secret_values(change));
+    steps.extend(recreate_stuck_pods(change));
+    steps
+}
+
+fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
+    secret_values::write_secret(change.release, change.state, &change.credentials.secrets.values)
+}
+
+/// Whether the plan might change an existing release. Only then does Helm render the next revision.
+pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
+    let Some(release) = &change.state.release else { return false };
+
+    (!release.pending() || release.is_interrupted_upgrade())
+        && !change.opt_ins.without_chart
+        && change.release.profile.uses_chart(&release.chart)
+        && (change.operation.enables_flags() || !is_unchanged(change, &change.values()))
+}
+
+/// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
+/// remove no drift, and the secrets file and mqctl's Secret have the credentials.
+fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
+    change.state.release.as_ref().is_some_and(HelmRelease::deployed)
+        && change.state.stateful_set.is_some()
+        && !change.changes_replicas()
+        && change.credentials.to_generate().is_empty()
+        && change.credentials.missing_in_file().is_empty()
+        && change.has_complete_secret()
+        && store_secret_values(change).is_none()
+        && !drift::upgrade_fixes_drift(change.release, change.state)
+        && renders_same_objects(change, values)
+}
+
+/// The built-in chart keeps a digest of its values on the StatefulSet. Other charts have none, so
+/// Helm has to compare the manifests.
+fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
+    match change.release.profile.chart {
+        ChartRef::Builtin => {
+            let set = change.state.stateful_set.as_ref();
+            set.and_then(|set| set.values_digest.as_deref()) == expected_digest(values)
+        }
+        ChartRef::External(_) => change.preview().is_some_and(|preview| {
+            preview.changes.objects.is_empty() && preview.foreign.is_empty()
+        }),
+    }
+}
+
+/// Whether the brokers run as an earlier, completed run has left them.
+fn has_booted(change: &ReleaseChange<'_>) -> bool {
+    change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
+        && is_proven_healthy(change)
+        && change.is_boot_recorded()
+        && change.state.secret_annotations.deleted_brokers.is_none()
+        && !change.has_pending_password()
+}
+
+/// Whether the answers that the plan is based on already prove that the release is healthy. A
+/// broker that did not answer proves nothing.
+fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
+    let expected = ExpectedHealth::of(change.release);
+
+    expected.pods.iter().all(|pod| {
+        let Some(status) = change.status_of(pod) else { return false };
+        // Alarms come and go without a change of the release, and the plan warns of them.
+        let status = BrokerStatus { alarms: None, ..status.clone() };
+        expected.problem(pod, &status, &change.credentials.secrets).is_none()
+    })
+}
+
+fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
+    let Release { profile, target, .. } = change.release;
+    let existing = change.state.release.as_ref();
+    let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
+    let (title, done) = if is_upgrade {
+        ("helm upgrade", "helm release upgraded")
+    } else {
+        ("helm install", "helm release installed")
+    };
+    let detail = match change.preview() {
+        Some(preview) => object_changes::count(&preview.changes),
+        None => count_objects(profile),
+    };
+    let impact =
+        if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
+
+    let mut step = with_chart(Step::new(impact, title, detail).notes(helm_notes(change)), change);
+    if let Some(preview) = change.preview() {
+        default_queue_type::declare_effects(&mut step, &preview.changes);
+    }
+
+    // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,
+    // unless both numbers are equal.
+    if change.changes_replicas() && !distribution::needs_shutdown(change) {
+        step = step.run(kubectl::scale(target, profile.replicas));
+    }
+
+    let stdin = profile.values_for_stdin(values);
+    step.run(helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install))
+        .done(done)
+}
+
+/// Lets the step write the built-in chart to the folder that Helm reads it from, if the release
+/// uses that chart.
+pub(crate) fn with_chart(step: Step, change: &ReleaseChange<'_>) -> Step {
+    if !change.release.profile.uses_embedded_chart() {
+        return step;
+    }
+    step.action(LocalChange::ExtractChart(
+        change.release.profile.embedded,
+        PathBuf::from(&change.chart.reference),
+    ))
+}
+
+/// `1 StatefulSet, 2 Services, 4 other objects`
+fn count_objects(profile: &Profile) -> String {
+    if profile.chart != ChartRef::Builtin {
+        return "1 StatefulSet, 2 Services, and the other objects of the chart".to_owned();
+    }
+
+    let objects = profile.chart_objects();
+    if profile.uses_operator() {
+        return format!("1 RabbitmqCluster, {}", units::count(objects.len() - 1, "other object"));
+    }
+
+    let services = objects.iter().filter(|(kind, _)| kind == "Service").count();
+    let others = objects.len() - services - 1;
+    format!("1 StatefulSet, {services} Services, {others} other objects")
+}
+
+/// The lines below the step that runs Helm.
+fn helm_notes(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
+    let mut lines = match change.preview() {
+        Some(preview) => object_changes::notes(&preview.changes),
+        None => Vec::new(),
+    };
+
+    let is_parallel = state.stateful_set.as_ref().map(|set| set.parallel);
+    let overrides = release.profile.overrides(is_parallel);
+    lines.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
+
+    // Volumes without a StatefulSet have the data of an earlier installation.
+    if state.stateful_set.is_none() && !state.claims.is_empty() {
+        let claims = Text::join(state.claims.iter().map(|claim| &claim.metadata.name), ", ");
+        lines.push(text!["reuses existing volumes with their data: ", claims]);
+        lines.extend(state.without_volume(&release.names).map(Text::from));
+    }
+
+    for difference in notes::drift_outside_preview(change) {
+        lines.push(Style::Changed.text(format!("~ {}", difference.message)));
+    }
+    lines.extend(replaced_secrets::restart_reason(change));
+    lines
+}
+
+/// A warning if the next revision removes something that the plan cannot show.
+fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
+    let places = change.preview()?.changes.masked_removals.join(", ");
+    if places.is_empty() {
+        return None;
+    }
+    Some(text!["this upgrade removes content that the plan masks: ", places])
+}
+
+/// Deletes pods which cannot run. Otherwise the StatefulSet controller would replace only the
+/// highest one and wait until it is ready, while its broker waits for peers that still have the old
+/// template. The controller may replace one of them first. Then its successor is deleted, which has
+/// only just started.
+fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
+    let stuck = change.state.pods.iter().filter(|pod| pod.needs_recreation());
+    let pods: Vec<String> = stuck.map(|pod| pod.name.clone()).collect();
+    if pods.is_empty() || distribution::needs_shutdown(change) {
+        return None;
+    }
+
+    let step = Step::changes("recreate stuck pods", pods.join(", "))
+        .run(recovery::delete_pods_and_wait(&change.release.target, &pods))
+        .done("stuck pods recreated");
+    Some(step)
+}
+
+/// Withdraws the announcement of a full shutdown, which an interrupted stop has left on running
+/// pods.
+pub(crate) fn withdraw_announcement(target: &Target, state: &ClusterState) -> Option<Step> {
+    let mut staying = state.pods.iter().filter(|pod| pod.state != PodState::Terminating);
+    if !staying.any(|pod| pod.full_stop_announced) {
+        return None;
+    }
+
+    let step =
+        Step::changes("withdraw the shutdown notice", "an interrupted stop left it on the pods")
+            .run(kubectl::withdraw_full_stop(target))
+            .done("shutdown notice withdrawn");
+    Some(step)
+}
+
+/// Waits for all brokers. The step then records the image that has booted, because the volumes
+/// belong to that version from now on.
+fn boot(change: &ReleaseChange<'_>) -> Step {
+    let Release { profile, target, names } = change.release;
+    let (title, detail) = rollout::describe(change);
+    let mut step = Step::reads(title, detail)
+        .wait(Condition::AllReady)
+        .done(format!("{} ready", units::count(profile.replicas, "broker")));
+
+    if change.state.secret_annotations.deleted_brokers.is_some() {
+        step = step.run(kubectl::remove_annotation(target, &names.secret, DELETED_BROKERS));
+    }
+
+    // The first import of the definitions records the boot itself, so that it is repeated after an
+    // interruption.
+    let has_first_import = change.import.is_some_and(|import| import.diff.is_none());
+    if !change.is_boot_recorded() && !has_first_import {
+        step = step.action(note_boot(change));
+    }
+    step
+}
+
+pub(crate) fn note_boot(change: &ReleaseChange<'_>) -> Action {
+    let Release { profile, target, names } = change.release;
+    Action::Do(kubectl::note_boot(target, &names.secret, &profile.image.tag))
+}
+
+/// The step that checks every broker and logs in.
+pub(crate) fn log_in(release: &Release) -> Step {
+    let expected = ExpectedHealth::of(release);
+    let title = format!("login as {}", expected.username);
+    let cluster = if release.profile.replicas == 1 { "1 broker" } else { "one cluster" };
+
+    Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
+        .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
+        .id(health::STEP)
+        .action(VerifyHealth(expected))
+}

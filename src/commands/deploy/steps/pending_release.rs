@@ -1,0 +1,140 @@
+//! A release whose last Helm operation never ended: Helm was killed, or still runs.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use jiff::Timestamp;
+
+use crate::engine::Step;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, HelmRelease};
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::profile::{Profile, Release};
+use crate::release::state::{ClusterState, recovery_note};
+use crate::text::mqctl;
+
+/// After this time Helm is considered dead, unless the profile gives an installation more time.
+const LONGEST_OPERATION: Duration = Duration::from_secs(600);
+
+/// Cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
+/// refuses to change such a release. `removes_brokers` says that the plan scales the StatefulSet
+/// down before this step.
+pub(crate) fn clear(target: &Target, state: &ClusterState, removes_brokers: bool) -> Option<Step> {
+    let release = state.release.as_ref().filter(|release| release.pending())?;
+    let HelmRelease { revision, status, .. } = release;
+    let cause = format!("Helm was interrupted at revision {revision} (`{status}`)");
+
+    // A rollback to the old StatefulSet would change the same immutable fields for which it is
+    // being recreated. During a version step, it would start the old version on volumes that the
+    // new one has written. With another number of brokers, it would cut off members, or start
+    // brokers that the cluster has forgotten.
+    let is_rollback_harmful = was_recreating(state)
+        || state.image_tag().is_some_and(|tag| state.is_other_series(tag))
+        || removes_brokers
+        || state.rollback_may_scale;
+
+    let step = if matches!(status.as_str(), "pending-install" | "uninstalling") {
+        let detail = format!("{cause}; deletes pods and Services, keeps volumes");
+        Step::changes("uninstall the release", detail)
+            .run(helm::uninstall(target))
+            .done("release uninstalled")
+    } else if is_rollback_harmful {
+        let detail = format!("{cause}; keeps all other objects");
+        Step::changes("delete the Helm release record", detail)
+            .run(kubectl::delete(target, &[helm::record_name(target, revision)]))
+            .done("Helm release record deleted")
+    } else {
+        let detail = format!(
+            "{cause}; to the previous revision; restarts pods that differ from it, keeps volumes"
+        );
+        Step::changes("roll back the release", detail)
+            .run(helm::rollback(target))
+            .done("release rolled back")
+    };
+    Some(step)
+}
+
+/// Whether an upgrade was interrupted while it recreated the StatefulSet.
+pub(crate) fn was_recreating(state: &ClusterState) -> bool {
+    state.evidence.as_ref().is_some_and(|object| recovery_note::saved_statefulset(object).is_some())
+}
+
+/// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that held
+/// the Lease is dead, or if the operation began too long ago.
+///
+/// # Errors
+/// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
+pub(crate) fn require_no_running_helm(
+    release: &Release,
+    state: &ClusterState,
+    now: Timestamp,
+) -> Result<()> {
+    let Some(pending) = state.release.as_ref().filter(|release| release.pending()) else {
+        return Ok(());
+    };
+
+    match &state.lease {
+        Some(lease) if lease.is_expired => Ok(()),
+        Some(lease) => Err(lease.held_error(release.name(), &release.profile.name).into()),
+        None if is_old(pending, &release.profile, now) => Ok(()),
+        None => Err(may_still_run(pending, release).into()),
+    }
+}
+
+/// Whether the operation began too long ago to still run.
+fn is_old(release: &HelmRelease, profile: &Profile, now: Timestamp) -> bool {
+    // Without a start time, the release would otherwise stay locked forever.
+    let Some(begun) = release.started_at() else { return true };
+
+    let longest = LONGEST_OPERATION.max(profile.timeouts.install);
+    now.as_second() - begun.as_second() > i64::try_from(longest.as_secs()).unwrap_or(i64::MAX)
+}
+
+fn may_still_run(pending: &HelmRelease, release: &Release) -> Failure {
+    let HelmRelease { status, revision, updated, .. } = pending;
+    let minute = updated.get(..16).unwrap_or(updated);
+    let message = format!(
+        "`{}` is {status} since {minute} (revision {revision}): \
+         another Helm process may still be running",
+        release.name()
+    );
+
+    Failure::before_changes(ErrorKind::TimedOut, message)
+        .hint("run the same command again when Helm has finished")
+        .hint(mqctl!["unlock", release.profile.name].comment("if Helm is no longer running"))
+        .code(ErrorCode::HelmPending)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::profile;
+
+    #[test]
+    fn uses_the_start_time_that_helm_reports() {
+        let text = "format: 1\nnamespace: mq\ntimeouts: {install: 20m}\n";
+        let profile = profile::read(text, Path::new("profiles/q.yaml")).unwrap();
+        let old = |now: &str, updated: &str| {
+            let release = json!({
+                "revision": "1",
+                "status": "pending-install",
+                "chart": "c",
+                "updated": updated,
+            });
+            is_old(&serde_json::from_value(release).unwrap(), &profile, now.parse().unwrap())
+        };
+
+        let updated = "2026-11-22 12:03:00.157753461 +0100 CET";
+        assert!(!old("2026-11-22T11:04:00Z", updated), "a minute");
+        assert!(!old("2026-11-22T11:22:59Z", updated), "the profile lets Helm work for 20 minutes");
+        assert!(old("2026-11-22T11:23:01Z", updated));
+        assert!(!old("2026-11-22T11:02:00Z", updated), "the clock of Helm's computer is ahead");
+        assert!(old("2026-11-22T11:04:00Z", "long ago"));
+    }
+}

@@ -1,0 +1,110 @@
+//! Reads the evidence that helps people, although the doctor does not need it. The Secrets among it
+//! also show which texts must be masked in the logs.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+
+use super::redact::Redactor;
+use crate::commands::doctor::snapshot::Snapshot;
+use crate::context::Context;
+use crate::helm::record_secrets;
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::release::verdict::FailedRead;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::{helm, rabbitmq};
+
+/// The number of lines that are read of each log.
+const LOG_LINES: u32 = 2000;
+const DEFINITIONS: &str = "definitions.json";
+const USED_SECRETS: &str = "used-secrets.json";
+
+pub(super) struct Attachment {
+    pub(super) file: &'static str,
+    pub(super) call: CommandSpec,
+    pub(super) reply: CommandOutput,
+}
+
+impl Attachment {
+    pub(super) fn failed_read(&self, redactor: &mut Redactor) -> Option<FailedRead> {
+        if self.reply.success() {
+            return None;
+        }
+
+        let masked = redactor.reply(&self.call.to_string(), &self.reply);
+        Some(FailedRead::from_reply(self.file, &masked))
+    }
+}
+
+/// Reads all attachments in parallel. A read that fails is evidence, too.
+pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attachment>> {
+    let (files, calls): (Vec<_>, Vec<_>) = calls(snapshot).into_iter().unzip();
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    context.stop_if_interrupted()?;
+
+    let mut attachments = Vec::new();
+    for ((file, call), reply) in files.into_iter().zip(calls).zip(replies) {
+        let mut reply = reply?;
+        if file == DEFINITIONS {
+            reply.stdout = rabbitmq::broker::answer(&reply).unwrap_or_default().to_owned().into();
+        }
+        attachments.push(Attachment { file, call, reply });
+    }
+    Ok(attachments)
+}
+
+/// Each call with the name of the file for its output.
+fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
+    let Snapshot { target, cluster, .. } = snapshot;
+    // Without this selector, kubectl may list the objects of all applications in the namespace.
+    let own = Target { broker_selector: target.selector(), ..target.clone() };
+    let mut calls = vec![
+        ("helm-version.txt", helm::version()),
+        ("kubernetes-version.json", kubectl::versions(target)),
+        ("helm-records.json", record_secrets::list(target)),
+        (
+            "objects.json",
+            kubectl::list(&own, "configmaps,secrets,poddisruptionbudgets,networkpolicies"),
+        ),
+        (USED_SECRETS, kubectl::get(target, &used_secrets(snapshot))),
+        ("events.json", kubectl::list_all(target, "events")),
+        ("logs.txt", kubectl::logs(target, Some(LOG_LINES))),
+    ];
+    if cluster.pods.iter().any(|pod| pod.restarts > 0) {
+        calls.push(("previous-logs.txt", kubectl::previous_logs(target, Some(LOG_LINES))));
+    }
+    if let Some(pod) = cluster.ready().next() {
+        calls.push((DEFINITIONS, rabbitmq::definitions::export(target, pod)));
+    }
+    calls
+}
+
+/// Returns the Secrets that the pods and the profile's users refer to, such as `secret/ldap`.
+fn used_secrets(snapshot: &Snapshot) -> Vec<String> {
+    let Snapshot { cluster, profile, names, .. } = snapshot;
+    let specs =
+        cluster.pod_spec().into_iter().chain(cluster.pods.iter().map(|pod| &pod.object.spec));
+
+    let mut secrets = BTreeSet::from([names.secret.as_str()]);
+    for spec in specs {
+        secrets.extend(spec.secret_names());
+    }
+    secrets.extend(profile.users.iter().map(|user| user.secret.as_str()));
+
+    secrets.iter().map(|name| format!("secret/{name}")).collect()
+}
+
+pub(super) fn warning(attachments: &[Attachment]) -> Option<&'static str> {
+    let Attachment { reply, .. } =
+        attachments.iter().find(|attachment| attachment.file == USED_SECRETS)?;
+    if reply.success() && kubectl::is_whole(reply) {
+        return None;
+    }
+
+    Some(
+        "mqctl could not read all Secrets of the pods, so it may not have recognized their values \
+         in the logs",
+    )
+}

@@ -1,0 +1,303 @@
+//! Masks the secrets in all that goes into a bundle. A secret is found by its place (a Secret, a
+//! key that names one), by its form (a URL with a login), or because the same text was found in one
+//! of these ways elsewhere.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value};
+
+use super::helm_record;
+use crate::system::process::CommandOutput;
+use crate::system::secret::detector::{is_harmless, names_secret, refers};
+use crate::system::secret::{SecretKind, SecretStore};
+use known::KnownSecrets;
+
+mod known;
+#[cfg(test)]
+mod tests;
+mod text;
+
+/// The text in place of something that may be secret. It has the form of a variable, which the
+/// detector accepts in any place of a secret.
+const MASK: &str = "${MASKED}";
+/// The length from which a value is searched for in other texts. A shorter one may be a common
+/// word.
+const LONG: usize = 8;
+
+/// Variables and annotations may contain anything under any name. Only those of these programs stay
+/// readable.
+const KNOWN_VARIABLES: [&str; 6] = ["RABBITMQ_", "ERL_", "K8S_", "MY_", "BITNAMI_", "MQCTL_"];
+const KNOWN_ANNOTATIONS: [&str; 7] =
+    ["mqctl", "kubernetes.io", "k8s.io", "helm.sh", "openshift.io", "argoproj.io", "fluxcd.io"];
+/// Keys of Secrets whose values also appear as ordinary words.
+const PUBLIC_KEYS: [&str; 7] = ["username", "user", "host", "port", "vhost", "type", "provider"];
+
+/// What the keys of a JSON object say about their values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keys {
+    /// A key such as `password` names a secret.
+    Settings,
+    /// All values are secret, because the object belongs to a key that names a secret.
+    Secrets,
+    /// The keys say nothing. They may be names of queues, for example.
+    Names,
+}
+
+pub(super) struct Redactor {
+    known: KnownSecrets,
+    /// Whether the redactor only collects secrets. Its results are not masked completely meanwhile.
+    is_searching: bool,
+}
+
+impl Redactor {
+    pub(super) fn new(public_names: String, secrets: &SecretStore) -> Self {
+        let mut known = KnownSecrets::new(public_names);
+        for secret in SecretKind::ALL.into_iter().filter_map(|kind| secrets.get(kind)) {
+            known.add(secret.reveal());
+        }
+        Self { known, is_searching: true }
+    }
+
+    pub(super) fn end_search(&mut self) {
+        self.is_searching = false;
+    }
+
+    /// Returns the mask of a secret. Equal secrets have equal masks, so that the doctor can still
+    /// compare them.
+    pub(super) fn secret(&mut self, secret: &str) -> String {
+        let secret = secret.trim_end_matches(['\n', '\r']);
+        if self.is_searching && secret.len() >= LONG {
+            self.known.add(secret);
+            self.search_parts(secret);
+        }
+        self.known.mask(secret)
+    }
+
+    pub(super) fn reply(&mut self, command: &str, reply: &CommandOutput) -> CommandOutput {
+        let is_json =
+            command.contains("--output json") || reply.stdout.trim_start().starts_with('{');
+        let stdout =
+            if is_json { self.json(&reply.stdout) } else { self.plain_output(&reply.stdout) };
+        CommandOutput { stdout: stdout.into(), stderr: self.text(&reply.stderr), ..*reply }
+    }
+
+    pub(super) fn document(&mut self, value: &mut Value) {
+        self.value(value, Keys::Settings);
+    }
+
+    /// Masks a profile, whose keys name only sources of secrets. The arguments of a source's
+    /// command may be secret.
+    pub(super) fn profile(&mut self, profile: &mut Value) {
+        for kind in SecretKind::BOTH {
+            let command = profile.pointer_mut(&format!("/credentials/{}/command", kind.key()));
+            if let Some(Value::Array(words)) = command
+                && let [_program, arguments @ ..] = &mut words[..]
+            {
+                arguments.fill(MASK.into());
+            }
+        }
+        self.value(profile, Keys::Names);
+    }
+
+    /// Masks the complete documents of an output. The rest is dropped, because its secrets cannot
+    /// be found.
+    fn json(&mut self, output: &str) -> String {
+        let mut masked = String::new();
+        for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
+            let Ok(mut document) = document else {
+                return masked + "(incomplete or damaged JSON)\n";
+            };
+            self.document(&mut document);
+            masked += &format!("{document:#}\n");
+        }
+        masked
+    }
+
+    /// Masks a text in which a broker may answer with a word and JSON on one line.
+    fn plain_output(&mut self, output: &str) -> String {
+        let mut masked = String::new();
+        // Adjacent lines are masked together, because a secret may continue on the next one.
+        let mut plain = String::new();
+        for line in output.split_inclusive('\n') {
+            if let Some((word, mut json)) = parse_answer(line) {
+                self.value(&mut json, Keys::Names);
+                masked += &self.text(&plain);
+                masked += &format!("{word} {json}\n");
+                plain.clear();
+            } else {
+                plain += line;
+            }
+        }
+        masked + &self.text(&plain)
+    }
+
+    fn value(&mut self, value: &mut Value, keys: Keys) {
+        match value {
+            Value::String(text) if keys == Keys::Secrets && !is_switch_or_reference(text) => {
+                *text = self.secret(text);
+            }
+            Value::String(text) => *text = self.string(text),
+            Value::Number(number) if self.known.contains(&number.to_string()) => {
+                *value = MASK.into();
+            }
+            Value::Array(items) => {
+                // Before 4.2.6, RabbitMQ exports an object as a list of pairs.
+                if let [Value::String(key), value @ Value::String(_)] = &mut items[..]
+                    && keys != Keys::Names
+                    && names_secret(key)
+                {
+                    return self.value(value, Keys::Secrets);
+                }
+
+                for item in &mut *items {
+                    self.value(item, keys);
+                }
+                text::mask_arguments(items);
+            }
+            Value::Object(_) if value["kind"] == "Secret" => self.secret_object(value),
+            Value::Object(fields) => self.object(fields, keys),
+            _ => {}
+        }
+    }
+
+    /// Masks a string, which may itself be JSON, such as a file in a ConfigMap.
+    fn string(&mut self, text: &str) -> String {
+        if text.trim_start().starts_with(['{', '['])
+            && let Ok(mut json) = serde_json::from_str::<Value>(text)
+            && (json.is_object() || json[0].is_object())
+        {
+            self.document(&mut json);
+            return json.to_string();
+        }
+        self.text(text)
+    }
+
+    fn object(&mut self, fields: &mut Map<String, Value>, keys: Keys) {
+        // A variable has separate keys for its name and its value.
+        let name = fields.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
+
+        for (key, mut value) in std::mem::take(fields) {
+            let is_variable = key == "value" && value.is_string();
+            let label = if is_variable && !name.is_empty() { &name } else { &key };
+            if keys != Keys::Names && names_secret(label) {
+                if value.is_number() {
+                    value = value.to_string().into();
+                }
+                self.value(&mut value, Keys::Secrets);
+            } else if keys == Keys::Secrets && refers(&key) {
+                self.value(&mut value, Keys::Settings);
+            } else {
+                self.value(&mut value, keys);
+            }
+
+            // These places may contain a secret that nothing names.
+            if is_variable && is_foreign_variable(&name) {
+                mask_unless_plain(&mut value);
+            } else if key.ends_with("nnotations") {
+                mask_annotations(&mut value);
+            } else if key == "vhosts" {
+                value.as_array_mut().into_iter().flatten().for_each(mask_description);
+            }
+
+            fields.insert(self.text(&key), value);
+        }
+    }
+
+    /// Masks all data of a Secret, except for certificates and the readable parts of a Helm record.
+    fn secret_object(&mut self, secret: &mut Value) {
+        let record = helm_record::unpack(secret);
+        let Value::Object(fields) = secret else { return };
+        let contents = ["data", "stringData"].map(|field| (field, fields.remove(field)));
+        self.object(fields, Keys::Settings);
+
+        if let Some(mut record) = record {
+            self.document(&mut record);
+            fields.entry("data").or_insert(Value::Null)["release"] = record;
+            return;
+        }
+
+        for (field, data) in contents {
+            let Some(Value::Object(mut data)) = data else { continue };
+            for (key, value) in &mut data {
+                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                *value = match field {
+                    "data" => self.base64_entry(key, text).into(),
+                    _ => self.secret_entry(key, &text).into(),
+                };
+            }
+            fields.insert(field.to_owned(), data.into());
+        }
+    }
+
+    fn base64_entry(&mut self, key: &str, encoded: String) -> String {
+        let decoded = STANDARD.decode(encoded.trim()).unwrap_or_else(|_| encoded.into_bytes());
+        STANDARD.encode(self.secret_entry(key, &String::from_utf8_lossy(&decoded)))
+    }
+
+    fn secret_entry(&mut self, key: &str, value: &str) -> String {
+        if value.trim_matches(['\n', '\r']).is_empty() {
+            return String::new();
+        }
+        if matches!(key, "tls.crt" | "ca.crt") {
+            return text::certificates(value);
+        }
+        if PUBLIC_KEYS.contains(&key) || key.ends_with("username") {
+            return self.known.mask(value);
+        }
+
+        // mqctl's own secrets are searched for in other texts even if they are short.
+        if SecretKind::ALL.iter().any(|kind| kind.secret_key() == key) {
+            self.known.add(value.trim_end_matches(['\n', '\r']));
+        }
+        self.secret(value)
+    }
+}
+
+/// Parses a line such as `asked {"running":true}`.
+fn parse_answer(line: &str) -> Option<(&str, Value)> {
+    let (word, json) = line.split_once(' ')?;
+    if !word.chars().all(|c| c.is_ascii_lowercase()) {
+        return None;
+    }
+
+    let json: Value = serde_json::from_str(json).ok()?;
+    (json.is_object() || json.is_array()).then_some((word, json))
+}
+
+fn is_switch_or_reference(text: &str) -> bool {
+    matches!(text.trim(), "yes" | "no")
+        || (is_harmless(text) && !text.trim().contains(char::is_whitespace))
+}
+
+fn is_foreign_variable(name: &str) -> bool {
+    !name.is_empty() && !KNOWN_VARIABLES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Masks the description of a virtual host. It is free text, in which no rule can recognize a
+/// secret.
+fn mask_description(vhost: &mut Value) {
+    for path in ["/description", "/metadata/description"] {
+        if let Some(description) = vhost.pointer_mut(path).filter(|description| **description != "")
+        {
+            *description = MASK.into();
+        }
+    }
+}
+
+fn mask_annotations(annotations: &mut Value) {
+    for (key, value) in annotations.as_object_mut().into_iter().flatten() {
+        let domain = key.split_once('/').map_or("", |(domain, _)| domain);
+        if key.ends_with("last-applied-configuration")
+            || !KNOWN_ANNOTATIONS.iter().any(|known| domain.ends_with(known))
+        {
+            mask_unless_plain(value);
+        }
+    }
+}
+
+/// Masks a value, unless it is short, a path or a reference to another variable.
+fn mask_unless_plain(value: &mut Value) {
+    if value.as_str().is_some_and(|text| text.len() >= LONG && !is_switch_or_reference(text)) {
+        *value = MASK.into();
+    }
+}

@@ -1,0 +1,155 @@
+//! The profile and the target in a bundle, with all that mqctl has found out about the chart. A
+//! reader therefore needs neither Helm nor the chart's files.
+
+use std::path::PathBuf;
+use std::sync::LazyLock;
+
+use anyhow::{Result, anyhow, ensure};
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::object_names;
+use super::redact::Redactor;
+use crate::chart::{
+    ChartFamily, ChartMetadata, ChartRef, Contents, ExternalChart, RenderedNames, ValuesLayout,
+};
+use crate::context::Context;
+use crate::profile::{self, Profile, Release};
+use crate::system::pattern::pattern;
+use crate::system::yaml;
+use crate::text::command_name;
+
+static MASK: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{(MASKED[_0-9]*)\}"));
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SavedRelease {
+    /// The content of the profile. It has a file of its own.
+    #[serde(skip)]
+    pub(super) profile: String,
+    profile_path: String,
+    context: Option<String>,
+    /// The flags of the run, which the commands in the findings repeat.
+    kubeconfig_flag: Option<String>,
+    context_flag: Option<String>,
+    namespace_flag: Option<String>,
+    chart: SavedChart,
+}
+
+/// It is empty for the built-in chart.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SavedChart {
+    name: String,
+    version: String,
+    dialect: Option<String>,
+    exported_digest: Option<String>,
+    /// The names that a custom chart renders.
+    names: Option<RenderedNames>,
+    defaults: Value,
+}
+
+impl SavedRelease {
+    pub(super) fn new(context: &Context, release: &Release) -> Result<Self> {
+        let Release { profile, target, .. } = release;
+        Ok(Self {
+            profile: profile::read_document(&profile.path)?.value.to_string(),
+            profile_path: profile.path.display().to_string(),
+            context: target.context.clone(),
+            kubeconfig_flag: target.kubeconfig.as_ref().map(|file| file.display().to_string()),
+            context_flag: context.globals.context.clone(),
+            namespace_flag: context.globals.namespace.clone(),
+            chart: SavedChart::new(profile),
+        })
+    }
+
+    pub(super) fn masked(&self, redactor: &mut Redactor) -> Self {
+        let mut profile: Value = serde_json::from_str(&self.profile).unwrap_or_default();
+        redactor.profile(&mut profile);
+        let text = profile.as_object().map(|fields| yaml::block(fields, 0)).unwrap_or_default();
+
+        let mut masked = self.clone();
+        // The profile must stay valid, and a label may not contain `$`.
+        masked.profile = MASK.replace_all(&text, "$1").into_owned();
+        redactor.document(&mut masked.chart.defaults);
+        masked
+    }
+
+    pub(super) fn restore(self) -> Result<Release> {
+        ensure!(
+            !self.profile_path.contains(char::is_control),
+            "the path of its profile contains a control character"
+        );
+
+        let metadata = self.chart.metadata();
+        let mut profile = profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| {
+            Ok(metadata.clone())
+        })?;
+        if let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) =
+            &mut profile.chart
+        {
+            custom.names = self.chart.names.unwrap_or_default();
+        }
+
+        let kubeconfig = self.kubeconfig_flag.as_deref();
+        let namespace = self.namespace_flag.as_deref();
+        command_name::set_target_flags([
+            ("kubeconfig", kubeconfig),
+            ("context", self.context_flag.as_deref()),
+            ("namespace", namespace),
+        ]);
+        let namespace = namespace
+            .map(str::parse)
+            .transpose()
+            .map_err(|expected| anyhow!("namespace: {expected}"))?;
+        let target = profile.target(kubeconfig.map(PathBuf::from), self.context, namespace);
+        let release = Release::new(profile, target);
+
+        let names = &release.names;
+        let rendered = [&names.stateful_set, &names.container]
+            .into_iter()
+            .chain(&names.services)
+            .chain(&names.claims);
+        for name in rendered {
+            object_names::check(name)?;
+        }
+        Ok(release)
+    }
+}
+
+impl SavedChart {
+    fn new(profile: &Profile) -> Self {
+        match (&profile.exported, profile.chart.external()) {
+            (Some(copy), _) => Self {
+                name: profile.embedded.name().to_owned(),
+                version: copy.version.clone(),
+                exported_digest: Some(copy.digest.clone()),
+                defaults: copy.contents.defaults.clone(),
+                ..Self::default()
+            },
+            (None, Some(chart)) => Self {
+                name: chart.name.clone(),
+                version: chart.version.clone(),
+                dialect: chart.family().map(|family| family.as_str().to_owned()),
+                exported_digest: None,
+                names: profile.chart.custom().map(|custom| custom.names.clone()),
+                defaults: chart.contents.defaults.clone(),
+            },
+            (None, None) => Self::default(),
+        }
+    }
+
+    /// Returns the metadata without a schema for the values, which were checked when the bundle was
+    /// made.
+    fn metadata(&self) -> ChartMetadata {
+        ChartMetadata {
+            name: self.name.clone(),
+            version: self.version.clone(),
+            dialect: self.dialect.as_deref().and_then(ChartFamily::from_name),
+            metadata_error: None,
+            exported_digest: self.exported_digest.clone(),
+            contents: Contents { defaults: self.defaults.clone(), schema: Value::Null },
+        }
+    }
+}

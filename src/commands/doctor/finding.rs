@@ -1,0 +1,284 @@
+//! The findings of `mqctl doctor`, and how they are grouped by their cause.
+
+use std::cmp::Reverse;
+
+use serde::{Serialize, Serializer};
+use strum::{Display, VariantArray};
+
+use crate::error::code::ErrorCode;
+use crate::text::{Style, Text};
+
+/// The layers of a release, the lowest first. Each layer needs those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray)]
+#[strum(serialize_all = "lowercase")]
+pub enum Layer {
+    #[strum(to_string = "client and helm")]
+    Helm,
+    Release,
+    Admission,
+    #[strum(to_string = "scheduling, volumes")]
+    Scheduling,
+    Image,
+    #[strum(to_string = "container start")]
+    Start,
+    Boot,
+    Cluster,
+    Broker,
+    Access,
+    Deletion,
+}
+
+impl Layer {
+    /// Returns the reads that the checks of this layer need. `kubectl get` is listed only for the
+    /// layers that need Secrets or `ConfigMaps`: if it fails for other objects, the doctor stops.
+    pub fn reads(self) -> &'static [&'static str] {
+        match self {
+            Self::Helm => &["helm list", "kubectl get secrets"],
+            Self::Admission => &["kubectl get events"],
+            Self::Release => &["kubectl get"],
+            Self::Start => &["kubectl get", "kubectl exec", "kubectl logs"],
+            Self::Boot => &["kubectl exec", "kubectl logs", "kubectl get events"],
+            Self::Cluster | Self::Broker => &["kubectl exec"],
+            Self::Access => &["kubectl exec", "kubectl logs"],
+            Self::Scheduling | Self::Image | Self::Deletion => &[],
+        }
+    }
+}
+
+impl Serialize for Layer {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    Information,
+    Warning,
+    Error,
+}
+
+impl Severity {
+    pub fn mark(self) -> Text {
+        match self {
+            Self::Information => "i".into(),
+            Self::Warning => Style::Warning.text("‼"),
+            Self::Error => Style::Bad.text("×"),
+        }
+    }
+}
+
+/// A problem that exists or is expected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub code: ErrorCode,
+    pub severity: Severity,
+    /// The problem does not exist yet, but it is expected.
+    pub forecast: bool,
+    /// The pods, volume claims or queues that have the problem.
+    pub subjects: Vec<String>,
+    /// One sentence.
+    #[serde(rename = "message")]
+    pub title: String,
+    /// The observations that prove the problem.
+    #[serde(rename = "proof")]
+    pub evidence: Vec<String>,
+    /// A command to paste, or a line of the profile to change.
+    pub fix: Text,
+    /// The data that this fix, or another obvious one, would lose.
+    pub risk: String,
+}
+
+impl Finding {
+    fn new(code: ErrorCode, severity: Severity, title: impl Into<String>) -> Self {
+        Self {
+            code,
+            severity,
+            forecast: false,
+            subjects: Vec::new(),
+            title: title.into(),
+            evidence: Vec::new(),
+            fix: Text::default(),
+            risk: "none".to_owned(),
+        }
+    }
+
+    pub fn error(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Error, title)
+    }
+
+    pub fn warning(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Warning, title)
+    }
+
+    pub fn information(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Information, title)
+    }
+
+    pub fn forecast(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self { forecast: true, ..Self::warning(code, title) }
+    }
+
+    /// Turns an error into a warning, for example if the broker still serves clients.
+    #[must_use]
+    pub fn warning_if(mut self, is_warning: bool) -> Self {
+        if is_warning {
+            self.severity = Severity::Warning;
+        }
+        self
+    }
+
+    #[must_use]
+    pub fn subjects<S: Into<String>>(mut self, subjects: impl IntoIterator<Item = S>) -> Self {
+        self.subjects = subjects.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets the subject, unless the finding has one already.
+    pub(crate) fn about(self, pod: &str) -> Self {
+        if self.subjects.is_empty() { self.subjects([pod]) } else { self }
+    }
+
+    pub(crate) fn is_error(&self) -> bool {
+        self.severity == Severity::Error
+    }
+
+    pub(crate) fn is_about(&self, pod: &str) -> bool {
+        self.subjects.iter().any(|subject| subject == pod)
+    }
+
+    #[must_use]
+    pub fn evidence(self, line: impl Into<String>) -> Self {
+        self.evidence_lines([line])
+    }
+
+    /// An `Option` adds one line or none.
+    #[must_use]
+    pub fn evidence_lines<S: Into<String>>(mut self, lines: impl IntoIterator<Item = S>) -> Self {
+        self.evidence.extend(lines.into_iter().map(Into::into));
+        self
+    }
+
+    #[must_use]
+    pub fn fix(mut self, fix: impl Into<Text>) -> Self {
+        self.fix = fix.into();
+        self
+    }
+
+    #[must_use]
+    pub fn risk(mut self, risk: impl Into<String>) -> Self {
+        self.risk = risk.into();
+        self
+    }
+
+    /// Returns whether a problem in a lower layer can cause this one. Other findings are listed on
+    /// their own.
+    fn may_follow(&self) -> bool {
+        let follows = matches!(
+            self.code,
+            ErrorCode::BootMnesia
+                | ErrorCode::KhepriLeader
+                | ErrorCode::Inconsistent
+                | ErrorCode::Dns
+                | ErrorCode::ProbeKill
+                | ErrorCode::NotReady
+                | ErrorCode::Split
+                | ErrorCode::QqLeaderless
+                | ErrorCode::QqMembers
+                | ErrorCode::StoppedQ
+        );
+        follows && !self.forecast
+    }
+}
+
+/// A finding with its layer and its consequences.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FindingGroup {
+    pub layer: Layer,
+    #[serde(flatten)]
+    pub finding: Finding,
+    pub consequences: Vec<Finding>,
+}
+
+/// Groups the findings. Possible consequences are listed under the first error of the lowest layer
+/// that has one.
+pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
+    findings.sort_by_key(|(layer, finding)| (*layer, Reverse(finding.severity)));
+    let lowest = findings.iter().find(|(_, finding)| finding.is_error()).map(|(layer, _)| *layer);
+    // `NotReady` does not name a cause, so any other error in the same layer explains it.
+    let is_cause_known = findings.iter().any(|(layer, finding)| {
+        Some(*layer) == lowest && finding.is_error() && finding.code != ErrorCode::NotReady
+    });
+
+    let mut groups = Vec::new();
+    let mut consequences = Vec::new();
+    for (layer, finding) in findings {
+        let is_above_cause = lowest.is_some_and(|lowest| layer > lowest);
+        let is_explained = finding.code == ErrorCode::NotReady && is_cause_known;
+        if finding.may_follow() && (is_above_cause || is_explained) {
+            consequences.push(finding);
+        } else {
+            groups.push(FindingGroup { layer, finding, consequences: Vec::new() });
+        }
+    }
+
+    if let Some(cause) = groups.iter_mut().find(|group| group.finding.is_error()) {
+        cause.consequences = consequences;
+    }
+    groups
+}
+
+/// Returns the beginning of a sentence about these pods: `rmq-0 waits`, `rmq-0, rmq-1 wait`.
+pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
+    let verb = if pods.len() == 1 { singular } else { plural };
+    format!("{} {verb}", pods.join(", "))
+}
+
+/// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
+pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
+    Text::join([fix.into(), remark.into()], "     ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn codes(findings: Vec<(Layer, Finding)>) -> Vec<(ErrorCode, Vec<ErrorCode>)> {
+        let mut codes = Vec::new();
+        for group in group_by_cause(findings) {
+            let consequences = group.consequences.iter().map(|finding| finding.code).collect();
+            codes.push((group.finding.code, consequences));
+        }
+        codes
+    }
+
+    #[test]
+    fn lists_independent_findings_separately() {
+        let findings = vec![
+            (Layer::Broker, Finding::error(ErrorCode::DiskAlarm, "")),
+            (Layer::Broker, Finding::error(ErrorCode::StoppedQ, "")),
+            (Layer::Image, Finding::error(ErrorCode::Img, "")),
+            (Layer::Release, Finding::warning(ErrorCode::TwoNodes, "")),
+        ];
+        let expected = [
+            (ErrorCode::TwoNodes, vec![]),
+            (ErrorCode::Img, vec![ErrorCode::StoppedQ]),
+            (ErrorCode::DiskAlarm, vec![]),
+        ];
+        assert_eq!(codes(findings), expected);
+    }
+
+    #[test]
+    fn a_forecast_is_no_consequence() {
+        let findings = vec![
+            (Layer::Boot, Finding::forecast(ErrorCode::Dns, "")),
+            (Layer::Boot, Finding::error(ErrorCode::Inconsistent, "")),
+            (Layer::Start, Finding::error(ErrorCode::Cookie, "")),
+        ];
+        assert_eq!(
+            codes(findings),
+            [(ErrorCode::Cookie, vec![ErrorCode::Inconsistent]), (ErrorCode::Dns, vec![])]
+        );
+    }
+}

@@ -1,0 +1,164 @@
+//! `mqctl doctor NAME`: examines the release and reports the findings.
+//!
+//! `collect` reads the release into a `snapshot`, the `rules` turn that into findings, and `page`
+//! groups them by their cause. With `--wait`, this repeats until the release is healthy.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::verdict::Verdict;
+use crate::release::{chart_match, credentials};
+use crate::system::clock;
+use crate::ui::output;
+use collect::{DoctorInput, examine};
+use finding::Severity;
+use page::{CodeFilter, Diagnosis};
+use snapshot::Snapshot;
+use unknown::unknown;
+
+pub(crate) mod bundle;
+mod collect;
+mod failure;
+pub mod finding;
+pub(crate) mod known_messages;
+mod long_log;
+pub mod page;
+pub mod probe_failure;
+pub mod probe_script;
+pub mod read_brokers;
+mod remedy;
+pub mod rules;
+pub mod snapshot;
+pub(crate) mod unknown;
+pub(crate) mod unread;
+
+/// The pause between two examinations. Each of them starts a VM in every broker's container.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Diagnose a release and show the most likely cause first
+///
+/// Checks Helm, Kubernetes, the logs and every broker, and changes nothing. Problems that follow
+/// from another one are listed below their cause. Each finding has its evidence, a fix, and what
+/// the fix can lose.
+///
+/// Exit code 0 means healthy, 4 unhealthy, and 69 unknown because not everything could be read. A
+/// release is unhealthy if it has errors or if a broker does not run yet.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl doctor prodmq                                     diagnose once
+  mqctl doctor prodmq --wait --timeout 5m                 repeat until the release is healthy
+  mqctl doctor prodmq --only COOKIE --only SPLIT          check two codes only
+  mqctl doctor prodmq --fail-on warning                   fail on warnings too
+  mqctl doctor prodmq -o json | jq '.findings[].code'     print the codes only")]
+pub struct DoctorArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Repeat until the release is healthy or --timeout expires
+    #[arg(long)]
+    pub wait: bool,
+    /// Diagnose the evidence in this archive of `mqctl bundle`
+    ///
+    /// Needs no cluster and no profile. mqctl runs no command and writes no file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "wait"])]
+    pub from_bundle: Option<PathBuf>,
+    /// Check only this code (repeatable; default: all codes)
+    #[arg(long, value_name = "CODE", ignore_case = true, hide_possible_values = true)]
+    pub only: Vec<ErrorCode>,
+    /// Ignore this code (repeatable; default: none)
+    #[arg(long, value_name = "CODE", ignore_case = true, hide_possible_values = true)]
+    pub suppress: Vec<ErrorCode>,
+    /// Exit with 4 if a finding has at least this severity
+    #[arg(long, value_enum, value_name = "SEVERITY", default_value_t = FailOn::Error)]
+    pub fail_on: FailOn,
+    /// Exit with 2 if there are warnings but no errors
+    #[arg(long)]
+    pub detailed_exitcode: bool,
+}
+
+/// The lowest severity that makes a release unhealthy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum FailOn {
+    Error,
+    #[value(alias = "warn")]
+    Warning,
+}
+
+pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
+    let filter = CodeFilter {
+        only: args.only.clone(),
+        suppress: args.suppress.clone(),
+        strict: args.fail_on == FailOn::Warning,
+    };
+
+    let (release, snapshot) = if let Some(file) = &args.from_bundle {
+        let (release, snapshot) = bundle::examine_file(context, file)?;
+        output::print_status(format!("{} shows the state at {}", file.display(), snapshot.now));
+        (release, snapshot)
+    } else {
+        examine_cluster(args, context, &filter)?
+    };
+    if snapshot.cluster.foreign_chart(&snapshot.profile).is_none() {
+        chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
+    }
+
+    let diagnosis = Diagnosis::new(&release.target, &snapshot, &filter);
+    print(context, &diagnosis);
+
+    let has_warnings = diagnosis.highest_severity() == Some(Severity::Warning);
+    Ok(match diagnosis.verdict() {
+        Verdict::Healthy if args.detailed_exitcode && has_warnings => ExitCode::ChangesFound,
+        verdict => verdict.outcome(ExitCode::ErrorsFound),
+    })
+}
+
+/// With `--wait`, returns the first healthy examination, or the last one within the time limit.
+fn examine_cluster(
+    args: &DoctorArgs,
+    context: &Context,
+    filter: &CodeFilter,
+) -> Result<(Release, Snapshot)> {
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    context.require_tools()?;
+    let secrets = credentials::to_compare(context, &release)?.secrets;
+
+    let input = DoctorInput { release: &release, secrets: &secrets };
+    let examine_once = || {
+        let snapshot = examine(context, &input)?;
+        // A broker that does not run yet may still fail.
+        let is_done = snapshot.all_brokers_run()
+            && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy;
+        Ok(if is_done { Break(snapshot) } else { Continue(snapshot) })
+    };
+    let timeout =
+        if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
+    let snapshot = clock::poll(timeout, |_| PAUSE, || context.stop_if_interrupted(), examine_once)
+        .map_err(|error| unknown(context, "Findings", target, error))?;
+
+    credentials::warn_if_outdated(profile, &secrets, &snapshot.cluster);
+    Ok((release, snapshot))
+}
+
+fn print(context: &Context, diagnosis: &Diagnosis<'_>) {
+    if context.json() {
+        output::print_json(&diagnosis.to_json());
+    } else {
+        output::print_result(diagnosis.page());
+    }
+
+    if context.variable("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
+        for annotation in diagnosis.annotations() {
+            output::print_trace(&annotation);
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! The result of `mqctl doctor` layer by layer, with the consequences below their cause.
+
+use serde_json::{Value, json};
+use strum::VariantArray as _;
+
+use super::finding::{Finding, FindingGroup, Layer, Severity, group_by_cause};
+use super::rules::{RULES, findings};
+use super::snapshot::{BrokerSnapshot, Snapshot};
+use crate::error::code::ErrorCode;
+use crate::kube::target::Target;
+use crate::rabbitmq::{BrokerStatus, not_tested};
+use crate::release::state::PodState;
+use crate::release::verdict::{self, Verdict};
+use crate::system::units::count;
+use crate::text::printable::one_line;
+use crate::text::{Style, Text, mqctl, text};
+use crate::ui::page::Page;
+
+/// The finding codes that the user selected. If both lists are empty, all findings are shown.
+#[derive(Clone, Debug, Default)]
+pub struct CodeFilter {
+    pub only: Vec<ErrorCode>,
+    pub suppress: Vec<ErrorCode>,
+    /// A warning makes the release unhealthy, too.
+    pub strict: bool,
+}
+
+impl CodeFilter {
+    fn selects(&self, code: ErrorCode) -> bool {
+        !self.suppress.contains(&code) && (self.only.is_empty() || self.only.contains(&code))
+    }
+}
+
+/// The findings of a release, and the verdict.
+pub struct Diagnosis<'a> {
+    target: &'a Target,
+    snapshot: &'a Snapshot,
+    groups: Vec<FindingGroup>,
+    /// The layer of each finding that the filter hides.
+    hidden: Vec<Layer>,
+    /// The layer of each other finding, including the consequences that are listed in the layer of
+    /// their cause.
+    shown: Vec<Layer>,
+    verdict: Verdict,
+}
+
+/// Why a layer without a finding was not checked completely.
+#[derive(PartialEq)]
+enum Gap<'a> {
+    FailedReads(Vec<&'a str>),
+    OutOfReach(&'static str),
+}
+
+impl<'a> Diagnosis<'a> {
+    pub fn new(target: &'a Target, snapshot: &'a Snapshot, filter: &CodeFilter) -> Self {
+        let (selected, hidden): (Vec<_>, Vec<_>) =
+            findings(snapshot).into_iter().partition(|(_, finding)| filter.selects(finding.code));
+        let hidden = hidden.into_iter().map(|(layer, _)| layer).collect();
+        let shown = selected.iter().map(|(layer, _)| *layer).collect();
+        let groups = group_by_cause(selected);
+
+        // A starting broker is not a finding, but the release is not healthy until the broker
+        // serves clients.
+        let is_down = filter.selects(ErrorCode::NotReady) && !snapshot.all_brokers_run();
+        let threshold = if filter.strict { Severity::Warning } else { Severity::Error };
+        let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= threshold);
+        let verdict = Verdict::new(is_faulty, &snapshot.failed_reads);
+
+        Self { target, snapshot, groups, hidden, shown, verdict }
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        self.verdict
+    }
+
+    pub fn highest_severity(&self) -> Option<Severity> {
+        self.groups.iter().map(|group| group.finding.severity).max()
+    }
+
+    pub fn page(&self) -> Page {
+        let mut page = Page::new();
+        page.line(text![self.target.headline(), "     ", self.summary()]);
+        page.blank();
+
+        let gaps = self.gaps();
+        for &layer in Layer::VARIANTS {
+            if !gaps.iter().any(|(unchecked, _)| *unchecked == layer) {
+                self.add_layer(&mut page, layer);
+            }
+        }
+        add_gaps(&mut page, &gaps);
+
+        page.lines(self.notes());
+        page.append(verdict::page(&self.snapshot.failed_reads));
+
+        let has_errors = self.highest_severity() == Some(Severity::Error);
+        if self.verdict == Verdict::Unhealthy && !has_errors && self.starting().next().is_some() {
+            let wait = mqctl!["doctor", self.snapshot.profile.name, "--wait", "--timeout", "2m"];
+            page.labeled(Style::Label, "next:", wait.comment("shows whether the brokers come up"));
+        }
+        page
+    }
+
+    pub fn to_json(&self) -> Value {
+        let unchecked: Vec<Layer> = self.gaps().into_iter().map(|(layer, _)| layer).collect();
+
+        let mut notes = self.notes();
+        let failed_reads = verdict::page(&self.snapshot.failed_reads).to_string();
+        notes.extend(failed_reads.lines().map(str::to_owned));
+
+        let mut brokers = Vec::new();
+        for broker in &self.snapshot.brokers {
+            brokers.push(json!({
+                "pod": broker.name(),
+                "running": broker.runs(),
+                "state": broker.state(),
+            }));
+        }
+
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Findings",
+            "target": self.target,
+            "verdict": self.verdict.word(),
+            "healthy": self.verdict == Verdict::Healthy,
+            "failedReads": self.snapshot.failed_reads,
+            "checks": RULES.len(),
+            "notReached": unchecked,
+            "notes": notes,
+            "findings": self.groups,
+            "nodes": brokers,
+        })
+    }
+
+    /// Returns each finding as a workflow command, which GitHub Actions shows as an annotation.
+    pub fn annotations(&self) -> impl Iterator<Item = String> {
+        self.groups.iter().map(|group| {
+            let Finding { severity, code, title, fix, .. } = &group.finding;
+            let kind = match severity {
+                Severity::Error => "error",
+                Severity::Warning => "warning",
+                Severity::Information => "notice",
+            };
+
+            // In a workflow command, a percent sign begins an escape sequence.
+            let message = one_line(&format!("{title}; fix: {fix}")).replace('%', "%25");
+            format!("::{kind} title={code}::{message}")
+        })
+    }
+
+    /// Such as `unhealthy · errors 1, warnings 0 · 2 of 3 brokers run`.
+    fn summary(&self) -> Text {
+        let mut parts = vec![self.verdict.text()];
+
+        let errors = self.count_of(Severity::Error);
+        let warnings = self.count_of(Severity::Warning);
+        if errors + warnings > 0 {
+            parts.push(format!("errors {errors}, warnings {warnings}").into());
+        }
+
+        let silent = self.snapshot.running().filter(|broker| broker.probe.answer.is_none()).count();
+        let running = self.snapshot.running().count() - silent;
+        let mut brokers = format!("{running} of {} brokers run", self.snapshot.brokers.len());
+        if silent > 0 {
+            brokers += &format!(", {silent} did not answer");
+        }
+        parts.push(brokers.into());
+
+        Text::join(parts, " · ")
+    }
+
+    fn count_of(&self, severity: Severity) -> usize {
+        self.groups.iter().filter(|group| group.finding.severity == severity).count()
+    }
+
+    fn findings_of(&self, layer: Layer) -> impl Iterator<Item = &FindingGroup> {
+        self.groups.iter().filter(move |group| group.layer == layer)
+    }
+
+    fn add_layer(&self, page: &mut Page, layer: Layer) {
+        if self.findings_of(layer).next().is_some() {
+            page.line(layer.to_string());
+            for group in self.findings_of(layer) {
+                add_finding(page, group);
+            }
+            return;
+        }
+
+        let consequences = self.shown.iter().filter(|other| **other == layer).count();
+        let hidden = self.hidden.iter().filter(|other| **other == layer).count();
+        let result = if consequences > 0 {
+            format!("- {}, listed above", count(consequences, "consequence")).into()
+        } else if hidden > 0 {
+            format!("- {} hidden", count(hidden, "finding")).into()
+        } else {
+            let rules = RULES.iter().filter(|(other, _)| *other == layer).count();
+            text![Style::Good.text("√"), " ", count(rules, "check")]
+        };
+        page.fact(format!("{layer:<22} "), result);
+    }
+
+    fn gaps(&self) -> Vec<(Layer, Gap<'a>)> {
+        let mut gaps = Vec::new();
+        for &layer in Layer::VARIANTS {
+            if self.findings_of(layer).next().is_some() {
+                continue;
+            }
+
+            let failed_reads = self.snapshot.unread(layer);
+            if !failed_reads.is_empty() {
+                gaps.push((layer, Gap::FailedReads(failed_reads)));
+            } else if let Some(reason) = self.out_of_reach(layer) {
+                gaps.push((layer, Gap::OutOfReach(reason)));
+            }
+        }
+        gaps
+    }
+
+    /// Returns why a layer could not be reached. Each layer needs those below it: without a pod,
+    /// there is no image to check.
+    fn out_of_reach(&self, layer: Layer) -> Option<&'static str> {
+        if layer <= Layer::Release || layer == Layer::Deletion {
+            return None;
+        }
+
+        let Snapshot { cluster, brokers, profile, .. } = self.snapshot;
+        let reached = brokers.iter().map(BrokerSnapshot::reached).max();
+        match cluster.stateful_set.as_ref().map(|set| set.replicas) {
+            None if cluster.foreign_chart(profile).is_some() => {
+                Some("the release has another chart")
+            }
+            None if cluster.pods.is_empty() => Some("the release is not installed"),
+            Some(0) if cluster.pods.is_empty() => Some("the cluster is stopped: zero replicas"),
+            _ if reached >= Some(layer) => None,
+            _ if reached < Some(Layer::Boot) => Some("no broker has started"),
+            _ => Some("no broker runs"),
+        }
+    }
+
+    /// The brokers that have a pod, but do not serve clients.
+    fn starting(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.snapshot.not_running().filter(|broker| broker.pod.state != PodState::Missing)
+    }
+
+    /// Returns notes about brokers that are starting, and logins that could not be tested.
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for broker in self.starting() {
+            // A replaced volume does not explain why its broker is not ready yet.
+            let is_explained = self.groups.iter().any(|FindingGroup { finding, .. }| {
+                finding.code != ErrorCode::StoppedQ && finding.is_about(broker.name())
+            });
+            if !is_explained {
+                notes.push(format!("in progress: {}, {}", broker.name(), broker.state()));
+            }
+        }
+
+        if let Some(blocking) = self.snapshot.blocking_broker() {
+            let missing: Vec<&str> = self.snapshot.missing().map(BrokerSnapshot::name).collect();
+            notes.push(format!(
+                "in progress: {}: Kubernetes creates the next pod when {} is ready",
+                missing.join(", "),
+                blocking.name()
+            ));
+        }
+
+        let mut answers = self.snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
+        if let Some(backends) = answers.find_map(BrokerStatus::external_login) {
+            notes.push(not_tested(&backends));
+        }
+        notes
+    }
+}
+
+fn add_finding(page: &mut Page, group: &FindingGroup) {
+    const INDENT: &str = "      ";
+
+    let Finding { code, severity, title, evidence, fix, risk, .. } = &group.finding;
+    page.fact(text!["  ", severity.mark(), format!(" {code}  ")], title);
+    page.lines(evidence.iter().map(|line| text![INDENT, line]));
+
+    if !group.consequences.is_empty() {
+        let consequences =
+            group.consequences.iter().map(|finding| format!("{} {}", finding.code, finding.title));
+        page.fact(text![INDENT, "causes: "], Text::join(consequences, " · "));
+    }
+
+    if !fix.is_empty() {
+        page.fact(text![INDENT, Style::Label.text("fix:"), "   "], fix);
+        page.fact(text![INDENT, "risk:  "], risk);
+    }
+    page.fact(text![INDENT, Style::Label.text("see:"), "   "], mqctl!["explain", code].offline());
+}
+
+/// Adjacent layers with the same reason share a line.
+fn add_gaps(page: &mut Page, gaps: &[(Layer, Gap<'_>)]) {
+    for group in gaps.chunk_by(|(_, gap), (_, next)| gap == next) {
+        let layers = Text::join(group.iter().map(|(layer, _)| layer.to_string()), ", ");
+        match &group[0].1 {
+            Gap::FailedReads(reads) => {
+                let reads = reads.join("`, `");
+                page.labeled(Style::Warning, "unknown:", format!("{layers} (`{reads}` failed)"));
+            }
+            Gap::OutOfReach(reason) => page.fact("not checked: ", format!("{layers} ({reason})")),
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The rule for brokers that refuse the profile's password.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::cluster::is_empty_broker;
+use crate::commands::doctor::finding::Finding;
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::error::code::ErrorCode;
+use crate::system::pattern::pattern;
+
+static DENIED: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        "(HTTP access denied|PLAIN login refused|AMQPLAIN login refused): \
+         user '(?<user>[^']+)' - invalid credentials",
+    )
+});
+
+/// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
+/// Cause: a broker reads the password only at its first boot, and stores it on its volume. The
+/// password in the profile or in the Secret was changed later.
+/// Source: RabbitMQ documentation, Access Control, "Default Virtual Host and User".
+pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
+    let pods = names(&snapshot.brokers_where(|broker| refuses_password(snapshot, broker)));
+    if pods.is_empty() {
+        return None;
+    }
+
+    let log_line = snapshot.running().find_map(|broker| {
+        let user = &DENIED.captures(&broker.untrusted_logs[0])?["user"];
+        Some(format!("log of {}: user {user} was refused", broker.name()))
+    });
+    let finding = Finding::error(ErrorCode::CredPvc, "the brokers refuse the profile's password")
+        .evidence(format!("refused by {}", pods.join(", ")))
+        .evidence_lines(log_line)
+        .subjects(pods)
+        .fix(&snapshot.password_fix)
+        .risk("none; never delete the volumes to change the password");
+    Some(finding)
+}
+
+fn refuses_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let is_refused = broker.probe.answer.as_ref().is_some_and(|answer| answer.login == Some(false));
+    // A broker that lost its users refuses every login.
+    let has_users = !broker.evidence.runs_without_metadata() && !is_empty_broker(snapshot, broker);
+    broker.runs() && is_refused && has_users
+}

@@ -1,0 +1,168 @@
+//! Rules for brokers that run, but block publishers or lack memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::disk::larger_volume;
+use crate::chart::settings::{Place, Setting};
+use crate::commands::doctor::finding::{Finding, pods_do};
+use crate::commands::doctor::probe_script::Process;
+use crate::commands::doctor::remedy::more_memory;
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::alarm;
+use crate::system::timestamp::Timestamp;
+use crate::text::Text;
+use crate::ui::output::{format_age, format_bytes};
+
+/// Seconds for which a container that was killed is a finding.
+const RECENT: i64 = 3600;
+/// Seconds after which a CLI command counts as hanging. No command takes this long, and mqctl ends
+/// its own earlier.
+const HANG_SECONDS: u64 = 120;
+
+/// Symptom: publishers hang in the whole cluster.
+/// Cause: one broker has too little memory or free disk space left.
+/// Source: RabbitMQ documentation, Memory and Disk Alarms.
+pub(super) fn alarms(snapshot: &Snapshot) -> Vec<Finding> {
+    // Each broker reports the alarms of the whole cluster.
+    let terms = snapshot
+        .running()
+        .filter_map(|broker| broker.probe.answer.as_ref()?.alarms.as_ref())
+        .flatten();
+
+    let mut pods_by_resource: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (resource, pod) in terms.filter_map(|term| alarm::parse(term)) {
+        pods_by_resource.entry(resource).or_default().insert(pod);
+    }
+
+    pods_by_resource
+        .iter()
+        .map(|(resource, pods)| alarm_finding(snapshot, resource, pods))
+        .collect()
+}
+
+fn alarm_finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Finding {
+    let is_disk = resource == "disk";
+    let brokers = snapshot.brokers_where(|broker| pods.contains(broker.name()));
+    let measurements = brokers.iter().filter_map(|broker| {
+        let answer = broker.probe.answer.as_ref()?;
+        let (bytes, state) =
+            if is_disk { (answer.disk_free?, "free") } else { (answer.memory?, "used") };
+        Some(format!("{}: {} {state}", broker.name(), format_bytes(bytes)))
+    });
+
+    let mut fix = Text::from("let consumers drain queues");
+    if let Some(broker) = brokers.first() {
+        let enlarge = if is_disk { larger_volume } else { more_memory };
+        fix.push("; then ");
+        fix.push(enlarge(snapshot, broker));
+    }
+
+    let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
+    let title = format!("{resource} alarm on {}: publishers are blocked", pods.join(", "));
+    let finding = if is_disk {
+        Finding::error(ErrorCode::DiskAlarm, title)
+            .risk("none; but with a lower disk limit the disk may fill up, and the next boot fails")
+    } else {
+        Finding::error(ErrorCode::Mem, title).risk(
+            "none; but with a watermark above 0.8 of the memory limit, the broker is killed \
+             instead",
+        )
+    };
+    finding.subjects(pods).evidence_lines(measurements).fix(fix)
+}
+
+/// Symptom: the container ends with `OOMKilled`.
+/// Cause: the memory limit is too small, or hanging commands in the container use its memory
+/// (CLI-HUNG), or the broker assumes that it can use all memory of the node.
+/// Source: RabbitMQ documentation, Memory Threshold; Kubernetes documentation, Resource Management.
+pub(super) fn memory(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut others = Vec::new();
+    for broker in &snapshot.brokers {
+        match hanging_commands(snapshot, broker).or_else(|| killed(snapshot, broker)) {
+            Some(finding) => findings.push(finding),
+            None => others.push(broker),
+        }
+    }
+
+    findings.extend(ignored_limit(snapshot, &others));
+    findings
+}
+
+fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    // The first VM is the broker's own.
+    let hanging: Vec<&Process> =
+        broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANG_SECONDS).collect();
+    let commands_hang = match hanging.len() {
+        0 => return None,
+        1 => "1 command hangs".to_owned(),
+        count => format!("{count} commands hang"),
+    };
+
+    let pod = broker.name();
+    let ages: Vec<String> = hanging.iter().map(|vm| format_age(vm.age)).collect();
+    let pids = hanging.iter().map(|vm| vm.pid.to_string());
+    let was_killed = was_killed(snapshot, broker);
+
+    let title = format!("{commands_hang} in the container of {pod} and use its memory");
+    let finding = Finding::error(ErrorCode::CliHung, title)
+        .warning_if(!was_killed)
+        .subjects([pod])
+        .evidence(format!("Erlang VMs besides the broker's, by age: {}", ages.join(", ")))
+        .evidence_lines(was_killed.then_some("the container was OOMKilled"))
+        .fix(snapshot.target.exec(pod, &["kill"]).args(pids))
+        .risk("none; about seven such commands use so much memory that the broker is killed");
+    Some(finding)
+}
+
+fn killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    if !was_killed(snapshot, broker) {
+        return None;
+    }
+
+    let time = broker.last_end.finished_at.as_deref().unwrap_or("an unknown time");
+    let limit = broker.memory_limit().map_or_else(|| "none".to_owned(), format_bytes);
+
+    let title = format!("{} was killed because it used too much memory", broker.name());
+    let finding = Finding::error(ErrorCode::Mem, title)
+        .warning_if(broker.runs())
+        .subjects([broker.name()])
+        .evidence(format!("OOMKilled at {time}; limit {limit}"))
+        .fix(more_memory(snapshot, broker))
+        .risk("each time, messages that were not confirmed are lost");
+    Some(finding)
+}
+
+fn was_killed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let end = &broker.last_end;
+    let finished = end.finished_at.as_deref().and_then(Timestamp::read);
+    end.reason == "OOMKilled" && finished.is_none_or(|time| snapshot.now.0 - time.0 < RECENT)
+}
+
+/// Returns one finding for all brokers that assume more memory than their limit, because their pods
+/// have the same template.
+fn ignored_limit(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<Finding> {
+    let mut pods = Vec::new();
+    let mut amounts = Vec::new();
+    for broker in brokers {
+        let assumed = broker.probe.answer.as_ref().and_then(|answer| answer.memory_limit);
+        // Up to 5 % more than the limit is no finding.
+        if let Some((assumed, limit)) = assumed.zip(broker.memory_limit())
+            && assumed > limit / 20 * 21
+        {
+            pods.push(broker.name());
+            amounts.push((assumed, limit));
+        }
+    }
+    let (assumed, limit) = *amounts.first()?;
+
+    let title =
+        format!("{} more memory than the container's limit", pods_do(&pods, "assumes", "assume"));
+    let line = format!("total_memory_available_override_value = {limit}");
+    let finding = Finding::warning(ErrorCode::Mem, title)
+        .subjects(pods)
+        .evidence(format!("assumed: {}; limit: {}", format_bytes(assumed), format_bytes(limit)))
+        .fix(snapshot.upgrade_with_setting(Setting::new(Place::Configuration, &[], line)));
+    Some(finding)
+}

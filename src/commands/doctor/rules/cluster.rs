@@ -1,0 +1,157 @@
+//! Rules for brokers that run, but have lost the metadata or do not form one cluster.
+
+use std::collections::BTreeSet;
+
+use crate::commands::doctor::finding::{Finding, pods_do};
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START, names};
+use crate::commands::recover::evidence::EMPTY_SCHEMA_TABLES;
+use crate::commands::recover::evidence::metadata_repair::MetadataRepair;
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::{BootPhase, pod_of};
+use crate::release::state::PodState;
+use crate::text::mqctl;
+
+/// Symptom: every pod is ready, but there are no users, virtual hosts or queues any more.
+/// Cause: a pod with RabbitMQ 4.3 migrated the metadata of a Mnesia cluster before it refused to
+/// start. The brokers that still run have lost their metadata.
+/// Source: RabbitMQ documentation, Metadata Store; seen with 4.0.5 and 4.3.6.
+pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
+    let pods: Vec<&str> = snapshot.evidence.damaged().map(|broker| broker.pod.as_str()).collect();
+    if pods.is_empty() {
+        return None;
+    }
+
+    let title = format!(
+        "{} without metadata: a failed upgrade to 4.3 removed users, virtual hosts and queues",
+        pods_do(&pods, "runs", "run")
+    );
+    let risk = "the data is still in the Khepri stores on the volumes; do not delete a volume or \
+                forget a broker";
+    let can_repair = MetadataRepair::from_evidence(&snapshot.evidence).is_ok();
+
+    let finding = Finding::error(ErrorCode::MetadataLost, title)
+        .subjects(pods)
+        .evidence(format!("Mnesia has {EMPTY_SCHEMA_TABLES} tables left, of more than 20"))
+        .fix(mqctl!["recover", snapshot.profile.name])
+        .risk(if can_repair { format!("none; {risk}") } else { risk.to_owned() });
+    Some(finding)
+}
+
+/// Symptom: some clients find no queues, or the list of cluster members changes from request to
+/// request.
+/// Cause: there are several clusters behind one Service. Either a pod that lost its volume started
+/// as an empty broker (EMPTY-BROKER), or brokers formed clusters of their own (SPLIT).
+/// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
+pub(super) fn split(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut booted = Vec::new();
+    for broker in snapshot.running() {
+        if is_empty_broker(snapshot, broker) {
+            findings.push(empty_broker(snapshot, broker));
+        } else if has_booted(broker) {
+            booted.push(broker);
+        }
+    }
+
+    let clusters: BTreeSet<Vec<String>> =
+        booted.iter().filter_map(|broker| broker.members()).collect();
+    if clusters.len() > 1 {
+        let title = format!("one Service leads to {} separate clusters", clusters.len());
+        let members = clusters.iter().map(|members| format!("cluster: {}", members.join(", ")));
+        findings.push(split_finding(snapshot, title, names(&booted)).evidence_lines(members));
+    } else {
+        findings.extend(disconnected(snapshot, booted));
+    }
+    findings
+}
+
+/// Returns whether the broker is a cluster of its own without any queue, while another broker knows
+/// a larger cluster.
+pub(super) fn is_empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let is_alone = broker.members().is_some_and(|members| members == [broker.name()]);
+    let is_empty = broker.probe.answer.as_ref().is_some_and(|answer| answer.queues == Some(0));
+    if !is_alone || !is_empty {
+        return false;
+    }
+
+    snapshot.brokers.iter().filter(|other| other.name() != broker.name()).any(|other| {
+        let is_settled = if other.runs() {
+            has_booted(other)
+        } else {
+            !other.is_young(snapshot) && !is_joining(other)
+        };
+        is_settled && known_members(other).len() > 1
+    })
+}
+
+/// Returns the cluster members that the broker knows, from its answer or from its files.
+fn known_members(broker: &BrokerSnapshot) -> Vec<String> {
+    if let Some(members) = broker.members() {
+        return members;
+    }
+
+    let Some(reading) = &broker.evidence.reading else { return Vec::new() };
+    let of_vm = reading.vm.as_ref().and_then(|vm| vm.members.as_ref());
+    of_vm.unwrap_or(&reading.members).clone()
+}
+
+/// Returns whether the broker had booted before mqctl asked the brokers. If a broker joins in
+/// between, those that answered earlier do not know it yet.
+fn has_booted(broker: &BrokerSnapshot) -> bool {
+    broker.pod.state == PodState::Ready || broker.evidence.phase == Some(BootPhase::StartupComplete)
+}
+
+/// Returns whether the broker is joining a cluster. It then knows this cluster only since its
+/// current start.
+fn is_joining(broker: &BrokerSnapshot) -> bool {
+    matches!(
+        broker.evidence.phase,
+        Some(BootPhase::Discovery | BootPhase::Joining(_) | BootPhase::RecoveringQueues)
+    )
+}
+
+/// Returns a finding if two members of a cluster are not connected, although both have run longer
+/// than a start takes. If only one of them does not see the other, a broker started or stopped
+/// while mqctl asked them, because an Erlang connection always works in both directions.
+fn disconnected(snapshot: &Snapshot, mut brokers: Vec<&BrokerSnapshot>) -> Option<Finding> {
+    brokers.retain(|broker| broker.runs_for(snapshot) > USUAL_START);
+
+    for (index, first) in brokers.iter().enumerate() {
+        for second in &brokers[index + 1..] {
+            if !sees(first, second) && !sees(second, first) {
+                let pods = vec![first.name(), second.name()];
+                let title = format!("{} run, but are not connected", pods.join(" and "));
+                return Some(split_finding(snapshot, title, pods));
+            }
+        }
+    }
+    None
+}
+
+/// A broker that has not reported its connections counts as connected.
+fn sees(broker: &BrokerSnapshot, peer: &BrokerSnapshot) -> bool {
+    let connected = broker.probe.answer.as_ref().and_then(|answer| answer.up.as_ref());
+    connected.is_none_or(|members| members.iter().any(|member| pod_of(member) == peer.name()))
+}
+
+fn split_finding(snapshot: &Snapshot, title: String, pods: Vec<&str>) -> Finding {
+    Finding::error(ErrorCode::Split, title)
+        .subjects(pods)
+        .fix(mqctl!["recover", snapshot.profile.name, "--evidence-only"])
+        .risk("resetting a broker loses its messages; first check which brokers have queues")
+}
+
+fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
+    let pod = broker.name();
+    let created = broker.claim.as_ref().map(|claim| {
+        format!("its volume claim was created at {}", claim.metadata.creation_timestamp)
+    });
+
+    let title = format!("{pod} serves clients as an empty broker outside the cluster");
+    Finding::error(ErrorCode::EmptyBroker, title)
+        .subjects([pod])
+        .evidence_lines(created)
+        .evidence("it knows no other members and has no queues")
+        .fix(mqctl!["recover", snapshot.profile.name])
+        .risk("messages that clients publish to it are lost when it joins the cluster again")
+}

@@ -1,0 +1,45 @@
+//! The rule for full volumes.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::commands::doctor::failure;
+use crate::commands::doctor::finding::{Finding, with_remark};
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
+use crate::error::code::ErrorCode;
+use crate::system::pattern::pattern;
+use crate::text::Text;
+use crate::ui::output;
+
+static FULL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\benospc\b|[Nn]o space left on device"));
+
+/// Symptom: the broker stops during its boot with `{error,enospc}`, and restarts again and again.
+/// Cause: its volume is full, and a start has to write to it.
+/// Source: seen with RabbitMQ 4.0.5; RabbitMQ documentation, Disk Alarms.
+pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let event = failure::event_of_stopped_broker(broker, &FULL)?;
+
+    let title = format!("the volume of {} is full, so that the broker cannot boot", broker.name());
+    let finding = Finding::error(ErrorCode::DiskAlarm, title)
+        .evidence(format!("log: {event}"))
+        .fix(larger_volume(snapshot, broker))
+        .risk("none; never delete files on the volume to free space");
+    Some(finding)
+}
+
+/// Returns the command that doubles the size of the broker's volume claim.
+pub(super) fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
+    let claim = broker
+        .claim
+        .as_ref()
+        .and_then(|claim| Some((&claim.metadata.name, claim.requested_bytes()?)));
+    let Some((name, size)) = claim else {
+        return "enlarge the volume, if its storage allows that".into();
+    };
+
+    let size = output::format_bytes(size * 2);
+    let patch = format!(r#"{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}"#);
+    let enlarge = snapshot.kubectl(&["patch", "persistentvolumeclaim", name, "--patch", &patch]);
+    with_remark(enlarge, "if its StorageClass allows expansion")
+}

@@ -1,0 +1,131 @@
+//! The rules of `mqctl doctor`. Each is a pure function from the snapshot to its findings.
+
+use super::finding::{Finding, Layer};
+use super::snapshot::{BrokerSnapshot, Snapshot};
+use crate::error::code::ErrorCode;
+use Rule::{Broker, Forecast, Release, Several};
+
+mod access;
+mod boot;
+mod broker;
+mod certificate;
+mod cluster;
+mod cookie;
+mod deletion;
+mod deprecated;
+mod disk;
+mod dns;
+mod force_boot;
+mod helm;
+mod image;
+mod lint;
+mod not_ready;
+mod operator;
+mod queues;
+mod rejected;
+mod release;
+mod replaced;
+mod scheduling;
+
+/// A rule, by what it examines.
+pub enum Rule {
+    /// Examines one broker. The finding is about its pod, unless the rule names other subjects.
+    Broker(fn(&Snapshot, &BrokerSnapshot) -> Option<Finding>),
+    /// Examines the whole release.
+    Release(fn(&Snapshot) -> Option<Finding>),
+    /// Examines the whole release, and may find several problems.
+    Several(fn(&Snapshot) -> Vec<Finding>),
+    /// Predicts problems with these codes from the objects of a running release. Each lint rule
+    /// names its source.
+    Forecast(&'static [ErrorCode]),
+}
+
+/// Every rule with its layer.
+pub const RULES: &[(Layer, Rule)] = &[
+    (Layer::Helm, Release(helm::pending)),
+    (Layer::Helm, Release(helm::record_api)),
+    (Layer::Helm, Release(helm::other_chart)),
+    (Layer::Helm, Release(helm::other_owner)),
+    (Layer::Helm, Release(helm::locked)),
+    (Layer::Release, Release(release::interrupted_recovery)),
+    (Layer::Release, Release(operator::not_reconciled)),
+    (Layer::Release, Release(release::not_installed)),
+    (Layer::Release, Release(release::namespace)),
+    (Layer::Release, Release(release::scaled_down)),
+    (Layer::Release, Release(release::even_number)),
+    (Layer::Release, Release(release::old_template)),
+    (Layer::Release, Release(release::pod_management_policy)),
+    (Layer::Admission, Release(scheduling::admission)),
+    (Layer::Scheduling, Broker(scheduling::volume_pending)),
+    (Layer::Scheduling, Release(scheduling::unschedulable)),
+    (Layer::Scheduling, Release(scheduling::ephemeral)),
+    (Layer::Scheduling, Broker(replaced::volume)),
+    (Layer::Image, Several(image::pull_failed)),
+    (Layer::Image, Release(image::withdrawn)),
+    (Layer::Start, Release(certificate::unusable)),
+    (Layer::Start, Release(cookie::mismatch)),
+    (Layer::Start, Broker(cookie::unusable_file)),
+    (Layer::Start, Release(cookie::file_changed)),
+    (Layer::Start, Release(dns::no_headless_service)),
+    (Layer::Start, Release(dns::unresolved_peers)),
+    (Layer::Start, Broker(rejected::upgrade_lock)),
+    (Layer::Start, Broker(deprecated::denied_at_start)),
+    (Layer::Start, Broker(rejected::feature_flag)),
+    (Layer::Boot, Broker(disk::full)),
+    (Layer::Boot, Broker(dns::unresolved_host)),
+    (Layer::Boot, Broker(boot::inconsistent)),
+    (Layer::Boot, Release(boot::mnesia)),
+    (Layer::Boot, Release(boot::khepri_leader)),
+    (Layer::Boot, Several(force_boot::enabled)),
+    (Layer::Boot, Broker(not_ready::killed_by_probe)),
+    (
+        Layer::Boot,
+        Forecast(&[
+            ErrorCode::BootMnesia,
+            ErrorCode::KhepriLeader,
+            ErrorCode::Dns,
+            ErrorCode::ProbeKill,
+        ]),
+    ),
+    (Layer::Cluster, Release(cluster::metadata_lost)),
+    (Layer::Cluster, Several(cluster::split)),
+    (Layer::Broker, Several(broker::alarms)),
+    (Layer::Broker, Several(broker::memory)),
+    (Layer::Broker, Several(queues::queues)),
+    (Layer::Broker, Forecast(&[ErrorCode::Mem])),
+    (Layer::Access, Release(access::password)),
+    (Layer::Access, Several(deprecated::denied_to_clients)),
+    (Layer::Access, Several(certificate::refused_by_clients)),
+    (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
+    (Layer::Deletion, Broker(deletion::stuck_pod)),
+    (Layer::Deletion, Broker(deletion::deleted_claim)),
+    (Layer::Deletion, Release(operator::owned_claims)),
+    (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention])),
+];
+
+/// Returns the findings of all rules, then those for brokers whose problem no rule explains.
+pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
+    let mut findings = Vec::new();
+    for (layer, rule) in RULES {
+        findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
+    }
+
+    let unexplained = not_ready::unexplained(snapshot, &findings);
+    findings.extend(unexplained.into_iter().map(|finding| (Layer::Boot, finding)));
+    findings
+}
+
+impl Rule {
+    fn apply(&self, snapshot: &Snapshot) -> Vec<Finding> {
+        match self {
+            Broker(rule) => snapshot
+                .brokers
+                .iter()
+                .filter_map(|broker| Some(rule(snapshot, broker)?.about(broker.name())))
+                .collect(),
+            Release(rule) => rule(snapshot).into_iter().collect(),
+            Several(rule) => rule(snapshot),
+            Forecast(codes) => lint::forecasts(snapshot, codes),
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Fetches what a new profile can choose from, and checks the versions of Kubernetes, kubectl and
+//! Helm.
+
+use std::fmt;
+
+use anyhow::Result;
+use semver::Version;
+
+use crate::helm;
+use crate::kube::kubectl::{self, VersionInfo, Versions};
+use crate::kube::objects;
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandRunner};
+use crate::system::secret::SecretStore;
+
+/// The first version in which `apply --server-side` is not a beta feature.
+const OLDEST_KUBECTL: MinorVersion = MinorVersion(1, 22);
+/// The version in `kubeVersion` of the built-in chart.
+const OLDEST_KUBERNETES: MinorVersion = MinorVersion(1, 25);
+const OLDEST_HELM: MinorVersion = MinorVersion(3, 8);
+
+/// The namespaces and StorageClasses of the cluster, and what prevents an installation.
+#[derive(Debug, Default)]
+pub struct InstallOptions {
+    pub namespaces: Vec<String>,
+    /// `None` if the user may not list them, or the cluster did not answer.
+    pub classes: Option<Vec<StorageClass>>,
+    /// What prevents an installation, as text for messages.
+    pub missing: Vec<String>,
+    /// Whether Helm and the cluster both answered, so that mqctl can look for an existing release.
+    pub complete: bool,
+    pub is_reachable: bool,
+    /// The versions of Helm, kubectl and Kubernetes for messages. `None` if one of them is unknown.
+    pub versions: Option<String>,
+}
+
+/// A StorageClass of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StorageClass {
+    pub name: String,
+    pub default: bool,
+}
+
+impl InstallOptions {
+    /// A message if the cluster lacks the desired StorageClass, or a default one if none is
+    /// desired.
+    pub fn missing_class(&self, desired: Option<&str>) -> Option<String> {
+        let classes = self.classes.as_ref()?;
+        let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
+        let missing = match desired {
+            Some(class) if !names.contains(&class) => format!("no StorageClass `{class}`"),
+            None if self.default_class().is_none() => "no default StorageClass".to_owned(),
+            _ => return None,
+        };
+
+        let existing = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        Some(format!("`storage.class`: the cluster has {missing}; available: {existing}"))
+    }
+
+    pub fn default_class(&self) -> Option<&str> {
+        self.classes.iter().flatten().find(|class| class.default).map(|class| class.name.as_str())
+    }
+}
+
+/// Fetches the options. If the cluster or a program does not answer, `missing` says so, and the
+/// function does not fail.
+pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> InstallOptions {
+    let calls = [
+        kubectl::list_all(target, "namespaces,storageclasses"),
+        kubectl::versions(target),
+        helm::version(),
+    ];
+    match tools.run_all(&calls, &SecretStore::default()).as_slice() {
+        [objects, versions, helm] => parse(objects, versions, helm),
+        _ => InstallOptions::default(),
+    }
+}
+
+fn parse(
+    objects: &Result<CommandOutput>,
+    versions: &Result<CommandOutput>,
+    helm: &Result<CommandOutput>,
+) -> InstallOptions {
+    let mut options = InstallOptions::default();
+    match require_answer(objects) {
+        Ok(reply) => {
+            options.is_reachable = true;
+            read_objects(reply, &mut options);
+        }
+        Err(problem) => options.missing.push(problem),
+    }
+
+    if let Ok(reply) = versions {
+        let versions: Versions = serde_json::from_str(&reply.stdout).unwrap_or_default();
+        let client = versions.client_version.as_ref();
+        let server = versions.server_version.as_ref();
+        options.missing.extend(too_old("`kubectl`", client, OLDEST_KUBECTL));
+        options.missing.extend(too_old("the cluster's Kubernetes", server, OLDEST_KUBERNETES));
+        if let Ok(helm) = helm {
+            options.versions = describe_versions(&versions, helm);
+        }
+    }
+
+    match check_helm(helm) {
+        Ok(()) => options.complete = options.is_reachable,
+        Err(problem) => options.missing.push(problem),
+    }
+    options
+}
+
+/// Returns the reply if the cluster answered. A refusal to list some kinds of objects counts as an
+/// answer, a refused login does not.
+fn require_answer(reply: &Result<CommandOutput>) -> Result<&CommandOutput, String> {
+    match reply {
+        Ok(reply) if reply.success() || reply.stderr.contains("is forbidden") => Ok(reply),
+        Ok(reply) => {
+            Err(format!("cannot read the cluster: {}", kubectl::from_output("kubectl get", reply)))
+        }
+        Err(error) => Err(format!("cannot read the cluster: {error}")),
+    }
+}
+
+fn read_objects(reply: &CommandOutput, options: &mut InstallOptions) {
+    let mut classes = Vec::new();
+    for object in kubectl::items(reply) {
+        let name = objects::name(&object).to_owned();
+        if objects::kind(&object) == "StorageClass" {
+            let default =
+                objects::annotation(&object, "storageclass.kubernetes.io/is-default-class");
+            classes.push(StorageClass { name, default: default == Some("true") });
+        } else {
+            options.namespaces.push(name);
+        }
+    }
+
+    if !reply.stderr.contains("storageclasses.storage.k8s.io is forbidden") {
+        options.classes = Some(classes);
+    }
+}
+
+fn too_old(program: &str, info: Option<&VersionInfo>, oldest: MinorVersion) -> Option<String> {
+    let version = &info?.git_version;
+    if MinorVersion::parse(version)? >= oldest {
+        return None;
+    }
+    Some(format!("{program} is {version}; mqctl needs {oldest} or later"))
+}
+
+fn check_helm(reply: &Result<CommandOutput>) -> Result<(), String> {
+    let reply = reply.as_ref().map_err(ToString::to_string)?;
+    let version = reply.stdout.trim();
+
+    match MinorVersion::parse(version) {
+        Some(minor) if minor >= OLDEST_HELM => Ok(()),
+        Some(_) => Err(format!("`helm` is {version}; mqctl needs {OLDEST_HELM} to 4.x")),
+        None => Err(kubectl::from_output("helm version", reply).to_string()),
+    }
+}
+
+fn describe_versions(versions: &Versions, helm: &CommandOutput) -> Option<String> {
+    let helm = MinorVersion::parse(helm.stdout.trim())?;
+    let client = MinorVersion::parse(versions.client_version.as_ref()?.git_version.trim())?;
+    let server = MinorVersion::parse(versions.server_version.as_ref()?.git_version.trim())?;
+    Some(format!("helm {helm}, kubectl {client}, Kubernetes {server}"))
+}
+
+/// The first two numbers of a version, such as 3.19.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MinorVersion(u64, u64);
+
+impl MinorVersion {
+    /// Parses `v3.19.0+g3d8990f`, and also the output of Helm 2: `Client: v2.17.0+ga690bad`.
+    fn parse(text: &str) -> Option<Self> {
+        let (_, numbers) = text.split_once('v')?;
+        // The Helm of conda-forge prints two `+`, which is no semantic version.
+        let version = Version::parse(numbers.split('+').next()?).ok()?;
+        Some(Self(version.major, version.minor))
+    }
+}
+
+impl fmt::Display for MinorVersion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}.{}", self.0, self.1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    fn problems(kubernetes: &str, helm: &str) -> Vec<String> {
+        let versions = json!({"serverVersion": {"gitVersion": kubernetes}}).to_string();
+        parse(&Ok(reply(0, "", "")), &Ok(reply(0, &versions, "")), &Ok(reply(0, helm, ""))).missing
+    }
+
+    #[test]
+    fn reports_old_versions() {
+        assert_eq!(problems("v1.34.4+k3s1", "v3.19.0+g3d8990f\n"), [""; 0]);
+        assert_eq!(problems("v1.30.5-gke.1014001", "v4.1.0"), [""; 0]);
+        assert_eq!(
+            problems("v1.24.9", "v3.8.0"),
+            ["the cluster's Kubernetes is v1.24.9; mqctl needs 1.25 or later"]
+        );
+        assert_eq!(
+            problems("v1.34.4", "Client: v2.17.0+ga690bad"),
+            ["`helm` is Client: v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"]
+        );
+        assert_eq!(problems("v1.34.4", "v3.7.2"), ["`helm` is v3.7.2; mqctl needs 3.8 to 4.x"]);
+    }
+
+    #[test]
+    fn unreadable_lists_are_unknown() {
+        let stdout = r#"{"items":[{"kind":"Namespace","metadata":{"name":"mq"}}]}"#;
+        let stderr = "Error from server (Forbidden): storageclasses.storage.k8s.io is forbidden: \
+                      User \"ci\" cannot list resource";
+        let objects = reply(1, stdout, stderr);
+
+        let options = parse(&Ok(objects), &Ok(reply(0, "{}", "")), &Ok(reply(0, "v3.19.0", "")));
+        assert_eq!(options.namespaces, ["mq"]);
+        assert_eq!(options.classes, None);
+        assert!(options.complete);
+    }
+
+    #[test]
+    fn finds_the_default_storage_class() {
+        let default = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+        let objects = json!({"items": [
+            {"kind": "StorageClass", "metadata": {"name": "a"}},
+            {"kind": "StorageClass", "metadata": {"name": "b", "annotations": default}},
+        ]});
+
+        let mut options = InstallOptions::default();
+        read_objects(&reply(0, &objects.to_string(), ""), &mut options);
+        let classes = options.classes.unwrap();
+        assert_eq!(classes.iter().map(|class| class.default).collect::<Vec<_>>(), [false, true]);
+    }
+}

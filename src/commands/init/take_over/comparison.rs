@@ -1,0 +1,270 @@
+//! Checks that a new profile renders the objects that the release has.
+//!
+//! mqctl changes some values on purpose. It applies these changes to the release's values one by
+//! one and renders the chart after each, so that every difference appears under the change that
+//! causes it. What still differs from the profile after the last change has no reason.
+
+use std::mem;
+
+use anyhow::Result;
+use serde_json::{Map, Value};
+
+use super::helm_release::ReleaseSnapshot;
+use super::planner::{Comparison, Differences};
+use super::to_profile::value_at;
+use crate::chart::{self, POLICY};
+use crate::commands::deploy::release_change::chart_values;
+use crate::context::Context;
+use crate::helm;
+use crate::helm::hooks;
+use crate::helm::manifest_diff::{ChangeKind, ManifestDiff, ObjectChange};
+use crate::profile::{Profile, Release, remove};
+use crate::release::render::template_call;
+use crate::release::state::ClusterState;
+use crate::system::process::{CommandSpec, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+
+const OTHER_CHART: &str =
+    "--chart renders the release's own values differently; its files may have changed";
+const OTHER_VALUES: &str = "the profile renders differently from the release's values";
+
+pub(super) struct ComparisonInput<'a> {
+    pub(super) context: &'a Context,
+    pub(super) snapshot: &'a ReleaseSnapshot,
+    pub(super) release: &'a Release,
+    pub(super) state: &'a ClusterState,
+    pub(super) secrets: &'a SecretStore,
+}
+
+/// The values of the release after a deliberate change and all earlier ones.
+struct Stage {
+    reason: String,
+    values: Map<String, Value>,
+}
+
+/// A rendering of the chart, or the error of Helm.
+type Manifest = Result<String, String>;
+
+impl ComparisonInput<'_> {
+    /// Compares the candidates with the release. Returns the index of the first one with the fewest
+    /// unexplained differences, and all its differences.
+    pub(super) fn choose(&self, candidates: &[&Profile]) -> Result<(usize, Comparison)> {
+        // The release's own values are rendered twice, which shows the fields that the chart
+        // generates. Each stage follows.
+        let stages = self.deliberate_changes();
+        let own_values = &self.snapshot.values;
+        let mut all_values = vec![hidden(own_values), hidden(own_values)];
+        all_values.extend(stages.iter().map(|stage| hidden(&stage.values)));
+        let manifests = match self.render(all_values)?.into_iter().collect::<Result<Vec<_>, _>>() {
+            Ok(manifests) => manifests,
+            Err(error) => {
+                let unexplained = vec![not_compared(&error)];
+                // The last candidate keeps the most values.
+                let last = candidates.len() - 1;
+                return Ok((last, Comparison { unexplained, ..Comparison::default() }));
+            }
+        };
+        let generated = ManifestDiff::between(&manifests[0], &manifests[1]).objects;
+
+        let mut comparison = Comparison::default();
+        let mut expected = &manifests[1];
+        for (stage, manifest) in stages.into_iter().zip(&manifests[2..]) {
+            let objects = between(expected, manifest, &generated);
+            comparison.deliberate.extend(Differences::new(stage.reason, objects));
+            expected = manifest;
+        }
+
+        // Other differences come from the files of the chart, or from the values of the profile.
+        let of_chart = self.compare_with_deployed(&manifests[0], &manifests[1])?;
+        comparison.unexplained.extend(Differences::new(OTHER_CHART, of_chart));
+        let (chosen, of_values) = self.closest(candidates, expected, &generated)?;
+        comparison.unexplained.extend(of_values);
+
+        for differences in comparison.deliberate.iter_mut().chain(&mut comparison.unexplained) {
+            self.mask_secrets(differences);
+        }
+        Ok((chosen, comparison))
+    }
+
+    /// The index of the first candidate that renders most like `expected`, and its differences.
+    fn closest(
+        &self,
+        candidates: &[&Profile],
+        expected: &str,
+        generated: &[ObjectChange],
+    ) -> Result<(usize, Option<Differences>)> {
+        let mut results = Vec::new();
+        for (index, profile) in candidates.iter().enumerate() {
+            let values = profile.values_for_stdin(&chart_values(profile, self.state));
+            let manifest = match self.render(vec![values])?.remove(0) {
+                Ok(manifest) => manifest,
+                Err(error) => {
+                    results.push((usize::MAX, index, not_compared(&error)));
+                    continue;
+                }
+            };
+
+            match Differences::new(OTHER_VALUES, between(expected, &manifest, generated)) {
+                Some(differences) => results.push((differences.count(), index, differences)),
+                None => return Ok((index, None)),
+            }
+        }
+
+        Ok(match results.into_iter().min_by_key(|(count, ..)| *count) {
+            Some((_, index, differences)) => (index, Some(differences)),
+            None => (0, None),
+        })
+    }
+
+    fn deliberate_changes(&self) -> Vec<Stage> {
+        let Release { profile, names, .. } = self.release;
+        let ReleaseSnapshot { live, rendered, .. } = self.snapshot;
+        let own = profile.chart.own_values();
+        let paths_of = |prefixes: &[&str]| -> Vec<Vec<&str>> {
+            own.iter()
+                .filter(|(_, field)| prefixes.iter().any(|prefix| field.starts_with(prefix)))
+                .map(|(path, _)| path.clone())
+                .collect()
+        };
+
+        // Each change is a reason, and the paths of the values that it sets.
+        let mut changes = Vec::new();
+
+        let mut running = paths_of(&["image", "replicas"]);
+        if live.spec.is_parallel() != rendered.spec.is_parallel() {
+            running.push(vec![POLICY]);
+        }
+        changes.push(("the profile describes the running StatefulSet".to_owned(), running));
+
+        if live.spec.volume_claim_templates.is_empty() {
+            let reason = "the profile gives each broker a volume".to_owned();
+            changes.push((reason, paths_of(&["storage"])));
+        }
+
+        let mut credentials = paths_of(&["credentials"]);
+        credentials.extend(profile.chart.secret_key_values().into_iter().map(<[&str]>::to_vec));
+        credentials.extend(profile.chart.other_user().map(|(path, _)| path.to_vec()));
+        let reason = format!("the pods read cookie and password from Secret {}", names.secret);
+        changes.push((reason, credentials));
+
+        for entry in profile.overrides(self.state.stateful_set.as_ref().map(|set| set.parallel)) {
+            let reason = format!("mqctl sets `{}`: {}", entry.path.join("."), entry.why);
+            changes.push((reason, vec![entry.path.to_vec()]));
+        }
+
+        accumulate(&self.snapshot.values, &chart_values(profile, self.state), changes)
+    }
+
+    /// Compares the deployed manifest with two renderings of its own values. `helm template` knows
+    /// neither the APIs nor the objects of the cluster, so Helm renders with the cluster before a
+    /// difference counts.
+    fn compare_with_deployed(&self, first: &str, again: &str) -> Result<Vec<ObjectChange>> {
+        let deployed = &self.snapshot.manifest;
+        let offline = ManifestDiff::without_generated(deployed, first, again).objects;
+        if offline.is_empty() {
+            return Ok(offline);
+        }
+
+        let chart = self.release.profile.chart_source(&self.context.cache()?);
+        let dry_run = helm::dry_run(&self.release.target, &chart, hidden(&self.snapshot.values));
+        let dry_run = helm::with_server_lookup(dry_run);
+        let mut manifests = Vec::new();
+        for reply in self.context.tools.run_all(&[dry_run.clone(), dry_run], self.secrets) {
+            manifests.extend(helm::read_rendered(&reply?).ok());
+        }
+
+        Ok(match manifests.as_slice() {
+            [first, again] => ManifestDiff::without_generated(deployed, first, again).objects,
+            _ => offline,
+        })
+    }
+
+    fn render(&self, all_values: Vec<Vec<StdinPart>>) -> Result<Vec<Manifest>> {
+        let template =
+            template_call(&self.context.cache()?, self.release, self.state, &Value::Null)?;
+        let calls: Vec<CommandSpec> =
+            all_values.into_iter().map(|values| template.clone().with_stdin(values)).collect();
+
+        let mut manifests = Vec::new();
+        for reply in self.context.tools.run_all(&calls, self.secrets) {
+            manifests.push(match helm::read_template(&reply?) {
+                Ok(manifest) => Ok(without_hooks(manifest)),
+                Err(failure) => Err(failure.to_string()),
+            });
+        }
+        self.context.stop_if_interrupted()?;
+        Ok(manifests)
+    }
+
+    fn mask_secrets(&self, differences: &mut Differences) {
+        let objects = mem::take(&mut differences.objects);
+        let mut diff = ManifestDiff { objects, ..ManifestDiff::default() };
+        diff.redact(&|text| self.secrets.redact(text) != text);
+        differences.objects = diff.objects;
+    }
+}
+
+/// Copies the values at the paths of each change from `desired`, and leaves out the changes that
+/// alter no value.
+fn accumulate(
+    start: &Map<String, Value>,
+    desired: &Value,
+    changes: Vec<(String, Vec<Vec<&str>>)>,
+) -> Vec<Stage> {
+    let mut stages: Vec<Stage> = Vec::new();
+    for (reason, paths) in changes {
+        let before = stages.last().map_or(start, |stage| &stage.values);
+        let mut after = Value::Object(before.clone());
+        for path in paths {
+            if let Some(value) = value_at(desired, &path) {
+                chart::set(&mut after, &path, value.clone());
+            } else if let Value::Object(values) = &mut after {
+                remove(values, &path);
+            }
+        }
+
+        if let Value::Object(values) = after
+            && values != *before
+        {
+            stages.push(Stage { reason, values });
+        }
+    }
+    stages
+}
+
+/// The values as input that `-v` does not print, because they may contain secrets.
+fn hidden(values: &Map<String, Value>) -> Vec<StdinPart> {
+    vec![StdinPart::hidden("values of the release", Value::Object(values.clone()).to_string())]
+}
+
+/// Helm keeps hooks out of the manifest of a release, but `helm template` prints them.
+fn without_hooks(manifest: &str) -> String {
+    let mut kept = String::new();
+    for object in yaml::parse_documents(manifest) {
+        if object["metadata"]["annotations"][hooks::ANNOTATION].is_null() {
+            kept += &format!("---\n{object}\n");
+        }
+    }
+    kept
+}
+
+/// The differences, except in the fields that the chart generates at each rendering.
+fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange> {
+    let mut changes = ManifestDiff::between(old, new).objects;
+    for change in &mut changes {
+        if let Some(random) = generated.iter().find(|random| random.object == change.object) {
+            change
+                .fields
+                .retain(|field| random.fields.iter().all(|other| other.path != field.path));
+        }
+    }
+
+    changes.retain(|change| change.what != ChangeKind::Changed || !change.fields.is_empty());
+    changes
+}
+
+fn not_compared(error: &str) -> Differences {
+    let reason = format!("mqctl could not compare the objects: {error}");
+    Differences { reason, objects: Vec::new() }
+}

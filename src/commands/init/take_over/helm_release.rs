@@ -1,0 +1,180 @@
+//! Reads a release that was installed with Helm alone: its revision, values, objects and Secrets.
+
+use anyhow::Result;
+use serde_json::{Map, Value};
+
+use super::{pod_secrets, refusals};
+use crate::chart;
+use crate::chart::EmbeddedChart;
+use crate::helm::{self, Revision};
+use crate::kube::kubectl;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::target::Target;
+use crate::release::credentials::broker_check::{Candidate, Holder};
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+use crate::text::{Command, Text, shell};
+
+/// Everything that was read of the release.
+pub(crate) struct ReleaseSnapshot {
+    pub(crate) release: String,
+    /// The deployed revision, or the last one if no revision was ever deployed.
+    pub(crate) revision: Revision,
+    /// The number of a later revision that failed.
+    pub(crate) failed: Option<u64>,
+    /// The values that were passed to Helm.
+    pub(crate) values: Map<String, Value>,
+    /// These values together with the defaults of the chart.
+    pub(crate) all_values: Value,
+    /// The objects of the revision, as Helm stores them.
+    pub(crate) manifest: String,
+    /// The StatefulSet in the manifest of the revision.
+    pub(crate) rendered: StatefulSet,
+    /// The StatefulSet in the cluster.
+    pub(crate) live: StatefulSet,
+}
+
+impl ReleaseSnapshot {
+    /// The command that downloads the chart of the release, or the flag for a chart inside mqctl.
+    pub(crate) fn chart_hint(&self) -> Text {
+        let title = &self.revision.chart;
+        let (name, version) = chart::split_title(title).unwrap_or((title, "VERSION"));
+        if let Some(embedded) = EmbeddedChart::from_name(name) {
+            return format!("add --chart {}", embedded.reference()).into();
+        }
+
+        let quoted_name = shell::quote(name);
+        Command::new(["helm", "pull"])
+            .unquoted(format!("REPOSITORY/{quoted_name}"))
+            .args(["--version", version, "--untar"])
+            .comment(format!("then --chart ./{quoted_name}"))
+    }
+}
+
+/// Reads which revision is deployed, then its values and its manifest.
+///
+/// # Errors
+/// The release does not exist, cannot be imported in its state, or does not run RabbitMQ; an
+/// unreachable cluster.
+pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> Result<ReleaseSnapshot> {
+    let calls =
+        [helm::list_all(target), helm::history(target), kubectl::list_all(target, "statefulsets")];
+    let replies = run_all(tools, &calls)?;
+    let releases = helm::read_list_of_all(&replies[0])?;
+    if !replies[2].success() {
+        return Err(kubectl::from_output("kubectl get", &replies[2]).into());
+    }
+    let sets = kubectl::items(&replies[2]);
+
+    let Some(release) = releases.iter().find(|release| release.name == target.release) else {
+        return Err(refusals::not_found(target, &releases, &sets).into());
+    };
+    refusals::require_idle(target, release)?;
+
+    let history = helm::read_history(&replies[1])?;
+    let Some((revision, failed)) = deployed(&history) else {
+        return Err(refusals::uninstalled(target, release).into());
+    };
+    fetch_revision(tools, target, revision.clone(), failed, &sets)
+}
+
+fn fetch_revision(
+    tools: &CommandRunner,
+    target: &Target,
+    revision: Revision,
+    failed: Option<u64>,
+    live_sets: &[Value],
+) -> Result<ReleaseSnapshot> {
+    let number = revision.revision;
+    let calls = [
+        helm::values(target, number, false),
+        helm::values(target, number, true),
+        helm::manifest_of(target, number),
+    ];
+    let replies = run_all(tools, &calls)?;
+
+    let manifest = helm::read_manifest(&replies[2])?;
+    let objects = yaml::parse_documents(&manifest);
+    let rendered = refusals::require_one_stateful_set(target, &revision, &objects)?;
+    let Some(live) = StatefulSet::find(live_sets, &rendered.metadata.name)? else {
+        return Err(refusals::missing_stateful_set(target, &rendered.metadata.name).into());
+    };
+
+    Ok(ReleaseSnapshot {
+        release: target.release.clone(),
+        revision,
+        failed,
+        values: helm::read_values(&replies[0])?,
+        all_values: helm::read_values(&replies[1])?.into(),
+        manifest,
+        rendered,
+        live,
+    })
+}
+
+fn run_all(tools: &CommandRunner, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
+    tools.run_all(calls, &SecretStore::default()).into_iter().collect()
+}
+
+/// The deployed revision, and the number of a later one that failed.
+fn deployed(history: &[Revision]) -> Option<(&Revision, Option<u64>)> {
+    let last = history.last()?;
+    let has_failed = last.status == "failed";
+
+    match history.iter().rev().find(|revision| revision.status == "deployed") {
+        Some(revision) => Some((revision, has_failed.then_some(last.revision))),
+        // If the first installation failed, that revision counts, because its objects exist.
+        None if has_failed => Some((last, None)),
+        None => None,
+    }
+}
+
+/// Fetches the Erlang cookie and the password from the chart's own Secret, or from those that the
+/// pods refer to instead. `own_secret` is the name of mqctl's Secret, which does not count.
+///
+/// # Errors
+/// The cluster is unreachable, or the user may not read the Secrets.
+pub(crate) fn secret_of_chart(
+    tools: &CommandRunner,
+    target: &Target,
+    own_secret: &str,
+    template: &PodSpec,
+) -> Result<Option<Candidate>> {
+    let mut names = vec![target.stateful_set.as_str()];
+    names.extend(template.secret_names().into_iter().filter(|name| *name != target.stateful_set));
+    names.retain(|name| *name != own_secret);
+
+    let objects: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
+    let reply = tools.run(&kubectl::get(target, &objects), &SecretStore::default())?;
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get", &reply).into());
+    }
+
+    let credentials = pod_secrets::find_credentials(template, &kubectl::items(&reply));
+    Ok(credentials.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The numbers of the deployed and of the failed revision, in a history with these statuses.
+    fn numbers(statuses: &[&str]) -> Option<(u64, Option<u64>)> {
+        let mut history = Vec::new();
+        for (revision, &status) in (1..).zip(statuses) {
+            history.push(Revision { revision, status: status.to_owned(), chart: "c-1".to_owned() });
+        }
+        deployed(&history).map(|(revision, failed)| (revision.revision, failed))
+    }
+
+    #[test]
+    fn uses_the_deployed_revision() {
+        assert_eq!(numbers(&["superseded", "deployed"]), Some((2, None)));
+        assert_eq!(numbers(&["superseded", "deployed", "failed", "failed"]), Some((2, Some(4))));
+        assert_eq!(numbers(&["failed"]), Some((1, None)), "a first install that timed out");
+        assert_eq!(numbers(&["uninstalled"]), None);
+        assert_eq!(numbers(&[]), None);
+    }
+}

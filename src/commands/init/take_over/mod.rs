@@ -1,0 +1,248 @@
+//! `mqctl init NAME --from-release RELEASE`: drafts a profile for the release and adopts its
+//! secrets.
+
+use std::cell::RefCell;
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::{InitArgs, answers_from_flags, draft, may_replace, questions, read_files};
+use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::{self, ChartLocation, ChartRef, ChartRequest, LookupError};
+use crate::commands::credentials::adopt::{self, AdoptionRequest};
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::profile::draft::InitAnswers;
+use crate::profile::{Profile, Release, relative_to_profile};
+use crate::release::credentials;
+use crate::release::credentials::broker_check::{Candidate, Holder};
+use crate::release::permissions::INSTALL_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::units::ReleaseName;
+use crate::system::{secrets_file, yaml};
+use crate::ui::prompt::Interactivity;
+use comparison::ComparisonInput;
+use helm_release::ReleaseSnapshot;
+use planner::ImportInput;
+use to_profile::{Chart, ImportedProfile};
+
+mod comparison;
+pub(crate) mod helm_release;
+pub mod planner;
+pub mod pod_secrets;
+mod refusals;
+mod to_profile;
+
+/// The chart that the user has named for the release.
+struct NamedChart {
+    /// The reference for the profile. A path in it begins at the profile's folder.
+    reference: String,
+    /// The path from the current folder, if that is another one. Helm needs it, because the
+    /// profile's folder may not exist yet.
+    from_here: Option<ChartLocation>,
+}
+
+pub(super) fn run(args: &InitArgs, name: &str, path: &Path, context: &Context) -> Result<ExitCode> {
+    context.require_tools()?;
+    let answers = answers_from_flags(args, context, path)?;
+    let answers = questions::ask_namespace(answers, context.may_ask())?;
+    let release = parse_release_name(name)?;
+    let target = Target { release, ..context.target(&draft(&answers, path)?.profile)? };
+
+    let snapshot = helm_release::fetch(&context.tools, &target)?;
+    context.stop_if_interrupted()?;
+    let chart = named_chart(args, &snapshot, path, context.may_ask())?;
+    let chart_secret = fetch_chart_secret(context, &target, &snapshot)?;
+
+    let imported = draft_profile(context, &snapshot, answers, path, &chart, chart_secret.as_ref())?;
+    import(args, context, &snapshot, imported, chart_secret, chart)
+}
+
+fn draft_profile(
+    context: &Context,
+    snapshot: &ReleaseSnapshot,
+    answers: InitAnswers,
+    path: &Path,
+    chart: &NamedChart,
+    chart_secret: Option<&Candidate>,
+) -> Result<ImportedProfile> {
+    let helm = ChartLookup {
+        tools: &context.tools,
+        interactivity: Interactivity::NonInteractive,
+        policy: LookupPolicy::Always,
+    };
+
+    // Helm's own error says more than the message that no profile can be made.
+    let helm_error = RefCell::new(None);
+    let lookup = |request: &ChartRequest| {
+        let mut request = request.clone();
+        if let Some(location) = &chart.from_here {
+            request.location = location.clone();
+        }
+
+        match helm.metadata(&request) {
+            Err(LookupError::Failed(error)) => {
+                helm_error.replace(Some(error));
+                Err(LookupError::InvalidReference("Helm could not read the chart".to_owned()))
+            }
+            result => result,
+        }
+    };
+
+    let chart = Chart { reference: &chart.reference, lookup: &lookup, profile: path };
+    let known: Vec<&SecretStore> = chart_secret.iter().map(|secret| &secret.secrets).collect();
+    to_profile::to_profile(snapshot, answers, &chart, &known)
+        .map_err(|failure| helm_error.take().unwrap_or_else(|| failure.into()))
+}
+
+/// Checks the credentials of the release, compares the profile with its objects, and runs the plan.
+fn import(
+    args: &InitArgs,
+    context: &Context,
+    snapshot: &ReleaseSnapshot,
+    imported: ImportedProfile,
+    chart_secret: Option<Candidate>,
+    chart: NamedChart,
+) -> Result<ExitCode> {
+    let ImportedProfile { draft, alternatives, secret_values, secrets, mut warnings } = imported;
+    let release = &context.release(draft.profile.clone())?;
+    let local = credentials::local(context, &release.profile)?;
+    let mut state = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    require_same_user(release, &state)?;
+    warnings.extend(resized_volume(&release.profile, &state));
+
+    // The secrets file may have the secret values already, or others of the same names.
+    let file = local.file.clone();
+    let has_values_in_file = local.secrets.values.contains_all(&secret_values);
+    let replaces_values = !secret_values.conflicts_with(&local.secrets.values).is_empty();
+    let backup = if replaces_values { secrets_file::backup_path(&file) } else { None };
+
+    // The brokers confirm one of the candidates for cookie and password.
+    let from_values = Candidate { holder: Holder::Values, secrets };
+    let candidates = chart_secret.into_iter().chain([from_values]).collect();
+    let request = AdoptionRequest { release, new_password: false, written: false };
+    let (adoption, mut secrets) = request.plan(context, local, &mut state, candidates)?;
+    secrets.values = secret_values;
+
+    // Choose the draft that renders most like the release.
+    let mut to_render = release.profile.clone();
+    if let ChartRef::External(external) = &mut to_render.chart
+        && let Some(location) = chart.from_here
+    {
+        external.location = location;
+    }
+    let mut drafts = vec![draft];
+    drafts.extend(alternatives);
+    let profiles: Vec<&Profile> = drafts.iter().map(|draft| &draft.profile).collect();
+    let input = ComparisonInput {
+        context,
+        snapshot,
+        release: &context.release(to_render)?,
+        state: &state,
+        secrets: &secrets,
+    };
+    let (chosen, comparison) = input.choose(&profiles)?;
+
+    let plan = planner::take_over(ImportInput {
+        files: read_files(&drafts[chosen], may_replace(args, context))?,
+        release,
+        adoption,
+        comparison,
+        secret_values: &secrets.values,
+        secrets_file: (!has_values_in_file).then_some(file),
+        backup,
+        state: &state,
+        warnings,
+    })?;
+    context.run_plan(&plan, &mut secrets)
+}
+
+fn parse_release_name(name: &str) -> Result<String, Failure> {
+    match name.parse::<ReleaseName>() {
+        Ok(name) => Ok(name.to_string()),
+        Err(expected) => {
+            let message = format!("`--from-release`: {expected}, found `{}`", yaml::sanitize(name));
+            Err(Failure::before_changes(ErrorKind::Usage, message).hint(refusals::list_releases()))
+        }
+    }
+}
+
+/// Takes the chart from `--chart` or from a prompt.
+fn named_chart(
+    args: &InitArgs,
+    snapshot: &ReleaseSnapshot,
+    profile: &Path,
+    may_ask: bool,
+) -> Result<NamedChart> {
+    let mut typed = match &args.chart {
+        Some(chart) => chart.clone(),
+        None if may_ask => questions::ask_chart(snapshot)?,
+        None => {
+            let message = format!(
+                "--chart is required: `{}` was installed with {}",
+                snapshot.release, snapshot.revision.chart
+            );
+            let failure = Failure::before_changes(ErrorKind::Usage, message);
+            return Err(failure.hint(snapshot.chart_hint()).into());
+        }
+    };
+
+    // Shell completion leaves out the `./` before a chart folder. Helm, too, prefers such a folder
+    // to a repository of the same name.
+    let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
+    if !is_path && chart::describe(Path::new(&typed)).is_ok() {
+        typed.insert_str(0, "./");
+    }
+
+    let reference = relative_to_profile(profile, &typed);
+    let from_here = (reference != typed).then(|| ChartLocation::Local(typed.into()));
+    Ok(NamedChart { reference, from_here })
+}
+
+/// Fetches the credentials from the Secret that the chart created, or from the one that its pods
+/// refer to.
+fn fetch_chart_secret(
+    context: &Context,
+    target: &Target,
+    snapshot: &ReleaseSnapshot,
+) -> Result<Option<Candidate>> {
+    let set = &snapshot.live;
+    let target = Target { stateful_set: set.metadata.name.clone(), ..target.clone() };
+    let own_secret = format!("{}-mqctl-credentials", snapshot.release);
+    helm_release::secret_of_chart(&context.tools, &target, &own_secret, &set.spec.template.spec)
+}
+
+/// Refuses an existing mqctl Secret that is for another user.
+fn require_same_user(release: &Release, state: &ClusterState) -> Result<(), Failure> {
+    let Release { profile, target, .. } = release;
+    let user = &profile.credentials.username;
+    let Some(recorded) = &state.secret_annotations.username else { return Ok(()) };
+    if recorded == user {
+        return Ok(());
+    }
+
+    let name = &profile.release;
+    let message =
+        format!("the user of `{name}` is `{user}`, but mqctl's Secret is for `{recorded}`");
+    let secret = format!("{name}-mqctl-credentials");
+    let show = target.kubectl(&["get", "secret", &secret, "--output", "yaml"]);
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(show.comment("shows its release"))
+        .code(ErrorCode::Username))
+}
+
+/// Warns if a volume was resized. The StatefulSet keeps the size that it was created with.
+fn resized_volume(profile: &Profile, state: &ClusterState) -> Option<String> {
+    let size = &profile.storage.size;
+    let claim = state.claims.iter().find(|claim| claim.requested_bytes() != Some(size.bytes()))?;
+
+    Some(format!(
+        "`storage.size`: volume `{}` has {}, but the StatefulSet requests {size}",
+        claim.metadata.name,
+        claim.size()
+    ))
+}

@@ -1,0 +1,128 @@
+//! The errors for releases that cannot be imported, each with the reason.
+
+use serde_json::Value;
+
+use crate::chart::EmbeddedChart;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{HelmRelease, Revision};
+use crate::kube::objects;
+use crate::kube::objects::rabbitmq_cluster;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::target::Target;
+use crate::text::{Command, text};
+
+/// The error for a release that does not exist. It lists the existing ones, or names the cluster
+/// operator as the owner.
+pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value]) -> Failure {
+    let Target { release, namespace, .. } = target;
+    if sets.iter().any(|set| is_owned_by_operator(set, release)) {
+        return foreign_rabbitmq_cluster(target);
+    }
+
+    let names: Vec<&str> = releases.iter().map(|release| release.name.as_str()).collect();
+    let existing = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    let message = format!(
+        "no Helm release `{release}` in namespace `{namespace}`; existing releases: {existing}"
+    );
+    refusal(message).hint(list_releases().comment("then add --namespace NAME"))
+}
+
+pub(super) fn list_releases() -> Command {
+    Command::new(["helm", "list", "--all-namespaces"])
+}
+
+/// The user may have named the RabbitmqCluster, or its StatefulSet `NAME-server`.
+fn is_owned_by_operator(set: &Value, release: &str) -> bool {
+    let names = [release, release.strip_suffix("-server").unwrap_or(release)];
+
+    let mut owners = set["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+    owners.any(|owner| {
+        owner["kind"] == rabbitmq_cluster::KIND && names.iter().any(|name| owner["name"] == *name)
+    })
+}
+
+fn foreign_rabbitmq_cluster(target: &Target) -> Failure {
+    let release = &target.release;
+    let message = format!(
+        "`{release}` is a RabbitmqCluster that mqctl has not created, \
+         so its settings cannot be imported"
+    );
+    let adopt = "write a profile with `chart: operator`, and adopt the cluster: \
+                 see mqctl's docs/operator.md";
+    let show = target.kubectl(&["get", "rabbitmqcluster", release, "--output", "yaml"]);
+
+    refusal(message).hint(adopt).hint(show.comment("shows its settings"))
+}
+
+/// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.
+pub(super) fn require_idle(target: &Target, release: &HelmRelease) -> Result<(), Failure> {
+    if !release.pending() {
+        return Ok(());
+    }
+
+    let name = &target.release;
+    let HelmRelease { status, revision, updated, .. } = release;
+    let minute = updated.get(..16).unwrap_or(updated);
+    let message = format!(
+        "`{name}` is {status} since {minute} (revision {revision}): Helm may still be running"
+    );
+
+    let mut failure = Failure::before_changes(ErrorKind::TimedOut, message)
+        .hint("run the same command again when Helm has ended")
+        .code(ErrorCode::HelmPending);
+    if release.is_interrupted_upgrade() {
+        let rollback = target.helm(&["rollback", name]);
+        failure = failure.hint(rollback.comment("if Helm is not running any more"));
+    }
+    Err(failure)
+}
+
+/// The error for an uninstalled release, of which only the history is left.
+pub(super) fn uninstalled(target: &Target, release: &HelmRelease) -> Failure {
+    let name = &target.release;
+    let message = format!("`{name}` is {}: none of its revisions is deployed", release.status);
+    refusal(message).hint(target.helm(&["history", name]))
+}
+
+/// Returns the StatefulSet whose pods run RabbitMQ. The manifest must contain exactly one.
+pub(super) fn require_one_stateful_set(
+    target: &Target,
+    revision: &Revision,
+    manifest: &[Value],
+) -> Result<StatefulSet, Failure> {
+    let release = &target.release;
+    let chart = &revision.chart;
+    let is_own_chart = EmbeddedChart::from_title(chart) == Some(EmbeddedChart::Operator);
+    if !is_own_chart && manifest.iter().any(|object| object["kind"] == rabbitmq_cluster::KIND) {
+        return Err(foreign_rabbitmq_cluster(target));
+    }
+
+    let manifest = rabbitmq_cluster::with_stateful_sets(manifest);
+    let sets = manifest.iter().filter(|object| objects::kind(object) == "StatefulSet");
+    let mut sets: Vec<StatefulSet> = sets.map(objects::read).collect::<Result<_, _>>()?;
+    sets.retain(|set| set.broker_container().is_some());
+
+    let failure = match sets.len() {
+        1 => return Ok(sets.remove(0)),
+        0 => refusal(format!("`{release}` uses chart `{chart}`, which does not run RabbitMQ"))
+            .hint(target.helm(&["list"])),
+        _ => {
+            let names: Vec<&str> = sets.iter().map(|set| set.metadata.name.as_str()).collect();
+            let names = names.join(", ");
+            refusal(format!("`{release}` has several StatefulSets that run RabbitMQ: {names}"))
+        }
+    };
+    Err(failure.code(ErrorCode::ReleaseTaken))
+}
+
+/// The error for a StatefulSet that was deleted outside Helm.
+pub(super) fn missing_stateful_set(target: &Target, name: &str) -> Failure {
+    let release = &target.release;
+    refusal(format!("StatefulSet `{name}` of release `{release}` does not exist any more"))
+        .hint(text!["restore it first: ", target.helm(&["rollback", release])])
+}
+
+pub(super) fn refusal(message: String) -> Failure {
+    Failure::before_changes(ErrorKind::Mismatch, message)
+}

@@ -1,0 +1,349 @@
+//! The profile that describes an imported release. Chart, image, size and user become fields. All
+//! other values go under `values:`, with references in place of secrets.
+
+use std::path::Path;
+
+use serde_json::{Map, Value};
+
+use super::helm_release::ReleaseSnapshot;
+use super::refusals::refusal;
+use crate::chart::{self, ChartFamily};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::objects::stateful_set::ClaimTemplate;
+use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
+use crate::profile::{ChartLookupFn, Image, InvalidProfile, Profile, name_of, remove};
+use crate::release::state::pod::image_parts;
+use crate::system::secret::extraction::move_secrets;
+use crate::system::secret::references::{SecretValues, reference};
+use crate::system::secret::{Secret, SecretStore};
+use crate::text::{mqctl, text};
+
+/// The chart of the release.
+pub(super) struct Chart<'a> {
+    /// The reference as the profile must contain it.
+    pub(super) reference: &'a str,
+    pub(super) lookup: ChartLookupFn<'a>,
+    /// The path of the new profile, at which a relative reference begins.
+    pub(super) profile: &'a Path,
+}
+
+/// The result of the import.
+pub(crate) struct ImportedProfile {
+    pub(crate) draft: ProfileDraft,
+    /// The same profile, but the chart also gets the password as a value, and then the cookie too,
+    /// as in the release. Templates may use them for more than the chart's own Secret.
+    pub(crate) alternatives: Vec<ProfileDraft>,
+    pub(crate) secret_values: SecretValues,
+    /// The Erlang cookie and the password, if the values contained them.
+    pub(crate) secrets: SecretStore,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Creates the profile. `known` contains secrets that must not appear in it.
+///
+/// # Errors
+/// The chart or the user is not the release's, or no profile can describe the release: exit 78,
+/// nothing changed.
+pub(super) fn to_profile(
+    snapshot: &ReleaseSnapshot,
+    answers: InitAnswers,
+    chart: &Chart<'_>,
+    known: &[&SecretStore],
+) -> Result<ImportedProfile, Failure> {
+    // A first profile without values shows which values the chart has for the fields.
+    let answers = with_live_fields(snapshot, answers);
+    let (bare, family) = bare_profile(snapshot, &answers, chart)?;
+    let answers = with_user(snapshot, answers, &bare)?;
+
+    // Keep only the values that neither the fields nor the defaults of the chart cover.
+    let mut values = snapshot.values.clone();
+    let secrets = take_credentials(&mut values, &bare);
+    remove_own_values(&mut values, &bare);
+    bare.chart.contents().remove_defaults(&mut values);
+    let mut warnings = release_warnings(snapshot);
+    warnings.extend(remove_ignored_values(&mut values, &bare));
+
+    // A StatefulSet that was recreated as `Parallel` outside Helm stays so.
+    let was_made_parallel =
+        snapshot.live.spec.is_parallel() && !snapshot.rendered.spec.is_parallel();
+    if was_made_parallel && !bare.is_parallel() {
+        values.insert("podManagementPolicy".to_owned(), "Parallel".into());
+    }
+
+    let known: Vec<&SecretStore> = known.iter().copied().chain([&secrets]).collect();
+    let user = answers.get(InitField::Username).unwrap_or(&bare.credentials.username);
+    let secret_values = move_secrets(&mut values, &known, user);
+
+    let draft = draft_profile(snapshot, &answers, chart, family, values.clone())
+        .map_err(|error| invalid_profile(snapshot, &error))?;
+    require_same_chart(snapshot, &draft.profile)?;
+    require_same_names(snapshot, &draft.profile)?;
+
+    // Each alternative passes one more of the credentials as a value.
+    let mut values = Value::Object(values);
+    let mut alternatives = Vec::new();
+    for (path, kind) in bare.chart.credential_values() {
+        if secrets.get(kind).is_some() {
+            chart::set(&mut values, path, reference(kind.key()).into());
+            let values = values.as_object().cloned().unwrap_or_default();
+            let alternative = draft_profile(snapshot, &answers, chart, family, values);
+            alternatives.push(alternative.map_err(|error| invalid_profile(snapshot, &error))?);
+        }
+    }
+
+    Ok(ImportedProfile { draft, alternatives, secret_values, secrets, warnings })
+}
+
+fn draft_profile(
+    snapshot: &ReleaseSnapshot,
+    answers: &InitAnswers,
+    chart: &Chart<'_>,
+    family: Option<ChartFamily>,
+    values: Map<String, Value>,
+) -> Result<ProfileDraft, InvalidProfile> {
+    let version = chart::split_title(&snapshot.revision.chart).map_or("", |(_, version)| version);
+    let release = ImportedRelease {
+        release: snapshot.release.clone(),
+        chart: chart.reference.to_owned(),
+        version: Some(version.to_owned()),
+        dialect: family.map(ChartFamily::as_str),
+        values,
+    };
+
+    answers.clone().with_release(release).draft(chart.profile, chart.lookup)
+}
+
+/// Takes the fields from the live StatefulSet. Its claim template, which is immutable, contains the
+/// storage class.
+fn with_live_fields(snapshot: &ReleaseSnapshot, mut answers: InitAnswers) -> InitAnswers {
+    let broker = chart::broker(&snapshot.live, Image::REPOSITORY);
+    let image = broker.and_then(|container| container.image.as_deref());
+    if let Some((repository, tag)) = image.and_then(image_parts) {
+        answers = answers.with(InitField::Repository, repository).with(InitField::Tag, tag);
+    }
+
+    // If the StatefulSet is scaled to zero, the number in Helm's manifest counts.
+    let replicas = [snapshot.live.spec.replicas, snapshot.rendered.spec.replicas];
+    if let Some(replicas) = replicas.into_iter().flatten().find(|replicas| *replicas > 0) {
+        answers = answers.with(InitField::Replicas, replicas.to_string());
+    }
+
+    let Some(claim) = data_claim(snapshot) else { return answers };
+    if let Some(class) = &claim.spec.storage_class_name {
+        answers = answers.with(InitField::Class, class);
+    }
+    if let Some(size) = claim.spec.resources.request("storage") {
+        answers = answers.with(InitField::Size, size);
+    }
+    answers
+}
+
+/// The claim template of the volume with the broker's data. `None` if it is not clear which one
+/// that is.
+fn data_claim(snapshot: &ReleaseSnapshot) -> Option<&ClaimTemplate> {
+    chart::data_claim(&snapshot.live, chart::broker(&snapshot.live, Image::REPOSITORY)?)
+}
+
+/// Creates the profile without values. Also returns the family of the chart, if the profile has to
+/// name it.
+fn bare_profile(
+    snapshot: &ReleaseSnapshot,
+    answers: &InitAnswers,
+    chart: &Chart<'_>,
+) -> Result<(Profile, Option<ChartFamily>), Failure> {
+    let error = match draft_profile(snapshot, answers, chart, None, Map::new()) {
+        Ok(draft) => return Ok((draft.profile, None)),
+        Err(error) => error,
+    };
+
+    // If the chart itself does not show its family, the release's values do.
+    let family = ChartFamily::detect_from_values(&snapshot.all_values);
+    if family.is_some() {
+        if let Ok(draft) = draft_profile(snapshot, answers, chart, family, Map::new()) {
+            return Ok((draft.profile, family));
+        }
+    } else if error.mistakes.iter().any(|mistake| mistake.path == "chart.dialect") {
+        return Err(unknown_chart(snapshot, chart.profile));
+    }
+    Err(invalid_profile(snapshot, &error))
+}
+
+/// Takes the first user from the release's values. `--username` may name the same user, but no
+/// other.
+fn with_user(
+    snapshot: &ReleaseSnapshot,
+    answers: InitAnswers,
+    bare: &Profile,
+) -> Result<InitAnswers, Failure> {
+    let Some(user) = first_user(snapshot, bare) else { return Ok(answers) };
+
+    if let Some(flag) = answers.get(InitField::Username)
+        && flag != user
+    {
+        let release = &snapshot.release;
+        let message = format!("`{release}` was installed with the user `{user}`, not `{flag}`");
+        return Err(refusal(message).hint("omit --username").code(ErrorCode::Username));
+    }
+    Ok(answers.with(InitField::Username, user))
+}
+
+/// The first user from the chart's value for it, or else the chart's default user.
+fn first_user<'a>(snapshot: &'a ReleaseSnapshot, bare: &Profile) -> Option<&'a str> {
+    let values = &snapshot.all_values;
+    let own = bare.chart.own_values();
+    if let Some((path, _)) = own.iter().find(|(_, field)| *field == InitField::Username.path()) {
+        return text_at(values, path);
+    }
+
+    let (path, default_user) = bare.chart.other_user()?;
+    if let Some(user) = text_at(values, path) {
+        return Some(user);
+    }
+
+    // If the user is in a Secret, the values do not contain the name.
+    let is_in_secret = own
+        .iter()
+        .any(|(path, _)| path.ends_with(&["user", "secretKey"]) && text_at(values, path).is_some());
+    if is_in_secret { None } else { Some(default_user) }
+}
+
+/// The string at this path, unless it is empty.
+fn text_at<'a>(values: &'a Value, path: &[&str]) -> Option<&'a str> {
+    value_at(values, path)?.as_str().filter(|text| !text.is_empty())
+}
+
+pub(super) fn value_at<'a>(values: &'a Value, path: &[&str]) -> Option<&'a Value> {
+    path.iter().try_fold(values, |parent, key| parent.get(key))
+}
+
+/// Moves the cookie and the password out of the values.
+fn take_credentials(values: &mut Map<String, Value>, bare: &Profile) -> SecretStore {
+    let mut secrets = SecretStore::default();
+    for (path, kind) in bare.chart.credential_values() {
+        let secret = match chart::find_in(values, path) {
+            Some(Value::String(text)) => Secret::new(text),
+            // `helm --set` converts digits to a number.
+            Some(Value::Number(number)) => Secret::new(&number.to_string()),
+            _ => None,
+        };
+        if let Some(secret) = secret {
+            secrets.insert(kind, secret);
+        }
+        remove(values, path);
+    }
+    secrets
+}
+
+/// Removes the values that mqctl sets itself.
+fn remove_own_values(values: &mut Map<String, Value>, bare: &Profile) {
+    for (path, _) in bare.chart.own_values() {
+        remove(values, &path);
+    }
+    for path in bare.chart.secret_key_values() {
+        remove(values, path);
+    }
+    if let Some((path, _)) = bare.chart.other_user() {
+        remove(values, path);
+    }
+}
+
+/// Removes values that the chart does not read, which a profile must not contain. Returns a warning
+/// for each.
+fn remove_ignored_values(values: &mut Map<String, Value>, bare: &Profile) -> Vec<String> {
+    let before = Value::Object(values.clone());
+
+    let mut warnings = Vec::new();
+    for path in bare.chart.ignored_values() {
+        if value_at(&before, path).is_some() {
+            remove(values, path);
+            let key = path.join(".");
+            warnings.push(format!("`values.{key}` was left out: this chart ignores it"));
+        }
+    }
+    warnings
+}
+
+fn release_warnings(snapshot: &ReleaseSnapshot) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(failed) = snapshot.failed {
+        let deployed = snapshot.revision.revision;
+        warnings.push(format!(
+            "revision {failed} has failed; \
+             the profile describes revision {deployed}, which is deployed"
+        ));
+    }
+
+    if data_claim(snapshot).is_none() {
+        warnings.push(String::from(
+            "its brokers have no volumes: every restart deletes their data, also during an upgrade",
+        ));
+    }
+    warnings
+}
+
+fn require_same_chart(snapshot: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
+    let chart = &snapshot.revision.chart;
+    if profile.uses_chart(chart) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "`{}` uses chart `{chart}`, but --chart is {}",
+        snapshot.release,
+        profile.chart_title()
+    );
+    Err(refusal(message).hint(snapshot.chart_hint()).code(ErrorCode::ReleaseTaken))
+}
+
+/// Checks that the StatefulSet and its claims have the names that mqctl expects.
+fn require_same_names(snapshot: &ReleaseSnapshot, profile: &Profile) -> Result<(), Failure> {
+    let expected = profile.names();
+    let set = &snapshot.live.metadata.name;
+    let claim = data_claim(snapshot).map(|template| format!("{}-{set}-0", template.metadata.name));
+    let has_same_claim = claim.is_none() || claim.as_ref() == expected.claims.first();
+    if expected.stateful_set == *set && has_same_claim {
+        return Ok(());
+    }
+
+    let with_claim = match claim {
+        Some(claim) => format!(" with the claim `{claim}`"),
+        None => String::new(),
+    };
+    Err(refusal(format!(
+        "`{}` has StatefulSet `{set}`{with_claim}, \
+         but mqctl expects `{}` with the claim `{}` for this chart",
+        snapshot.release,
+        expected.stateful_set,
+        expected.claims.first().map_or("", String::as_str)
+    )))
+}
+
+/// The error for a chart of an unknown family. The user has to name its values.
+fn unknown_chart(snapshot: &ReleaseSnapshot, profile: &Path) -> Failure {
+    let message = format!(
+        "`{}` uses chart `{}`, whose values mqctl does not know",
+        snapshot.release, snapshot.revision.chart
+    );
+    let write = format!(
+        "write {} with `chart.dialect: custom`: see mqctl's docs/other-charts.md",
+        profile.display()
+    );
+    let name = name_of(profile);
+    let adopt = text![mqctl!["credentials", "adopt", name].comment("then "), mqctl!["plan", name]];
+
+    refusal(message).hint(write).hint(adopt)
+}
+
+fn invalid_profile(snapshot: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {
+    let mut message = format!("mqctl cannot describe `{}` in a profile", snapshot.release);
+    for mistake in &error.mistakes {
+        message += &format!("\n  {:<20}  {}", mistake.path, mistake.message);
+    }
+
+    let failure = refusal(message);
+    if error.mistakes.iter().any(|mistake| mistake.path.starts_with("chart.")) {
+        return failure.hint(snapshot.chart_hint());
+    }
+    failure
+}

@@ -1,0 +1,113 @@
+//! `mqctl delete NAME [--purge]`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::definitions::export_first;
+use crate::commands::deploy::preconditions::deletes_volumes;
+use crate::commands::deploy::steps::{pending_release, repair_record};
+use crate::commands::migrate;
+use crate::context::Context;
+use crate::engine::{Plan, lease};
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::helm_records;
+use crate::release::helm_records::HelmRecords;
+use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions};
+use crate::release::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+
+pub mod planner;
+
+/// Uninstall a release and keep its data
+///
+/// Stops the brokers one by one and uninstalls the Helm release. The volumes, the Secret with the
+/// credentials, the Service for external clients and the profile are kept. `mqctl install` brings
+/// the cluster back with its data.
+///
+/// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs
+/// the release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile
+/// and its secrets file are kept.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl delete prodmq                              keep the data
+  mqctl delete prodmq --purge                      delete the data; asks for the release name
+  mqctl delete prodmq --purge --confirm prodmq     delete the data without a prompt")]
+pub struct DeleteArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Delete the volumes and the Secret too; all messages are lost
+    #[arg(long)]
+    pub purge: bool,
+    /// Repair the Helm release record if it uses a removed Kubernetes API
+    ///
+    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
+    /// flag, unless you pass --yes.
+    #[arg(long)]
+    pub repair_record: bool,
+}
+
+pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    context.require_tools()?;
+
+    let (mut plan, state) = plan(context, &release, args)?;
+    let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
+    plan.steps.splice(0..0, migration_step);
+
+    // Save the definitions if they are about to be lost.
+    if args.purge && state.has_existing_data() {
+        let hint = mqctl!["delete", release.profile.name].comment("then --purge needs no export");
+        export_first::unless_down(context, &mut plan, &state, hint)?;
+    } else if state.stateful_set.is_some() && state.claims.is_empty() {
+        // Without volumes, the data is in the pods.
+        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
+    }
+
+    context.run_plan(&plan, &mut SecretStore::default())
+}
+
+/// Reads the release and plans its deletion.
+pub(crate) fn plan(
+    context: &Context,
+    release: &Release,
+    args: &DeleteArgs,
+) -> Result<(Plan, ClusterState)> {
+    let Release { profile, target, .. } = release;
+    let mut permissions = DELETE_PERMISSIONS.to_vec();
+    if args.purge {
+        permissions.extend(PURGE_PERMISSIONS);
+    }
+    let query = StateQuery::new(release, &permissions);
+    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    require_permissions(&state, target)?;
+    planner::require_own_release(profile, &state)?;
+
+    // Helm must be able to uninstall the release.
+    let records = match &state.release {
+        Some(_) => helm_records::fetch(&context.tools, release)?,
+        None => HelmRecords::default(),
+    };
+    match repair_record::refusal(release, &records, "delete") {
+        Some(refusal) if !context.allows(args.repair_record) => return Err(refusal.into()),
+        // If `helm uninstall` failed because of the record, no Helm process runs any more.
+        Some(_) => {}
+        None => pending_release::require_no_running_helm(release, &state, context.now())?,
+    }
+
+    if !args.purge
+        && let Some(set) = &state.stateful_set
+        && let Some(refusal) = deletes_volumes(target, set, &["whenScaled", "whenDeleted"])
+    {
+        return Err(refusal.into());
+    }
+
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let mut plan = planner::delete(release, &state, args.purge, timeout);
+    plan.steps.splice(0..0, repair_record::steps(release, &records));
+    Ok((plan, state))
+}

@@ -1,0 +1,45 @@
+//! `mqctl start NAME`
+
+use anyhow::Result;
+use clap::Args;
+
+use super::stop::planner::StopInput;
+use super::stop::{self, read_all_objects};
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::credentials;
+use crate::release::observe::require_permissions_for;
+
+/// Start the brokers of a stopped release
+///
+/// Scales the StatefulSet to the number of brokers that it had before the stop. If mqctl did not
+/// stop the release, the number is `replicas` of the profile. Then mqctl waits until all brokers
+/// form one cluster and accept a login.
+///
+/// The same command resumes an interrupted start. Exit code 75 means that a wait timed out.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl start prodmq                         show the plan and ask
+  mqctl start prodmq --yes --timeout 15m     for scheduled jobs")]
+pub struct StartArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    context.require_tools()?;
+    let local = credentials::local(context, profile)?;
+    let mut state = read_all_objects(context, &release)?;
+
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let plan = stop::planner::start(&StopInput { release: &release, state: &state, timeout })?;
+    require_permissions_for(plan.ops(), &state, target)?;
+
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    context.run_plan(&plan, &mut credentials.secrets)
+}

@@ -1,0 +1,72 @@
+//! `mqctl stop NAME`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::deploy::steps::pending_release;
+use crate::context::Context;
+use crate::engine::lease;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::credentials;
+use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions_for};
+use crate::release::permissions::STOP_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use planner::StopInput;
+
+pub(crate) mod planner;
+
+/// Stop all brokers and keep the release and its data
+///
+/// Stops the brokers in the same order as `mqctl delete`, and scales the StatefulSet to zero. The
+/// Helm release, the volumes, the Secrets and the Services are kept. mqctl refuses to stop brokers
+/// if this would delete their data.
+///
+/// `mqctl start` starts the same number of brokers again. Until then, `mqctl install` and `mqctl
+/// upgrade` exit with 78. The StatefulSet records who stopped the cluster and when.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl stop prodmq           show the plan and ask
+  mqctl stop prodmq --yes     for scheduled jobs")]
+pub struct StopArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    context.require_tools()?;
+    let state = read_all_objects(context, &release)?;
+    require_no_rotation(&release, &state)?;
+
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let input = StopInput { release: &release, state: &state, timeout };
+    let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let plan = planner::stop(&input, context.user(), now)?;
+    require_permissions_for(plan.ops(), &state, &release.target)?;
+
+    context.run_plan(&plan, &mut SecretStore::default())
+}
+
+/// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm
+/// may be running.
+pub(crate) fn read_all_objects(context: &Context, release: &Release) -> Result<ClusterState> {
+    let query = StateQuery::new(release, &STOP_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
+    Ok(state)
+}
+
+/// Refuses to stop a broker during an interrupted rotation. Only running brokers can finish it, and
+/// a start needs its result.
+pub(crate) fn require_no_rotation(release: &Release, state: &ClusterState) -> Result<()> {
+    if let Some(secret) = &state.secret
+        && let Some(name) = credentials::interrupted_rotation(secret, &state.secret_annotations)
+    {
+        return Err(credentials::unfinished(name, &release.profile));
+    }
+    Ok(())
+}

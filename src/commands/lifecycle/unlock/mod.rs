@@ -1,0 +1,55 @@
+//! `mqctl unlock NAME`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::deploy::steps::repair_record;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::helm::HelmRelease;
+use crate::release::helm_records;
+use crate::release::observe::{
+    StateQuery, fetch_interrupted_upgrade, fetch_state, require_permissions,
+};
+use crate::release::permissions::UNLOCK_PERMISSIONS;
+use crate::system::secret::SecretStore;
+
+mod planner;
+
+/// Remove the lock that another mqctl process holds on a release
+///
+/// Use this command if the other process hangs or must stop. It finishes its current step and then
+/// ends. A process that was killed needs no unlock. The next command takes over its lock, on the
+/// same computer at once, on another one after 45 seconds.
+///
+/// If Helm was interrupted, mqctl also rolls the release back to the previous revision, which may
+/// restart pods. It uninstalls a first installation that never finished. The plan shows which of
+/// the two it does. Volumes are kept.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl unlock prodmq --dry-run     show who holds the lock
+  mqctl unlock prodmq               show the plan and ask")]
+pub struct UnlockArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    context.require_tools()?;
+    let mut state = fetch_state(&context.tools, &StateQuery::new(&release, &UNLOCK_PERMISSIONS))?;
+    require_permissions(&state, &release.target)?;
+
+    // If Helm cannot use a record, the commands that clear the release make it worse.
+    if state.release.as_ref().is_some_and(HelmRelease::pending) {
+        let records = helm_records::fetch(&context.tools, &release)?;
+        if let Some(refusal) = repair_record::refusal(&release, &records, "upgrade") {
+            return Err(refusal.into());
+        }
+    }
+
+    fetch_interrupted_upgrade(&context.tools, &release, &mut state)?;
+    context.run_plan(&planner::unlock(&release, &state), &mut SecretStore::default())
+}

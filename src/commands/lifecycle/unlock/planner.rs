@@ -1,0 +1,63 @@
+//! Removes the lock that another mqctl process holds, or has left behind.
+
+use crate::commands::deploy::steps::pending_release;
+use crate::engine::{LeaseRequest, Plan, Step};
+use crate::profile::Release;
+use crate::release::state::{Baseline, ClusterState};
+use crate::text::{Text, mqctl, text};
+
+/// Plans an unlock. The plan is empty if the release is not locked and no Helm operation was
+/// interrupted.
+///
+/// mqctl takes over the Lease, even from a running process, and releases it at the end. No other
+/// process can acquire it in between.
+pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
+    let name = &release.profile.name;
+    let is_expired = state.lease.as_ref().is_some_and(|lease| lease.is_expired);
+    let mut steps = Vec::new();
+    let mut warnings = Vec::new();
+
+    if let Some(lease) = &state.lease {
+        let title = format!("Lease {}", release.names.lease);
+        let mut detail = format!("held by {lease}");
+        if is_expired {
+            detail += "; that process has ended";
+        } else {
+            warnings.push(Text::from(
+                "the process that holds the lock may still run; it stops after its current step",
+            ));
+        }
+        steps.push(Step::changes(&title, detail).done(format!("{title} removed")));
+    }
+
+    // mqctl cannot see the processes of other computers.
+    if let Some(helm_release) = &state.release
+        && helm_release.pending()
+        && !is_expired
+    {
+        warnings.push(Text::from(format!(
+            "make sure that no Helm process is running: the release is `{}`",
+            helm_release.status
+        )));
+    }
+
+    // The holder may go on changing the release. That matters only to a step that changes it too.
+    let repair = pending_release::clear(&release.target, state, false);
+    let baseline = if repair.is_some() { state.baseline.clone() } else { Baseline::default() };
+    steps.extend(repair);
+
+    let next = text!["unlocked.   ", mqctl!["status", name], "     ", mqctl!["install", name]];
+    Plan {
+        summary: "unlock".to_owned(),
+        warnings,
+        no_change_message: "nothing to unlock: no process holds a lock".to_owned(),
+        next_steps: vec![next],
+        lease: Some(LeaseRequest {
+            profile: name.clone(),
+            from: state.lease.clone(),
+            baseline,
+            additional: None,
+        }),
+        ..Plan::new("unlock", release, state, steps)
+    }
+}

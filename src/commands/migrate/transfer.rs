@@ -1,0 +1,417 @@
+//! Checks the messages of a migration: counts them in both clusters, waits until the old cluster is
+//! empty, and counts again.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::{Execution, timed_out};
+use crate::engine::report::Finding;
+use crate::engine::{Task, wait};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::inventory::{self, ClientConnection, ClusterInventory};
+use crate::system::units::{count, format_duration, named};
+use crate::text::mqctl;
+
+/// The time limit for complete answers. A queue whose leader does not answer may be electing a new
+/// one.
+const ELECTION: Duration = Duration::from_secs(60);
+
+/// How to reach one of the two clusters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterEndpoint {
+    /// The profile's name.
+    pub name: String,
+    pub target: Target,
+    pub pod: String,
+    pub user: String,
+    /// The Service for clients inside the cluster, with its port.
+    pub host: String,
+}
+
+impl ClusterEndpoint {
+    /// Returns the AMQP address, without the password.
+    pub fn address(&self) -> String {
+        format!("amqp://{}@{}", self.user, self.host)
+    }
+
+    /// Fails unless the leader of every queue has reported its messages, and every broker its
+    /// clients.
+    pub(super) fn require_complete(
+        &self,
+        inventory: Option<ClusterInventory>,
+    ) -> Result<ClusterInventory, Failure> {
+        match inventory {
+            Some(inventory) if is_complete(&inventory) => Ok(inventory),
+            incomplete => Err(self.incomplete_answer(incomplete.as_ref())),
+        }
+    }
+
+    fn incomplete_answer(&self, inventory: Option<&ClusterInventory>) -> Failure {
+        let Self { name, pod, .. } = self;
+        let message = match inventory.map(ClusterInventory::unresponsive_queues) {
+            None => format!("`{pod}` did not report its queues"),
+            Some(queues) if queues.is_empty() => {
+                format!("a broker of `{name}` did not report its clients")
+            }
+            Some(queues) => format!(
+                "no broker reported the messages in {} of `{name}`: {}",
+                count(queues.len(), "queue"),
+                named(&queues)
+            ),
+        };
+        Failure::new(ErrorKind::TimedOut, message).hint(mqctl!["doctor", name])
+    }
+
+    /// Asks the cluster until its answer is complete.
+    fn wait_for_inventory(&self, run: &Execution<'_>) -> Result<ClusterInventory> {
+        let mut last = None;
+        wait::poll(run, ELECTION.min(run.plan.timeout), || {
+            last = self.fetch_inventory(run)?;
+            Ok(Some(last.as_ref().is_some_and(is_complete)))
+        })?;
+        Ok(self.require_complete(last)?)
+    }
+
+    fn fetch_inventory(&self, run: &Execution<'_>) -> Result<Option<ClusterInventory>> {
+        let reply = run.run(&inventory::query(&self.target, &self.pod))?;
+        Ok(inventory::read(&reply))
+    }
+
+    fn describe(&self, totals: Totals) -> String {
+        let queues = count(totals.queues, "queue");
+        format!("{} has {queues} with {}", self.name, count(totals.messages, "message"))
+    }
+}
+
+/// A check of both clusters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransferCheck {
+    pub old: ClusterEndpoint,
+    pub new: ClusterEndpoint,
+    pub stage: TransferStage,
+}
+
+/// The purpose of the check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransferStage {
+    /// Counts the messages. `both` is false if the new release is not installed yet.
+    Count { both: bool },
+    /// Waits until the queues of the old cluster are empty.
+    Empty,
+    /// Checks whether the new cluster has everything.
+    Compare,
+    /// Checks that no client is connected to the old cluster.
+    NoClients,
+    /// Checks that nothing is left in the old cluster, and that the new one lacks nothing.
+    ReadyToRetire,
+}
+
+impl Task for TransferCheck {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        match self.stage {
+            TransferStage::Count { both } => self.count_before(run, both),
+            TransferStage::Empty => self.wait_until_empty(run),
+            TransferStage::Compare => self.count_after(run),
+            TransferStage::NoClients => self.require_no_clients(run),
+            TransferStage::ReadyToRetire => self.require_ready_to_retire(run),
+        }
+    }
+
+    fn is_wait(&self) -> bool {
+        self.stage == TransferStage::Empty
+    }
+}
+
+impl TransferCheck {
+    /// Asks the new cluster first, so that messages that move between the two requests are not
+    /// counted twice.
+    fn count_before(&self, run: &mut Execution<'_>, both: bool) -> Result<()> {
+        let new = if both { Some(self.new.wait_for_inventory(run)?) } else { None };
+        let old = self.old.wait_for_inventory(run)?;
+
+        let before = BothTotals::of(&old, new.as_ref());
+        run.progress.message(&format!("before: {}", self.describe(before)));
+
+        let is_moving = new.as_ref().is_some_and(|new| !new.shovels.is_empty());
+        let certainly_in_old = if is_moving { old.ready() } else { old.messages() };
+        run.report.set(TransferResult {
+            before: Some(before),
+            certain: before.new.messages + certainly_in_old,
+            served: has_clients(&old) || new.as_ref().is_some_and(has_clients),
+            ..TransferResult::default()
+        });
+        Ok(())
+    }
+
+    fn wait_until_empty(&self, run: &mut Execution<'_>) -> Result<()> {
+        let limit = run.plan.timeout;
+        let before = run.report.finding::<TransferResult>().before;
+        let total = before.map_or(0, |before| before.old.messages);
+
+        let mut last: Option<ClusterInventory> = None;
+        let is_empty = wait::poll(run, limit, || {
+            let Some(inventory) = self.old.fetch_inventory(run)? else { return Ok(Some(false)) };
+
+            let left = inventory.messages();
+            if last.as_ref().is_none_or(|last| last.messages() != left) {
+                run.progress.message(&format!("{} of {total} left", count(left, "message")));
+            }
+
+            let is_empty = inventory.non_empty_queues().is_empty();
+            last = Some(inventory);
+            Ok(Some(is_empty))
+        })?;
+        run.report.finding::<TransferResult>().served |= last.as_ref().is_none_or(has_clients);
+
+        if is_empty {
+            return Ok(());
+        }
+        let Some(inventory) = last else { return Err(self.old.incomplete_answer(None).into()) };
+        let message = format!(
+            "{} left in `{}` after {}: {}; the shovels continue",
+            count(inventory.messages(), "message"),
+            self.old.name,
+            format_duration(limit),
+            named(&inventory.non_empty_queues())
+        );
+        let status =
+            self.new.target.kubectl(&["exec", &self.new.pod, "--", "rabbitmqctl", "shovel_status"]);
+        Err(timed_out(message).hint(status.comment("shows the state of each shovel")).into())
+    }
+
+    /// Missing queues are no error here: the report at the end names them.
+    fn count_after(&self, run: &mut Execution<'_>) -> Result<()> {
+        let new = self.new.wait_for_inventory(run)?;
+        let old = self.old.wait_for_inventory(run)?;
+
+        let after = BothTotals::of(&old, Some(&new));
+        run.progress.message(&format!("now: {}", self.describe(after)));
+
+        let result = run.report.finding::<TransferResult>();
+        result.after = Some(after);
+        result.missing = missing_queues(&old, &new);
+        result.served |= has_clients(&old) || has_clients(&new);
+        Ok(())
+    }
+
+    fn require_no_clients(&self, run: &mut Execution<'_>) -> Result<()> {
+        let inventory = self.old.wait_for_inventory(run)?;
+        let clients = inventory.clients.as_deref().unwrap_or_default();
+        if clients.is_empty() {
+            // The last client may have published more messages before it disconnected.
+            return if inventory.is_unused() { Ok(()) } else { self.wait_until_empty(run) };
+        }
+
+        let message = format!(
+            "all messages of `{}` are in `{}`, but {}; the shovels continue to move new messages",
+            self.old.name,
+            self.new.name,
+            still_connected(&self.old.name, clients)
+        );
+        let hint =
+            format!("point the clients to {}, then run the same command again", self.new.address());
+        Err(Failure::new(ErrorKind::TimedOut, message).hint(hint).code(ErrorCode::Migration).into())
+    }
+
+    /// Counts both clusters once more before the old one is stopped.
+    fn require_ready_to_retire(&self, run: &mut Execution<'_>) -> Result<()> {
+        let new = self.new.wait_for_inventory(run)?;
+        let old = self.old.wait_for_inventory(run)?;
+
+        let totals = BothTotals::of(&old, Some(&new));
+        run.progress.message(&format!("now: {}", self.describe(totals)));
+
+        let result = run.report.finding::<TransferResult>();
+        result.before = Some(totals);
+        result.after = Some(totals);
+        Ok(self.require_unused(&old, &new)?)
+    }
+
+    /// Fails if the old cluster cannot be stopped yet.
+    pub(super) fn require_unused(
+        &self,
+        old: &ClusterInventory,
+        new: &ClusterInventory,
+    ) -> Result<(), Failure> {
+        let name = &self.old.name;
+        let non_empty = old.non_empty_queues();
+        let clients = old.clients.as_deref().unwrap_or_default();
+        let missing = missing_queues(old, new);
+
+        let reason = if !non_empty.is_empty() {
+            format!("{} in `{name}`: {}", count(old.messages(), "message"), named(&non_empty))
+        } else if !clients.is_empty() {
+            still_connected(name, clients)
+        } else if !missing.is_empty() {
+            let queues = count(missing.len(), "queue");
+            format!("`{}` does not have {queues} of `{name}`: {}", self.new.name, named(&missing))
+        } else {
+            return Ok(());
+        };
+
+        let message = format!("cannot retire `{name}`: {reason}");
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(mqctl!["migrate", name].comment("moves what is left"))
+            .hint(format!("point its clients to {}", self.new.address()))
+            .code(ErrorCode::Migration))
+    }
+
+    fn describe(&self, totals: BothTotals) -> String {
+        format!("{}, {}", self.old.describe(totals.old), self.new.describe(totals.new))
+    }
+}
+
+fn is_complete(inventory: &ClusterInventory) -> bool {
+    inventory.unresponsive_queues().is_empty() && inventory.clients.is_some()
+}
+
+/// A broker that did not report its clients may have some.
+fn has_clients(inventory: &ClusterInventory) -> bool {
+    inventory.clients.as_ref().is_none_or(|clients| !clients.is_empty())
+}
+
+/// Returns the queues that the new cluster lacks. Streams are left out: they are not transferred,
+/// and the plan says so.
+fn missing_queues(old: &ClusterInventory, new: &ClusterInventory) -> Vec<String> {
+    let streams = old.streams();
+    old.lacking_in(new).into_iter().filter(|queue| !streams.contains(queue)).collect()
+}
+
+/// Such as "2 clients are still connected to `orders`: 10.0.0.1:5000, 10.0.0.2:5000".
+fn still_connected(name: &str, clients: &[ClientConnection]) -> String {
+    let are = if clients.len() == 1 { "is" } else { "are" };
+    let shown: Vec<String> = clients.iter().map(ClientConnection::shown).collect();
+    format!(
+        "{} {are} still connected to `{name}`: {}",
+        count(clients.len(), "client"),
+        named(&shown)
+    )
+}
+
+/// The numbers of queues and of messages in a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Totals {
+    pub(crate) queues: usize,
+    pub(crate) messages: u64,
+}
+
+impl Totals {
+    fn of(inventory: &ClusterInventory) -> Self {
+        Self { queues: inventory.queues.len(), messages: inventory.messages() }
+    }
+}
+
+/// The totals of the old and of the new cluster of a migration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct BothTotals {
+    pub(crate) old: Totals,
+    pub(crate) new: Totals,
+}
+
+impl BothTotals {
+    fn of(old: &ClusterInventory, new: Option<&ClusterInventory>) -> Self {
+        Self { old: Totals::of(old), new: new.map(Totals::of).unwrap_or_default() }
+    }
+
+    fn messages(self) -> u64 {
+        self.old.messages + self.new.messages
+    }
+}
+
+/// The queues and messages that a migration counted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TransferResult {
+    pub(crate) before: Option<BothTotals>,
+    pub(crate) after: Option<BothTotals>,
+    /// The messages in both clusters at the beginning. Messages that a shovel may be moving are
+    /// left out, because they could be counted in both clusters.
+    pub(crate) certain: u64,
+    /// Queues of the old cluster that the new cluster does not have.
+    pub(crate) missing: Vec<String>,
+    /// Clients may have consumed messages during the migration.
+    pub(crate) served: bool,
+}
+
+impl TransferResult {
+    fn has_fewer_messages(&self) -> bool {
+        self.after.is_some_and(|after| after.messages() < self.certain)
+    }
+}
+
+impl Finding for TransferResult {
+    /// Returns whether queues are missing, or messages that no client can have consumed.
+    fn has_losses(&self) -> bool {
+        !self.missing.is_empty() || (self.has_fewer_messages() && !self.served)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if !self.missing.is_empty() {
+            let queues = count(self.missing.len(), "queue");
+            warnings.push(format!("{queues} missing in the new cluster: {}", named(&self.missing)));
+        }
+        if let Some(after) = self.after
+            && self.has_fewer_messages()
+        {
+            let why = if self.served { ": clients may have consumed the others" } else { "" };
+            warnings.push(format!(
+                "{} before, {} now{why}",
+                count(self.certain, "message"),
+                after.messages()
+            ));
+        }
+        warnings
+    }
+
+    /// Returns `None` if nothing was counted.
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        let moved = json!({
+            "before": self.before?,
+            "after": self.after,
+            "missing": self.missing,
+            "warnings": self.warnings(),
+        });
+        Some(("moved", moved))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn moved(certain: u64, after: u64, served: bool) -> TransferResult {
+        let totals = |messages| Totals { queues: 2, messages };
+        let before = Some(BothTotals { old: totals(certain), new: Totals::default() });
+        let after = Some(BothTotals { old: totals(0), new: totals(after) });
+        TransferResult { before, after, certain, served, missing: Vec::new() }
+    }
+
+    #[test]
+    fn reports_fewer_messages_as_lost_unless_clients_were_served() {
+        assert!(!moved(9, 9, false).has_losses() && moved(9, 9, false).warnings().is_empty());
+        assert!(!moved(9, 12, false).has_losses(), "clients may publish");
+        assert!(moved(9, 8, false).has_losses());
+        assert_eq!(moved(9, 8, false).warnings(), ["9 messages before, 8 now"]);
+        assert!(!moved(9, 8, true).has_losses() && moved(9, 8, true).warnings().len() == 1);
+    }
+
+    #[test]
+    fn reports_a_missing_queue_as_lost() {
+        let lacks = TransferResult { missing: vec!["/ a".to_owned()], ..moved(9, 9, true) };
+        assert!(lacks.has_losses());
+        assert_eq!(lacks.warnings(), ["1 queue missing in the new cluster: / a"]);
+        assert_eq!(lacks.to_json().unwrap().1["missing"], json!(["/ a"]));
+        assert_eq!(TransferResult::default().to_json(), None);
+    }
+}

@@ -1,0 +1,277 @@
+//! Plans a rebuild: save the definitions, delete the release and its volumes, install, import and
+//! compare.
+//!
+//! A note on mqctl's Secret names the backup and the old volumes before anything is deleted. A run
+//! after an interruption therefore imports the same backup, and neither exports nor deletes the new
+//! cluster.
+
+use std::mem;
+use std::path::PathBuf;
+
+use crate::commands::definitions::import;
+use crate::commands::definitions::tasks::CompareDefinitions;
+use crate::commands::deploy::preconditions::refusal;
+use crate::commands::deploy::steps::{read_back, upgrade};
+use crate::commands::lifecycle::delete;
+use crate::commands::recover::queues::check::WaitForQueueLeaders;
+use crate::engine::lost_messages::LostMessages;
+use crate::engine::{Plan, Step, create_secret, health, operator};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::helm;
+use crate::kube::annotations::BOOTED_TAG;
+use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::rebuild_note::{self, REBUILD, RebuildNote};
+use crate::kube::{kubectl, recovery};
+use crate::profile::definitions::Import;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::inventory::ClusterInventory;
+use crate::release::state::ClusterState;
+use crate::text::{Text, mqctl, text};
+
+/// The input of the planner.
+pub(crate) struct RebuildInput<'a> {
+    pub(crate) release: &'a Release,
+    /// All objects of the old cluster. `None` if an interrupted rebuild has already installed the
+    /// new one.
+    pub(crate) old: Option<&'a ClusterState>,
+    /// The queues of the old cluster, if a broker has listed them.
+    pub(crate) inventory: Option<&'a ClusterInventory>,
+    /// The pod whose definitions are saved first, and the file.
+    pub(crate) export: Option<(&'a str, PathBuf)>,
+    pub(crate) import: Option<Import>,
+    /// Names the entries of `import` for which the profile's `definitions` have other values.
+    pub(crate) overridden: Option<String>,
+    /// The note for this rebuild.
+    pub(crate) note: &'a RebuildNote,
+    /// The installation on the cluster as the deletion leaves it, or the rest of it.
+    pub(crate) install: Plan,
+    pub(crate) pid: &'a str,
+}
+
+/// Plans a rebuild, or the rest of an interrupted one.
+pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
+    let RebuildInput { release, old, mut install, .. } = input;
+
+    let mut installation = mem::take(&mut install.steps);
+    if let Some(import) = &input.import {
+        let position = position_of_restore(&installation);
+        installation.splice(position..position, restore(release, import));
+    }
+
+    // The Secret takes the note, and must contain the credentials before the brokers are gone.
+    let mut steps: Vec<Step> =
+        installation.extract_if(.., |step| step.is(create_secret::STEP)).collect();
+    // A difference from the profile must not leave the rebuild unfinished, because that blocks the
+    // upgrade that fixes it. So the comparison comes last.
+    let comparison = installation.pop_if(|step| step.is(read_back::STEP));
+
+    if let Some((pod, file)) = input.export {
+        steps.push(upgrade::backup_step(&release.target, pod, file));
+    }
+    steps.push(
+        Step::changes("note the rebuild", "so that the same command can finish it")
+            .run(annotate(release, &input.note.to_string()))
+            .done("rebuild noted"),
+    );
+    if let Some(old) = old {
+        steps.extend(delete_cluster(release, old));
+    }
+    steps.extend(installation);
+    if let Some(old) = old {
+        steps = operator::add_steps(release, old, steps);
+    }
+    steps.push(
+        Step::changes("finish the rebuild", "")
+            .run(annotate(release, &rebuild_note::finished_by(input.pid)))
+            .done("rebuild finished"),
+    );
+    steps.extend(comparison);
+
+    let has_messages = old.is_some_and(ClusterState::has_existing_data);
+    install.notes.lost_messages =
+        has_messages.then(|| input.inventory.map(LostMessages::of).unwrap_or_default());
+    if let Some(import) = &input.import {
+        describe_import(&mut install, release, import, input.overridden.as_deref());
+    }
+    Plan { command: "rebuild", summary: format!("rebuild: {}", install.summary), steps, ..install }
+}
+
+/// Where the import of the backup belongs among the steps of the installation.
+fn position_of_restore(installation: &[Step]) -> usize {
+    // The profile's `users` come after the login. They get their current passwords, even if the
+    // backup is old.
+    let after_login =
+        installation.iter().position(|step| step.is(health::STEP)).map_or(0, |login| login + 1);
+
+    // The backup comes before the profile's file, because the first import decides the type of a
+    // queue.
+    match installation.iter().position(|step| step.is(import::STEP)) {
+        Some(import) => import.min(after_login),
+        None => after_login,
+    }
+}
+
+/// Adds the warnings of the import, and the line that reports its result.
+fn describe_import(plan: &mut Plan, release: &Release, import: &Import, overridden: Option<&str>) {
+    plan.warnings.extend(import.warnings.iter().map(Text::from));
+    plan.warnings.extend(import.left_out.lines().into_iter().map(Text::from));
+
+    let file = import.definitions.file.display();
+    let mut result =
+        format!("{} has the definitions of {file}: {}", release.name(), import.summary);
+    if let Some(names) = overridden {
+        let warning =
+            format!("`definitions` of the profile replaces the values of the backup for {names}");
+        result.push_str(&format!("; {warning}"));
+        plan.warnings.push(warning.into());
+    }
+    plan.next_steps.insert(0, result.into());
+}
+
+fn annotate(release: &Release, note: &str) -> Op {
+    kubectl::annotate_secret(&release.target, &release.names.secret, REBUILD, note)
+}
+
+/// Returns the steps that delete everything except for the Secrets and the Service that mqctl keeps
+/// outside the release.
+fn delete_cluster(release: &Release, old: &ClusterState) -> Vec<Step> {
+    let Release { target, names, .. } = release;
+
+    let mut steps = Vec::from_iter(delete_brokers(release, old));
+    if old.release.is_some() {
+        steps.push(
+            Step::changes("helm uninstall", "keeps the Erlang cookie and the password")
+                .run(helm::uninstall(target))
+                .done("release uninstalled"),
+        );
+    }
+    steps.extend(delete::planner::delete_volumes(release, old));
+
+    let notes = [&names.start_gate, &names.evidence].map(|name| Kind::ConfigMap.named(name));
+    steps.push(
+        Step::changes("reset mqctl's notes", "on the version and the recovery of the old volumes")
+            .run(kubectl::delete(target, &notes))
+            .run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG))
+            .done("notes reset"),
+    );
+    steps
+}
+
+/// Deletes all pods at once. A StatefulSet with `OrderedReady` would not scale down while a pod is
+/// not ready, and preStop hooks would wait for a quorum during their whole grace period.
+fn delete_brokers(release: &Release, old: &ClusterState) -> Option<Step> {
+    let Release { target, names, .. } = release;
+    if old.stateful_set.is_none() && old.pods.is_empty() {
+        return None;
+    }
+
+    // A helper pod that a killed recovery has left would block the deletion of its volume.
+    let mut pods = [names.pods.clone(), names.volume_readers.clone()].concat();
+    pods.extend(
+        old.pods.iter().map(|pod| pod.name.clone()).filter(|pod| !names.pods.contains(pod)),
+    );
+
+    let step = Step::destroys("delete the brokers", "all at once; disconnects all clients")
+        .run(recovery::delete_statefulset_keep_pods(target, &target.stateful_set))
+        .run(recovery::delete_pods_and_wait(target, &pods));
+    Some(step.done("brokers deleted"))
+}
+
+fn restore(release: &Release, import: &Import) -> [Step; 2] {
+    let pod = &release.names.pods[0];
+
+    let import_backup = Step {
+        title: "import the backup".to_owned(),
+        detail: import.summary.clone(),
+        done: format!("imported {}", import.summary),
+        notes: Vec::new(),
+        ..import.unverified_step(&release.target, pod)
+    };
+    let compare =
+        Step::reads("compare", "the brokers with the backup; each queue must have a leader")
+            .action(CompareDefinitions {
+                definitions: import.definitions.clone(),
+                pod: pod.clone(),
+            })
+            .action(WaitForQueueLeaders { pod: pod.clone() })
+            .done("brokers compared with the backup");
+
+    [import_backup, compare]
+}
+
+/// Returns what identifies the StatefulSet and the volumes that exist now.
+pub(crate) fn identities(state: &ClusterState) -> Vec<String> {
+    let claims = state.claims.iter().map(|claim| claim.metadata.uid.clone());
+    claims
+        .chain(state.stateful_set.iter().map(|set| set.created.clone()))
+        .filter(|id| !id.is_empty())
+        .collect()
+}
+
+/// Returns whether the StatefulSet and the volumes are already those of the new cluster.
+pub(crate) fn is_replaced(state: &ClusterState, note: &RebuildNote) -> bool {
+    state.has_existing_data() && !identities(state).iter().any(|id| note.old_objects.contains(id))
+}
+
+/// Returns whether a rebuild was killed after its last step, before it could release its Lease. The
+/// user repeats the command to finish that rebuild, and does not want another one.
+pub(crate) fn has_just_finished(state: &ClusterState) -> bool {
+    let Some(lease) = &state.lease else { return false };
+    lease.is_expired
+        && state.secret_annotations.rebuild == Some(rebuild_note::finished_by(&lease.process.pid))
+}
+
+/// Returns the plan without steps for a rebuild that `has_just_finished`.
+pub(crate) fn finished(release: &Release, state: &ClusterState) -> Plan {
+    let no_change_message = "nothing to do: the interrupted rebuild is complete".to_owned();
+    Plan { no_change_message, ..Plan::new("rebuild", release, state, Vec::new()) }
+}
+
+/// Plans `--abandon`, which only removes the note.
+pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
+    let mut steps = Vec::new();
+    let mut next_steps = vec![text![
+        "abandoned.   to start the brokers on the volumes that exist: ",
+        mqctl!["install", release.profile.name]
+    ]];
+
+    if let Some(note) = state.rebuild() {
+        steps.push(
+            Step::changes("remove the note of the rebuild", "deletes and restores nothing")
+                .run(kubectl::remove_annotation(&release.target, &release.names.secret, REBUILD)),
+        );
+        if let Some(file) = note.backup {
+            next_steps.push(format!("the backup is {}", file.display()).into());
+        }
+    }
+
+    Plan {
+        summary: "abandon the rebuild".to_owned(),
+        no_change_message: "nothing to abandon: no rebuild was interrupted".to_owned(),
+        next_steps,
+        ..Plan::new("rebuild", release, state, steps)
+    }
+}
+
+/// Refuses to delete a release that the profile does not describe, or that Helm could not install
+/// again.
+pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    if state.release.is_none() && state.stateful_set.is_some() {
+        return Err(delete::planner::not_adopted(profile));
+    }
+    delete::planner::require_own_release(profile, state)
+}
+
+/// Refuses an installation, an upgrade or a backup during a rebuild, because the cluster may lack
+/// its definitions.
+pub(crate) fn require_finished(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    let Profile { name, release, .. } = profile;
+    if state.rebuild().is_none() {
+        return Ok(());
+    }
+    Err(refusal(ErrorCode::Recovery, &format!("a rebuild of `{release}` was interrupted"))
+        .hint(mqctl!["rebuild", name].comment("finishes it"))
+        .hint(mqctl!["rebuild", name, "--abandon"].comment("cancels it")))
+}

@@ -1,0 +1,125 @@
+//! `mqctl force-boot NAME`
+
+use anyhow::{Error, Result};
+use clap::{Args, ValueEnum};
+
+use super::outage::Outage;
+use super::planner::start_first::ForceBootMethod;
+use super::selection::{SelectedStrategy, select_requested};
+use super::strategy::{Strategy, StrategyOption, recommended};
+use super::{run_recovery, show_evidence};
+use crate::commands::deploy::preconditions::require_started;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::release::permissions::RECOVER_PERMISSIONS;
+use crate::text::mqctl;
+use crate::ui::output;
+
+/// Force one Mnesia broker to start from its own data
+///
+/// Use this command only if `mqctl recover` offers no other strategy. Queues, users and messages
+/// that this broker does not have are lost. A force boot needs the release name, typed or as
+/// --confirm RELEASE.
+///
+/// The other brokers wait until this one accepts clients. Then they join it. If mqctl is not
+/// certain which broker stopped last, it first copies the data directories on their volumes. The
+/// copies need as much free space as the originals.
+///
+/// mqctl reads the volumes of stopped pods through temporary helper pods, which you confirm first.
+///
+/// mqctl refuses a force boot if it cannot help or if another strategy loses less. At a terminal,
+/// or with --yes or --confirm, it plans that strategy instead.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl force-boot prodmq --dry-run                            show the plan only
+  mqctl force-boot prodmq --node prodmq-2                      ask for the release name
+  mqctl force-boot prodmq --node prodmq-2 --confirm prodmq     for scripts
+  mqctl force-boot prodmq --node prodmq-2 --via file           restart the container")]
+pub struct ForceBootArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Force the broker in this pod (default: the one that stopped last)
+    #[arg(long, value_name = "POD")]
+    pub node: Option<String>,
+    /// Use this method to force the boot
+    #[arg(long = "via", value_name = "VIA", value_enum, default_value_t = MethodChoice::Live)]
+    pub method: MethodChoice,
+    /// Do not create helper pods to read or copy volumes
+    #[arg(long)]
+    pub no_helper_pods: bool,
+}
+
+/// How mqctl makes a broker load its own copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum MethodChoice {
+    /// Tell the waiting broker to continue, without a restart
+    Live,
+    /// Write a file to the volume and restart the container
+    File,
+    /// Add a command to the StatefulSet for one start
+    #[value(name = "statefulset")]
+    StatefulSet,
+    /// Use the force boot value of the chart, if it has one
+    Chart,
+}
+
+pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
+    let method = require_method(args, context)?;
+    let requested_pod = args.node.as_deref();
+
+    let mut outage =
+        Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
+    require_started(&outage.release.profile, &outage.state)?;
+    outage.read_volumes(context, false)?;
+
+    let options = outage.strategies(requested_pod);
+    show_evidence(context, &outage, &options, false)?;
+
+    // If the user cannot confirm, the reason for the refusal helps more than a plan that is not
+    // carried out.
+    let selected = match select_requested(&outage, Strategy::ForceBoot, requested_pod, method) {
+        Ok(selected) => selected,
+        Err(refusal) if context.can_confirm() => select_safer(&options, refusal)?,
+        Err(refusal) => return Err(refusal),
+    };
+    run_recovery(context, &mut outage, &selected, "force-boot")
+}
+
+/// Selects a less harmful strategy if one is allowed, because the user wants a running cluster.
+fn select_safer(options: &[StrategyOption], refusal: Error) -> Result<SelectedStrategy> {
+    let Some(safer) = recommended(options) else { return Err(refusal) };
+    let Ok(details) = safer.details.clone() else { return Err(refusal) };
+
+    let force_boot = options.iter().find(|option| option.strategy == Strategy::ForceBoot);
+    let why = match force_boot.map(|option| &option.details) {
+        Some(Err(why)) => format!("a force boot is refused: {why}"),
+        _ => refusal.to_string(),
+    };
+    output::print_status(format!("{why}\ninstead: {} ({})\n", safer.title(), safer.risk));
+
+    Ok(SelectedStrategy::new(safer.strategy, details))
+}
+
+/// Returns the requested method, if the chart supports it.
+fn require_method(args: &ForceBootArgs, context: &Context) -> Result<ForceBootMethod> {
+    match args.method {
+        MethodChoice::Live => Ok(ForceBootMethod::Live),
+        MethodChoice::File => Ok(ForceBootMethod::File),
+        MethodChoice::StatefulSet => Ok(ForceBootMethod::StatefulSet),
+        MethodChoice::Chart => {
+            if let Err(why) = context.load(args.name.as_deref())?.profile.force_boot_key() {
+                let name = args.name.as_deref().unwrap_or("NAME");
+                let failure = Failure::before_changes(ErrorKind::Usage, why).hint(mqctl![
+                    "force-boot",
+                    name,
+                    "--via",
+                    "live"
+                ]);
+                return Err(failure.into());
+            }
+            Ok(ForceBootMethod::Chart)
+        }
+    }
+}

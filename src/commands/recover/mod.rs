@@ -1,0 +1,374 @@
+//! `mqctl recover NAME`
+
+use anyhow::Result;
+use clap::{Args, ValueEnum};
+
+use super::definitions::export_first;
+use super::deploy::preconditions::require_started;
+use super::deploy::steps::{pending_release, replaced_secrets};
+use crate::context::Context;
+use crate::engine::{Impact, Plan};
+use crate::error::exit_code::ExitCode;
+use crate::helm;
+use crate::kube::recovery;
+use crate::profile::Release;
+use crate::release::observe::require_permissions_for;
+use crate::release::permissions::RECOVER_PERMISSIONS;
+use crate::release::state::recovery_note::clear_note;
+use crate::release::verdict::Verdict;
+use crate::release::{credentials, preview};
+use crate::system::process::Program;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::text::{mqctl, text};
+use crate::ui::output;
+use crate::ui::prompt::Interactivity;
+use outage::Outage;
+use planner::RecoveryInput;
+use planner::start_first::ForceBootMethod;
+use selection::SelectedStrategy;
+use strategy::tried::TimedOutStrategy;
+use strategy::{Strategy, StrategyDetails, StrategyOption, evaluate_all, table};
+
+pub mod evidence;
+pub mod force_boot;
+mod outage;
+mod page;
+pub mod planner;
+pub mod queues;
+mod reason;
+mod selection;
+pub mod strategy;
+mod volume_reader;
+
+/// Recover a release after a full shutdown, or repair its queues
+///
+/// Finds out which broker stopped last, and shows each recovery strategy with what it would lose.
+/// You choose one, and mqctl runs it. On Mnesia, only the broker that stopped last is sure to have
+/// all queues and users. On Khepri, any majority of the brokers has them.
+///
+/// Run this command before you restart any pod, because each start overwrites part of the evidence.
+/// mqctl saves the first evidence in a ConfigMap. It reads the volumes of stopped pods through
+/// temporary helper pods. You confirm these first: at the prompt, with --yes or with --confirm
+/// RELEASE.
+///
+/// If all brokers run, mqctl repairs queues, members and virtual hosts that do not. These repairs
+/// lose no message.
+///
+/// The same command resumes an interrupted recovery. It also restores metadata that is missing
+/// after a failed upgrade to RabbitMQ 4.3.
+///
+/// Strategies that can lose data need the release name, typed or as --confirm RELEASE. Exit code 3
+/// means that queues are missing or do not run after the recovery, 69 that the state is unknown,
+/// and 78 that the strategy cannot work.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl recover prodmq                                           show the strategies and ask
+  mqctl recover prodmq --strategy auto --yes                     recover without a prompt
+  mqctl recover prodmq --strategy auto --dry-run -v              print the plan with its commands
+  mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only")]
+pub struct RecoverArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Recovery strategy; skips the prompt
+    #[arg(long, value_enum, value_name = "STRATEGY")]
+    pub strategy: Option<StrategyChoice>,
+    /// Start this pod first (default: the one that stopped last)
+    #[arg(
+        long,
+        value_name = "POD",
+        requires = "strategy",
+        conflicts_with_all = ["evidence_only", "abandon"]
+    )]
+    pub node: Option<String>,
+    /// Save and show the evidence without starting or stopping brokers
+    ///
+    /// Exit code 3 means that some brokers could not be read. Without a terminal, helper pods need
+    /// --yes.
+    #[arg(long, conflicts_with = "strategy")]
+    pub evidence_only: bool,
+    /// Do not create helper pods to read the volumes of stopped pods
+    #[arg(long)]
+    pub no_helper_pods: bool,
+    /// Give up an interrupted recovery that cannot be finished
+    ///
+    /// Restores the StatefulSet and starts all brokers without waiting for them. The plan shows
+    /// what this can lose. Afterwards `upgrade` works again, for example to correct an image or a
+    /// limit that keeps the brokers from starting.
+    #[arg(long, conflicts_with_all = ["strategy", "evidence_only"])]
+    pub abandon: bool,
+}
+
+/// A recovery strategy, or the one that the evidence recommends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum StrategyChoice {
+    /// Use the least disruptive strategy that can work
+    Auto,
+    /// Start all brokers at once
+    Together,
+    /// Start the broker that stopped last, then the others
+    NewestFirst,
+    /// Remove a member whose volume is lost and let it join again
+    Forget,
+    /// Force one broker to start from its own data (Mnesia)
+    ForceBoot,
+    /// Continue with the only volume that is left (Khepri)
+    KhepriStandalone,
+    /// Start on Khepri after a failed upgrade to RabbitMQ 4.3
+    Repair,
+}
+
+impl StrategyChoice {
+    /// `None` for `auto`.
+    pub fn strategy(self) -> Option<Strategy> {
+        match self {
+            Self::Auto => None,
+            Self::Together => Some(Strategy::Together),
+            Self::NewestFirst => Some(Strategy::NewestFirst),
+            Self::Forget => Some(Strategy::Forget),
+            Self::ForceBoot => Some(Strategy::ForceBoot),
+            Self::KhepriStandalone => Some(Strategy::KhepriStandalone),
+            Self::Repair => Some(Strategy::Repair),
+        }
+    }
+}
+
+pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
+    if args.evidence_only {
+        return save_evidence_only(args, context);
+    }
+
+    let mut outage =
+        Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
+    if args.abandon {
+        return abandon(context, &mut outage);
+    }
+
+    let verdict = outage.report().verdict();
+    let is_finished = outage.recovery_in_progress().is_none() && !outage.state.pods_held_back;
+    match verdict {
+        Verdict::Unknown => return Ok(print_verdict(context, &outage)),
+        Verdict::Healthy if is_finished => return queues::run(context, outage),
+        Verdict::Healthy | Verdict::Unhealthy => {}
+    }
+
+    require_started(&outage.release.profile, &outage.state)?;
+    // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
+    outage.read_volumes(context, args.strategy.is_none())?;
+
+    let options = outage.strategies(args.node.as_deref());
+    let shows_menu = context.interactivity == Interactivity::Interactive
+        && args.strategy.is_none()
+        && !context.globals.dry_run
+        && outage.state.recovery().is_none();
+    show_evidence(context, &outage, &options, shows_menu)?;
+
+    match selection::select(args, context, &outage, &options)? {
+        Some(selected) => run_recovery(context, &mut outage, &selected, "recover"),
+        None => Ok(ExitCode::Success),
+    }
+}
+
+/// Reads the evidence, shows it and saves it in the cluster. Changes nothing else.
+fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
+    let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
+    outage.read_volumes(context, true)?;
+    let evidence = &outage.readings.evidence;
+
+    let report = outage.report();
+    if context.json() {
+        let mut json = report.to_json();
+        json["rungs"] = evaluate_all(evidence, None).iter().map(StrategyOption::to_json).collect();
+        output::print_json(&json);
+    } else {
+        output::print_result(report.page());
+    }
+
+    let outcome =
+        context.run_secondary_plan(&outage.plan_to_save_readings(), &mut SecretStore::default())?;
+    if outcome != ExitCode::Success {
+        return Ok(outcome);
+    }
+
+    // Scripts save the evidence before they continue, so this succeeds although the release is
+    // down.
+    let is_complete = evidence.unknown().next().is_none();
+    let if_unhealthy = if is_complete { ExitCode::Success } else { ExitCode::PartialFailure };
+    Ok(report.verdict().outcome(if_unhealthy))
+}
+
+/// Abandons an interrupted recovery. The mark on the StatefulSet may still exist when the note is
+/// gone.
+fn abandon(context: &Context, outage: &mut Outage) -> Result<ExitCode> {
+    if outage.state.recovery().is_none() {
+        let path = outage.release.target.path();
+        output::print_result(format!("{path}     nothing to abandon: no recovery was interrupted"));
+        return Ok(ExitCode::Success);
+    }
+
+    outage.read_volumes(context, false)?;
+    let interrupted = match outage.recovery_in_progress() {
+        Some(note) => SelectedStrategy::from(note),
+        None => SelectedStrategy::new(Strategy::Together, StrategyDetails::default()),
+    };
+    run_recovery(context, outage, &SelectedStrategy { abandons: true, ..interrupted }, "recover")
+}
+
+/// Prints that the release is healthy, or that its state is unknown.
+fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
+    let report = outage.report();
+    if context.json() {
+        output::print_json(&report.to_json());
+    } else {
+        output::print_result(report.page());
+    }
+    report.verdict().outcome(ExitCode::Failed)
+}
+
+/// Shows the evidence and the strategies. Saves the evidence at once if that replaces nothing.
+fn show_evidence(
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+    shows_menu: bool,
+) -> Result<()> {
+    let mut page = outage.report().page();
+    page.blank();
+    page.append(table::page(options, shows_menu));
+    page.blank();
+    output::print_status(page);
+
+    let save = outage.plan_to_save_readings();
+    if save.impact() == Impact::Additive {
+        context.run_secondary_plan(&save, &mut SecretStore::default())?;
+    }
+    Ok(())
+}
+
+/// Plans the recovery and runs it. `command` is the name of the command that the user has typed.
+fn run_recovery(
+    context: &Context,
+    outage: &mut Outage,
+    selected: &SelectedStrategy,
+    command: &'static str,
+) -> Result<ExitCode> {
+    let mut local = credentials::local(context, &outage.release.profile)?;
+    credentials::postpone_password_rotation(&mut local, &mut outage.state);
+    let mut secrets =
+        credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
+            .secrets;
+
+    // The Helm release matters only if the recovery uses the chart's value for a force boot.
+    let uses_chart_value = selected.force_boot_method == ForceBootMethod::Chart
+        || outage.recovery_in_progress().is_some_and(|note| note.by_chart);
+    let mut outgoing = Vec::new();
+    if uses_chart_value {
+        outage.keep_running_version();
+        fetch_helm_release(context, outage)?;
+        outgoing = fetch_outgoing_secrets(context, outage, &secrets)?;
+    }
+
+    let mut plan = make_plan(context, outage, selected, command, &outgoing)?;
+    require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
+    if plan.impact() == Impact::Destructive {
+        let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
+        let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
+        export_first::if_possible(context, &mut plan, &pods)?;
+    }
+
+    // One confirmation also covers the replacement of saved readings from an earlier outage.
+    let save = outage.plan_to_save_readings();
+    if save.impact() > Impact::Additive {
+        plan.steps.splice(0..0, save.steps);
+    }
+
+    let outcome = context.run_plan(&plan, &mut secrets)?;
+    remember_outcome(context, outage, selected.strategy, outcome);
+
+    let is_finished = matches!(outcome, ExitCode::Success | ExitCode::PartialFailure);
+    if !is_finished && !context.globals.dry_run {
+        let recover = mqctl!["recover", outage.release.profile.name];
+        output::print_status(text!["to finish the recovery: ", recover]);
+    }
+    Ok(outcome)
+}
+
+/// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
+fn make_plan(
+    context: &Context,
+    outage: &Outage,
+    selected: &SelectedStrategy,
+    command: &'static str,
+    outgoing: &[String],
+) -> Result<Plan> {
+    let in_progress = outage.recovery_in_progress();
+    let input = RecoveryInput {
+        command,
+        release: &outage.release,
+        state: &outage.state,
+        evidence: &outage.readings.evidence,
+        strategy: selected.strategy,
+        details: &selected.details,
+        force_boot_method: selected.force_boot_method,
+        helper_pods: outage.helper_pods,
+        in_progress: in_progress.as_ref(),
+        missing_secrets: &outage.missing_secrets,
+        outgoing,
+        rotation: outage.rotation,
+        timeout: context.timeout_or(outage.release.profile.timeouts.boot),
+    };
+
+    if selected.abandons {
+        return Ok(planner::abandon::abandon(&input)?);
+    }
+    Ok(planner::recover(&input)?)
+}
+
+/// Adds the Helm release to the state, and fails if Helm is changing it.
+fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
+    context.tools.require_installed(&Program::Helm)?;
+    let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
+    outage.state.release = helm::read_list(&reply)?;
+
+    pending_release::require_no_running_helm(&outage.release, &outage.state, context.now())?;
+    Ok(())
+}
+
+/// Returns the Secrets that the next Helm revision would delete although pods refer to them.
+fn fetch_outgoing_secrets(
+    context: &Context,
+    outage: &Outage,
+    secrets: &SecretStore,
+) -> Result<Vec<String>> {
+    let Release { profile, target, .. } = &outage.release;
+    let Some(values) = profile.force_boot_values(outage.state.pods.len(), false) else {
+        return Ok(Vec::new());
+    };
+
+    let chart = profile.chart_source(&context.cache()?);
+    let render = helm::dry_run(target, &chart, profile.values_for_stdin(&values));
+    let (changes, ..) =
+        preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
+    Ok(replaced_secrets::deleted_while_in_use(&changes.objects, &outage.state))
+}
+
+/// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
+fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outcome: ExitCode) {
+    let config_map = &outage.release.names.evidence;
+    let release = outage.release.name();
+    let object = match outcome {
+        ExitCode::TimedOut => {
+            let at = Timestamp(context.now().as_second());
+            TimedOutStrategy { strategy, at }.object(config_map, release)
+        }
+        ExitCode::Success if outage.tried().is_some() && !context.globals.dry_run => {
+            clear_note(config_map, release)
+        }
+        _ => return,
+    };
+
+    // An error here must not hide the outcome of the recovery.
+    let save = recovery::note_tried(&outage.release.target, &object);
+    context.tools.run(save.command(), &SecretStore::default()).ok();
+}

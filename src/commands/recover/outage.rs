@@ -1,0 +1,225 @@
+//! Reads the profile, the cluster and every broker once, for `mqctl recover` and `mqctl
+//! force-boot`.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+
+use super::evidence::saved_readings::SavedReadings;
+use super::page::EvidenceReport;
+use super::planner::save_evidence;
+use super::strategy::tried::TimedOutStrategy;
+use super::strategy::{StrategyOption, evaluate_all};
+use super::volume_reader::{delete_helper_pods, read_unread_volumes};
+use crate::chart::ChartRef;
+use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
+use crate::commands::doctor::unknown::unknown;
+use crate::context::Context;
+use crate::engine::{Plan, lease};
+use crate::kube::kubectl::{self, Permission};
+use crate::kube::objects;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::versions::Series;
+use crate::release::chart_match;
+use crate::release::credentials::UnfinishedRotation;
+use crate::release::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
+use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
+use crate::release::state::recovery_note::RecoveryInProgress;
+use crate::release::state::{ClusterState, Pod};
+use crate::system::process::Program;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+
+/// The state of a release whose brokers may have stopped.
+pub(crate) struct Outage {
+    pub(crate) release: Release,
+    pub(crate) state: ClusterState,
+    pub(crate) readings: BrokerReadings,
+    /// mqctl may create helper pods.
+    pub(crate) helper_pods: bool,
+    /// Secrets that the pods cannot start without, and that do not exist.
+    pub(crate) missing_secrets: Vec<String>,
+    pub(crate) rotation: Option<UnfinishedRotation>,
+    saved: SavedReadings,
+}
+
+impl Outage {
+    /// Reads the release. If `permissions` is not empty, the caller will change the release. In
+    /// that case, this function also checks them, and waits while another mqctl process holds the
+    /// Lease.
+    ///
+    /// # Errors
+    /// The profile cannot be loaded, the cluster cannot be read, a permission is missing, another
+    /// mqctl process is changing the release, or the user presses Ctrl-C.
+    pub(crate) fn read(
+        context: &Context,
+        name: Option<&str>,
+        helper_pods: bool,
+        permissions: &[Permission],
+    ) -> Result<Self> {
+        let release = context.load(name)?;
+        let Release { profile, target, .. } = &release;
+        context.tools.require_installed(&Program::Kubectl)?;
+
+        let all_permissions = all_permissions(profile, permissions);
+        let query = StateQuery::new(&release, &all_permissions);
+        let state = if permissions.is_empty() {
+            fetch_for_recovery(&context.tools, &query)
+                .map_err(|error| unknown(context, "Evidence", target, error))?
+        } else {
+            lease::fetch_when_free(context, &query, fetch_for_recovery)?
+        };
+        require_permissions_in(permissions, &state, target)?;
+        chart_match::require_match(&release, state.stateful_set_spec(), None)?;
+
+        if helper_pods && !context.globals.dry_run {
+            delete_helper_pods(context, target, &state.leftover_readers)?;
+        }
+
+        let saved = state.evidence.as_ref().map(SavedReadings::read).unwrap_or_default();
+        let taken = Timestamp(context.now().as_second());
+        let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
+        let readings = read_brokers(context, &request)?;
+
+        let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
+        let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
+        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, saved })
+    }
+
+    /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If
+    /// `is_optional` and the user cannot confirm it, these volumes stay unread.
+    ///
+    /// # Errors
+    /// The errors of `read_unread_volumes`.
+    pub(crate) fn read_volumes(&mut self, context: &Context, is_optional: bool) -> Result<()> {
+        if self.helper_pods {
+            let request = ReadRequest {
+                release: &self.release,
+                state: &self.state,
+                saved: &self.saved,
+                taken: self.readings.evidence.taken,
+            };
+            self.readings = read_unread_volumes(context, &request, &self.readings, is_optional)?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the version in the loaded profile by that of the pods, so that a Helm revision of
+    /// the recovery is no version step. The profile may already have the version of the next
+    /// upgrade.
+    pub(crate) fn keep_running_version(&mut self) {
+        let desired_tag = &mut self.release.profile.image.tag;
+        let desired = Series::parse(desired_tag);
+
+        // A pod with a newer version than the profile is left from a version step that the user has
+        // taken back.
+        let of_pods =
+            self.state.pods.iter().filter_map(Pod::tag).filter(|tag| Series::parse(tag) <= desired);
+        let running = of_pods.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag));
+
+        if let Some(tag) = running
+            && Series::parse(tag) != desired
+        {
+            tag.clone_into(desired_tag);
+        }
+    }
+
+    /// Evaluates each strategy by the evidence, and refuses the one that has already failed.
+    pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
+        let evidence = &self.readings.evidence;
+        let mut options = evaluate_all(evidence, requested_pod);
+        if let Some(tried) = self.tried() {
+            tried.mark_refused(evidence, &self.state.restarting_pods(), &mut options);
+        }
+        options
+    }
+
+    pub(crate) fn report(&self) -> EvidenceReport<'_> {
+        EvidenceReport {
+            target: &self.release.target,
+            chart_title: self.release.profile.chart_title(),
+            evidence: &self.readings.evidence,
+            saved_in: &self.release.names.evidence,
+            failed: &self.readings.failed,
+            readers: &self.readings.readers,
+        }
+    }
+
+    /// Returns the plan that saves the first readings of this outage in the cluster.
+    pub(crate) fn plan_to_save_readings(&self) -> Plan {
+        let (merged, effect) = self.saved.merge(&self.readings.fresh);
+        save_evidence::plan(&self.release, &self.state, &merged, effect)
+    }
+
+    /// Returns the last recovery strategy that did not help.
+    pub(crate) fn tried(&self) -> Option<TimedOutStrategy> {
+        self.state.evidence.as_ref().and_then(TimedOutStrategy::read)
+    }
+
+    /// Returns the recovery that an earlier run has not finished.
+    pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
+        self.state.evidence.as_ref().and_then(RecoveryInProgress::read)
+    }
+}
+
+/// Returns the missing Secrets without which the pods cannot start, both now and after an
+/// unfinished recovery has ended. If the user may not read a Secret, it counts as existing.
+fn fetch_missing_secrets(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Vec<String>> {
+    let mut needed = BTreeSet::new();
+    if let Some(pod) = state.pod_spec() {
+        needed.extend(required_secrets(pod));
+    }
+    if let Some(note) = state.evidence.as_ref().and_then(RecoveryInProgress::read) {
+        let afterwards: StatefulSet = objects::read(&note.stateful_set)?;
+        needed.extend(required_secrets(&afterwards.spec.template.spec));
+    }
+
+    // The state already says whether mqctl's own Secret exists.
+    let mut missing = Vec::new();
+    if needed.remove(&release.names.secret) && !state.secret_annotations.exists {
+        missing.push(release.names.secret.clone());
+    }
+    if needed.is_empty() {
+        return Ok(missing);
+    }
+
+    let objects: Vec<String> = needed.iter().map(|secret| format!("secret/{secret}")).collect();
+    let reply =
+        context.tools.run(&kubectl::get(&release.target, &objects), &SecretStore::default())?;
+    if reply.success() {
+        let existing = kubectl::items(&reply);
+        for secret in needed {
+            if !existing.iter().any(|object| object["metadata"]["name"] == secret.as_str()) {
+                missing.push(secret);
+            }
+        }
+    }
+    Ok(missing)
+}
+
+fn required_secrets(pod: &PodSpec) -> Vec<String> {
+    pod.secret_uses()
+        .iter()
+        .filter(|used| !used.is_optional)
+        .map(|used| used.secret.to_owned())
+        .collect()
+}
+
+/// Returns all permissions to check, because mqctl checks them in one call. They include those that
+/// only some recovery strategies need, and those that Helm needs to force a boot through a value of
+/// the chart.
+fn all_permissions(profile: &Profile, permissions: &[Permission]) -> Vec<Permission> {
+    match (permissions, &profile.chart) {
+        ([], _) => Vec::new(),
+        (_, ChartRef::Builtin) => [permissions, &STRATEGY_PERMISSIONS].concat(),
+        (_, ChartRef::External(_)) => {
+            [permissions, &STRATEGY_PERMISSIONS, &INSTALL_PERMISSIONS].concat()
+        }
+    }
+}

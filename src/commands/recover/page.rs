@@ -1,0 +1,419 @@
+//! The page that `recover` prints about an outage: the order in which the brokers stopped, and what
+//! was read.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::evidence::broker_reading::MetadataStore;
+use super::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use super::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
+use super::reason::Reason;
+use crate::kube::target::Target;
+use crate::release::verdict::{self, FailedRead, Verdict};
+use crate::text::{Style, Text, text};
+use crate::ui::page::{Page, Table};
+
+/// The evidence of an outage, and how it was read.
+pub(crate) struct EvidenceReport<'a> {
+    pub(crate) target: &'a Target,
+    /// Chart and version.
+    pub(crate) chart_title: String,
+    pub(crate) evidence: &'a Evidence,
+    /// The ConfigMap in which the first readings are saved.
+    pub(crate) saved_in: &'a str,
+    /// Reads without a usable answer.
+    pub(crate) failed: &'a [FailedRead],
+    /// Helper pods that were created to read volumes, and deleted again.
+    pub(crate) readers: &'a [String],
+}
+
+/// A row below the table of brokers.
+struct Fact {
+    label: &'static str,
+    text: Text,
+}
+
+impl Fact {
+    fn new(label: &'static str, text: impl Into<Text>) -> Self {
+        Self { label, text: text.into() }
+    }
+
+    fn in_one_line(&self) -> String {
+        format!("{}: {}", self.label, self.text)
+    }
+}
+
+impl EvidenceReport<'_> {
+    /// A broker that is ready for Kubernetes but did not answer mqctl counts as a failed read.
+    pub(crate) fn verdict(&self) -> Verdict {
+        Verdict::new(!self.evidence.healthy(), self.failed)
+    }
+
+    pub(crate) fn page(&self) -> Page {
+        let verdict = self.verdict();
+        let headline = text![self.target.headline(), "     ", verdict.text()];
+
+        let mut page = Page::new();
+        match verdict {
+            Verdict::Healthy => {
+                let brokers = self.evidence.nodes.len();
+                page.line(text![headline, format!(" · all {brokers} brokers run")]);
+            }
+            Verdict::Unknown => {
+                let summary = ": no broker is known to have stopped; nothing was changed";
+                page.line(text![headline, summary]);
+                page.append(verdict::page(self.failed));
+            }
+            Verdict::Unhealthy => {
+                page.line(text![headline, ": ", self.summary()]);
+                page.blank();
+                page.append(self.evidence_page());
+            }
+        }
+        page
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        let nodes: Vec<Value> =
+            self.evidence.nodes.iter().map(|node| node_json(node, self.evidence)).collect();
+        let warnings: Vec<String> = self.warnings().iter().map(Fact::in_one_line).collect();
+
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Evidence",
+            "target": self.target,
+            "taken": self.evidence.taken,
+            "verdict": self.verdict().word(),
+            "healthy": self.verdict() == Verdict::Healthy,
+            "failedReads": self.failed,
+            "nodes": nodes,
+            "keptIn": self.saved_in,
+            "helperPods": self.readers,
+            "warnings": warnings,
+            "message": self.conclusion().first().map(Fact::in_one_line),
+            "evidence": conclusion_json(self.evidence),
+        })
+    }
+
+    /// Such as `down · CHART · Mnesia · 3 of 3 brokers read`.
+    fn summary(&self) -> String {
+        let nodes = &self.evidence.nodes;
+        let state = match &self.evidence.conclusion {
+            Conclusion::Running(running) => {
+                format!("{} of {} brokers run", running.len(), nodes.len())
+            }
+            _ => "down".to_owned(),
+        };
+
+        let mut parts = vec![state, self.chart_title.clone()];
+        let mut stores = nodes.iter().filter_map(BrokerEvidence::store);
+        if let Some(store) = stores.find(|store| *store != MetadataStore::Blank) {
+            parts.push(store.word().to_owned());
+        }
+        parts.push(format!("{} of {} brokers read", self.evidence.readings().count(), nodes.len()));
+        parts.join(" · ")
+    }
+
+    fn evidence_page(&self) -> Page {
+        let mut page = Page::new();
+        page.line(self.heading());
+        page.blank();
+
+        if let Conclusion::Mnesia(order) = &self.evidence.conclusion {
+            page.lines(draw_order(order).iter().map(|line| format!("  {line}")));
+            page.blank();
+        }
+
+        page.table(self.brokers().indent(2));
+        page.blank();
+
+        let facts = self.conclusion().into_iter().chain(self.warnings());
+        page.table(Table::new(facts.map(|fact| [Text::from(fact.label), fact.text])).indent(2));
+        page
+    }
+
+    /// Says when the evidence was read and where it is saved.
+    fn heading(&self) -> String {
+        let saved = self.evidence.nodes.iter().filter(|node| node.origin != ReadingSource::Now);
+        let first_read = saved.filter_map(|node| Some(node.reading.as_ref()?.taken)).min();
+        match first_read {
+            Some(at) => {
+                format!("evidence (first read at {at}, saved in ConfigMap {})", self.saved_in)
+            }
+            None => "evidence".to_owned(),
+        }
+    }
+
+    fn brokers(&self) -> Table {
+        let position = match self.evidence.conclusion {
+            Conclusion::Khepri(_) => "end of log",
+            _ => "saw running",
+        };
+        let header = ["broker", "state", "store", "last change", position, "read"];
+
+        let mut rows = vec![header.map(str::to_owned)];
+        rows.extend(self.evidence.nodes.iter().map(broker_row));
+        Table::new(rows)
+    }
+
+    /// Which broker has the newest data, and why.
+    fn conclusion(&self) -> Vec<Fact> {
+        let damaged = self.evidence.pods_where(BrokerEvidence::has_lost_metadata);
+        let why = Reason::of(self.evidence).message;
+
+        match &self.evidence.conclusion {
+            Conclusion::Running(_) | Conclusion::Mixed if !damaged.is_empty() => vec![
+                Fact::new("no metadata", format!("{}: {why}", damaged.join(", "))),
+                Fact::new("moved to", "the Khepri stores on the volumes"),
+            ],
+            Conclusion::Running(running) => {
+                vec![Fact::new("newest", format!("{}: {why}", running.join(", ")))]
+            }
+            Conclusion::Mnesia(order) => order_facts(order, why, &self.evidence.nodes),
+            Conclusion::Khepri(quorum) => quorum_facts(quorum, why),
+            Conclusion::Blank => vec![Fact::new("newest", format!("none: {why}"))],
+            Conclusion::Mixed | Conclusion::Unread => {
+                vec![Fact::new("newest", text![Style::Warning.text("unknown"), ": ", why])]
+            }
+        }
+    }
+
+    fn warnings(&self) -> Vec<Fact> {
+        let mut warnings = volume_warnings(self.evidence);
+
+        if !self.readers.is_empty() {
+            let readers = self.readers.join(", ");
+            let text = format!("{readers}: created to read volumes, deleted again");
+            warnings.push(Fact::new("helper pods", text));
+        }
+
+        let mut failed: Vec<&FailedRead> = self.failed.iter().collect();
+        for node in &self.evidence.nodes {
+            let Some(why) = &node.unread else { continue };
+            warnings.push(Fact::new("not read", format!("{}: {why}", node.pod)));
+            // That line already names the failed reads of this broker.
+            failed.retain(|failed| !failed.read.ends_with(&format!(" {}", node.pod)));
+        }
+        for FailedRead { read, reason, .. } in failed {
+            warnings.push(Fact::new("not read", format!("{read}: {reason}")));
+        }
+
+        // Each hint once, in alphabetical order.
+        let hints = self.failed.iter().flat_map(|failed| &failed.hints);
+        let hints: BTreeMap<String, &Text> = hints.map(|hint| (hint.to_string(), hint)).collect();
+        warnings.extend(hints.into_values().map(|hint| Fact::new("fix", hint)));
+        warnings
+    }
+}
+
+/// What the volumes contain that changes or prevents the next start.
+fn volume_warnings(evidence: &Evidence) -> Vec<Fact> {
+    let mut warnings = Vec::new();
+
+    if evidence.readings().any(|reading| reading.store != MetadataStore::Blank) {
+        for pod in evidence.pods_where(BrokerEvidence::is_blank) {
+            warnings.push(Fact::new("blank", describe_blank_volume(&pod, evidence)));
+        }
+    }
+
+    let forced = evidence
+        .pods_where(|node| node.reading.as_ref().is_some_and(|reading| reading.force_load))
+        .join(", ");
+    if !forced.is_empty() {
+        let text = format!("{forced}: the file force_load makes the next start load its own copy");
+        warnings.push(Fact::new("force boot", text));
+    }
+
+    let locked = evidence.pods_where(BrokerEvidence::has_upgrade_lock).join(", ");
+    if !locked.is_empty() {
+        let text = format!(
+            "{locked}: a schema upgrade was interrupted, and its lock file prevents each start; \
+             a recovery removes it"
+        );
+        warnings.push(Fact::new("lock file", text));
+    }
+
+    let cookies: BTreeSet<&String> =
+        evidence.readings().filter_map(|reading| reading.cookie.as_ref()).collect();
+    if cookies.len() > 1 {
+        let text = "the brokers' Erlang cookies differ, so they cannot connect to each other";
+        warnings.push(Fact::new("cookies", text));
+    }
+    warnings
+}
+
+/// Describes a blank volume. On Mnesia, a broker that others still list as a member must not start
+/// on such a volume.
+fn describe_blank_volume(pod: &str, evidence: &Evidence) -> String {
+    let membership = match evidence.known_as_member_by(pod).as_deref() {
+        None => String::new(),
+        Some([]) => "; no broker that was read lists it as a member".to_owned(),
+        Some([other]) => format!("; {other} still lists it as a member"),
+        Some(others) => format!("; {} still list it as a member", others.join(", ")),
+    };
+    format!("{pod}: its volume is empty{membership}")
+}
+
+/// Draws the order in which the brokers stopped: in one line if they stopped group by group, or
+/// else one line per known pair.
+fn draw_order(order: &ShutdownOrder) -> Vec<String> {
+    let mut oldest_first: Vec<&str> = order.rank.iter().map(String::as_str).collect();
+    oldest_first.sort_by_key(|pod| (Reverse(order.outlived_by(pod)), *pod));
+    let groups: Vec<&[&str]> = oldest_first
+        .chunk_by(|pod, next| order.outlived_by(pod) == order.outlived_by(next))
+        .collect();
+
+    let stopped_in_groups = groups.windows(2).all(|pair| {
+        pair[0].iter().all(|first| pair[1].iter().all(|then| order.is_before(first, then)))
+    });
+    if stopped_in_groups {
+        let groups: Vec<String> = groups.iter().map(|group| group.join(" ··· ")).collect();
+        return vec![groups.join(" ──► ")];
+    }
+
+    let mut lines: Vec<String> =
+        order.before.iter().map(|(first, then)| format!("{first} ──► {then}")).collect();
+    for pod in &order.rank {
+        if !order.before.iter().any(|(first, then)| first == pod || then == pod) {
+            lines.push(format!("{pod} ···     when it stopped is unknown"));
+        }
+    }
+    lines
+}
+
+fn broker_row(node: &BrokerEvidence) -> [String; 6] {
+    let Some(reading) = &node.reading else {
+        return [&node.pod, &node.state, "-", "-", "-", "no"].map(str::to_owned);
+    };
+
+    let changed = match reading.changed().or(reading.last_boot()) {
+        Some(at) => at.to_string(),
+        None => "-".to_owned(),
+    };
+    // What decides the order: on Khepri the end of the log, on Mnesia the list of running members.
+    let position = match (reading.raft(), &reading.running_at_shutdown) {
+        (Some(raft), _) => format!("term {}, index {}", raft.term, raft.last_index),
+        (None, Some(pods)) => pods.join(", "),
+        (None, None) => "-".to_owned(),
+    };
+    let origin = match node.origin {
+        ReadingSource::Now => "now".to_owned(),
+        ReadingSource::Kept => format!("first at {}", reading.taken),
+        ReadingSource::Rewritten => format!("first at {}; rewritten since", reading.taken),
+    };
+
+    let store = reading.store.word().to_owned();
+    [node.pod.clone(), node.state.clone(), store, changed, position, origin]
+}
+
+fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> Vec<Fact> {
+    let newest = if order.newest.is_empty() {
+        Style::Warning.text("unknown")
+    } else if order.confidence == Confidence::Tie {
+        format!("{}: a tie", order.newest.join(" or ")).into()
+    } else {
+        format!("{}: {}", order.newest.join(", "), order.confidence.word()).into()
+    };
+
+    let mut facts = vec![Fact::new("newest", newest), Fact::new("why", why)];
+    if !order.contradictions.is_empty() {
+        let pairs =
+            order.contradictions.iter().map(|(first, then)| format!("{first} before {then}"));
+        facts.push(Fact::new("contradiction", Text::join(pairs, ", ")));
+    }
+    facts.push(Fact::new("all at once", describe_start_together(order, nodes)));
+    facts
+}
+
+fn describe_start_together(order: &ShutdownOrder, nodes: &[BrokerEvidence]) -> String {
+    if nodes.iter().any(|node| node.is_blank() && order.rank.contains(&node.pod)) {
+        return "not before the lost member is forgotten: it may start as a separate, empty broker"
+            .to_owned();
+    }
+
+    let copy = if !order.together_is_safe() {
+        &format!(
+            "the copy of {}: queues and users declared after it stopped would be lost",
+            order.lowest
+        )
+    } else if order.newest.len() == 1 {
+        "the newest copy"
+    } else {
+        "one of the newest copies"
+    };
+    format!("starting all brokers together loads {copy}")
+}
+
+fn quorum_facts(quorum: &Quorum, why: String) -> Vec<Fact> {
+    if quorum.majority() {
+        return vec![Fact::new("newest", why)];
+    }
+
+    let first = quorum.with_data.first().cloned().unwrap_or_default();
+    let newest = if quorum.with_data.len() == 1 {
+        format!("{first}, the only volume left")
+    } else if quorum.ranked {
+        format!("{first}, whose log goes furthest")
+    } else {
+        format!("{}: their logs can be compared while they wait", quorum.with_data.join(" or "))
+    };
+    vec![Fact::new("newest", newest), Fact::new("why", why)]
+}
+
+fn conclusion_json(evidence: &Evidence) -> Value {
+    let mut conclusion = match &evidence.conclusion {
+        Conclusion::Running(nodes) => json!({"kind": "running", "nodes": nodes}),
+        Conclusion::Mnesia(order) => order_json(order),
+        Conclusion::Khepri(quorum) => quorum_json(quorum),
+        Conclusion::Blank => json!({"kind": "blank"}),
+        Conclusion::Mixed => json!({"kind": "mixed"}),
+        Conclusion::Unread => json!({"kind": "unread"}),
+    };
+
+    let Reason { code, message } = Reason::of(evidence);
+    conclusion["why"] = json!({"code": code, "message": message});
+    conclusion
+}
+
+fn order_json(order: &ShutdownOrder) -> Value {
+    let pair = |(first, then): &(String, String)| json!({"first": first, "then": then});
+    json!({
+        "kind": "mnesia",
+        "confidence": order.confidence.word(),
+        "winner": order.newest.first(),
+        "runnerUp": order.runner_up(),
+        "newest": order.newest,
+        "lowestName": order.lowest,
+        "lowestMayBeNewest": order.newest.contains(&order.lowest),
+        "togetherIsSafe": order.together_is_safe(),
+        "stoppedBefore": order.before.iter().map(pair).collect::<Vec<_>>(),
+        "contradictions": order.contradictions.iter().map(pair).collect::<Vec<_>>(),
+    })
+}
+
+fn quorum_json(quorum: &Quorum) -> Value {
+    json!({
+        "kind": "khepri",
+        "members": quorum.members,
+        "there": quorum.with_data,
+        "majority": quorum.majority(),
+        "confidence": quorum.confidence().word(),
+        "winner": quorum.with_data.first(),
+        "runnerUp": quorum.with_data.get(1),
+    })
+}
+
+fn node_json(node: &BrokerEvidence, evidence: &Evidence) -> Value {
+    json!({
+        "pod": node.pod,
+        "state": node.state,
+        "running": node.runs,
+        "startedAt": node.started,
+        "origin": node.origin,
+        "reading": node.reading,
+        "unread": node.unread,
+        "countedBy": evidence.known_as_member_by(&node.pod),
+    })
+}

@@ -1,0 +1,79 @@
+//! Starts all brokers at once, and recreates the pods that cannot start by themselves.
+
+use super::Recovery;
+use crate::engine::Step;
+use crate::kube::{kubectl, recovery};
+use crate::release::state::PodState;
+
+impl Recovery<'_> {
+    pub(super) fn start_together(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        steps.extend(self.remove_leftover_force_load());
+        steps.extend(super::publish(self.input.release, self.state));
+
+        let open_gate = self.state.pods_held_back.then(|| self.open_gate());
+        match &self.state.stateful_set {
+            Some(set) if set.parallel && !self.is_left_changed() => {
+                steps.extend(open_gate);
+                steps.extend(self.recreate_stuck_pods());
+                if set.replicas < self.profile.replicas {
+                    steps.push(self.scale_up());
+                }
+            }
+            _ => {
+                // The pods must get rid of a leftover force boot before the gate lets them start.
+                steps.push(self.save_progress());
+                steps.push(self.recreate_as_parallel());
+                steps.extend(open_gate);
+            }
+        }
+
+        steps.push(self.all_ready());
+        steps
+    }
+
+    /// Whether an earlier run has left a force boot or missing ordinals in the StatefulSet.
+    fn is_left_changed(&self) -> bool {
+        let fields = ["/spec/template", "/spec/ordinals", "/spec/updateStrategy"];
+        fields.iter().any(|field| self.has_earlier_run_changed(field))
+    }
+
+    /// Recreates the pods together, so that none waits longer than the others.
+    fn recreate_stuck_pods(&self) -> Option<Step> {
+        let pods = self.pods_where(|pod| {
+            // Brokers that could not find each other do not try again.
+            let is_isolated =
+                self.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
+            pod.needs_recreation() || is_isolated || self.is_locked(&pod.name)
+        });
+        if pods.is_empty() {
+            return None;
+        }
+
+        let list = pods.join(", ");
+        let step = Step::changes(format!("recreate {list}"), "ends their back-off; volumes stay")
+            .run(recovery::delete_pods_and_wait(self.target, &pods))
+            .done(format!("{list} recreated"));
+        Some(step)
+    }
+
+    fn scale_up(&self) -> Step {
+        Step::changes("start all brokers", "")
+            .run(kubectl::scale(self.target, self.profile.replicas))
+            .done("all brokers started")
+    }
+
+    /// The StatefulSet is recreated because `podManagementPolicy` is immutable.
+    fn recreate_as_parallel(&self) -> Step {
+        let title = format!("StatefulSet {}", self.names.stateful_set);
+        let step = Step::changes(&title, "recreated as Parallel, so that all pods start at once")
+            .done(format!("{title} is Parallel"));
+
+        // A waiting broker continues when the others start. Its pod must be recreated if it has a
+        // leftover force boot, or if the broker cannot find the others any more.
+        let can_continue = !self.is_left_changed() && !self.state.hides_not_ready_pods;
+        self.recreate_statefulset(step, &self.desired, |pod| {
+            can_continue && matches!(pod.state, PodState::Booting(_)) && !self.is_locked(&pod.name)
+        })
+    }
+}

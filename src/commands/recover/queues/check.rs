@@ -1,0 +1,210 @@
+//! Counts messages, and waits until every queue has a leader. The broker's list of queues is not
+//! enough for that: it shows the last known leader, even if the queue has none now.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::Execution;
+use crate::engine::report::Finding;
+use crate::engine::{Impact, Task, wait};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::queues::{self, QueueOverview};
+use crate::system::units::{count, named};
+use crate::text::{Text, mqctl};
+
+/// The time limit for leader elections. An election takes seconds, but asking many queues takes
+/// longer.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Counts queues and messages before the plan changes anything. If the broker does not answer, the
+/// recovery continues without the numbers.
+#[derive(Debug)]
+pub(crate) struct CountMessages {
+    /// The pod of a broker that serves clients.
+    pub(crate) pod: String,
+}
+
+impl Task for CountMessages {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let reply = run.run(&queues::list_with_counts(&run.plan.target, &self.pod))?;
+        let before = queues::read(&reply).ok().map(QueueOverview::from);
+
+        let message = match &before {
+            Some(QueueOverview { queues, messages, .. }) => {
+                format!("{}, {}", count(queues.len(), "queue"), count(*messages, "message"))
+            }
+            None => format!("{} did not report its queues", self.pod),
+        };
+        run.progress.message(&message);
+
+        run.report.finding::<MessageCounts>().before = before;
+        Ok(())
+    }
+}
+
+/// Asks one broker until every queue has a leader. At the time limit, the error names the queues
+/// that have none.
+#[derive(Debug)]
+pub(crate) struct WaitForQueueLeaders {
+    pub(crate) pod: String,
+}
+
+impl Task for WaitForQueueLeaders {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let list_queues = queues::list_with_counts(&run.plan.target, &self.pod);
+        let mut overview = QueueOverview::default();
+        let has_leaders = wait::poll(run, LIMIT.min(run.plan.timeout), || {
+            let reply = run.run(&list_queues)?;
+            let Ok(answer) = queues::read(&reply) else { return Ok(Some(false)) };
+            overview = answer.into();
+            Ok(Some(overview.leaderless.is_empty()))
+        })?;
+        if !has_leaders {
+            return Err(leaderless_error(&self.pod, &overview).into());
+        }
+
+        let counts = run.report.finding::<MessageCounts>();
+        let mut message = format!(
+            "{}, each with a leader, {}",
+            count(overview.queues.len(), "queue"),
+            count(overview.messages, "message")
+        );
+        if let Some(before) = &counts.before {
+            message.push_str(&format!("; before: {}", count(before.messages, "message")));
+        }
+        run.progress.message(&message);
+
+        counts.is_loss_confirmed = run.plan.impact() == Impact::Destructive;
+        counts.after = Some(overview);
+        Ok(())
+    }
+}
+
+fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
+    let leaderless = &overview.leaderless;
+    let message = if leaderless.is_empty() {
+        format!("`{pod}` did not report its queues")
+    } else {
+        format!("{} without a leader: {}", count(leaderless.len(), "queue"), quoted(leaderless))
+    };
+    Failure::new(ErrorKind::Failed, message)
+        .hint("run the same command again: it repairs queues that still do not run")
+}
+
+/// The queues and messages before and after a recovery. `before` is only known if a broker served
+/// clients at the beginning.
+#[derive(Default)]
+pub(crate) struct MessageCounts {
+    pub(crate) before: Option<QueueOverview>,
+    pub(crate) after: Option<QueueOverview>,
+    /// The user confirmed a plan that deletes data, so missing queues are expected.
+    pub(crate) is_loss_confirmed: bool,
+}
+
+impl MessageCounts {
+    /// Returns the queues that existed before the recovery and do not exist now.
+    fn missing(&self) -> Vec<&String> {
+        let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
+        before.queues.iter().filter(|queue| !after.queues.contains(queue)).collect()
+    }
+}
+
+impl Finding for MessageCounts {
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        let counted = json!({
+            "before": self.before.as_ref().map(totals),
+            "after": totals(self.after.as_ref()?),
+            "missing": self.missing(),
+            "warnings": self.warnings(),
+        });
+        Some(("counted", counted))
+    }
+
+    fn has_losses(&self) -> bool {
+        !self.is_loss_confirmed && !self.missing().is_empty()
+    }
+
+    fn hint(&self, profile: &str) -> Option<Text> {
+        let show_evidence = mqctl!["recover", profile, "--evidence-only", "-o", "json"];
+        self.has_losses().then(|| show_evidence.comment("shows the evidence from each broker"))
+    }
+
+    /// Returns warnings about missing queues and messages. Fewer messages are not necessarily lost:
+    /// a broker served clients at the beginning, and they may have consumed messages.
+    fn warnings(&self) -> Vec<String> {
+        let (Some(before), Some(after)) = (&self.before, &self.after) else { return Vec::new() };
+        let mut warnings = Vec::new();
+
+        let missing = self.missing();
+        if !missing.is_empty() {
+            let expected =
+                if self.is_loss_confirmed { ", as expected for lost volumes" } else { "" };
+            warnings.push(format!(
+                "{} of {} queues missing{expected}: {}",
+                missing.len(),
+                before.queues.len(),
+                quoted(missing)
+            ));
+        }
+
+        if after.messages < before.messages {
+            warnings.push(format!(
+                "{} before, {} now: clients may have consumed the others",
+                count(before.messages, "message"),
+                after.messages
+            ));
+        }
+        warnings
+    }
+}
+
+fn totals(overview: &QueueOverview) -> Value {
+    json!({"queues": overview.queues.len(), "messages": overview.messages})
+}
+
+fn quoted<'a>(queues: impl IntoIterator<Item = &'a String>) -> String {
+    named(&queues.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_of_missing_queues_and_messages() {
+        let queues = |names: &[&str], messages: u64| {
+            Some(QueueOverview {
+                queues: names.iter().map(ToString::to_string).collect(),
+                leaderless: Vec::new(),
+                messages,
+            })
+        };
+        let counted = |before, after| MessageCounts { before, after, is_loss_confirmed: false };
+        let all = || queues(&["/ a", "/ b"], 9);
+
+        let lacks = counted(all(), queues(&["/ a", "/ new"], 9));
+        assert!(lacks.has_losses(), "a new queue does not replace it");
+        assert_eq!(lacks.warnings(), ["1 of 2 queues missing: `/ b`"]);
+        assert!(!MessageCounts { is_loss_confirmed: true, ..lacks }.has_losses());
+
+        let taken = counted(all(), queues(&["/ a", "/ b"], 2));
+        assert!(!taken.has_losses() && taken.warnings().len() == 1);
+
+        for equal in [counted(all(), all()), counted(None, all()), counted(all(), None)] {
+            assert!(!equal.has_losses() && equal.warnings().is_empty());
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Plans the repair of queues that do not run although all brokers do. No step can lose a message.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::check::WaitForQueueLeaders;
+use super::faults::{self, Cause, QueueFault};
+use super::repair::{RepairQueues, VerifyQueues};
+use crate::engine::{Condition, Plan, Step};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::Release;
+use crate::rabbitmq::pod_of;
+use crate::rabbitmq::queue_repair::Repair;
+use crate::rabbitmq::queues::{ClusterQueues, QueueState, QueueType};
+use crate::release::state::ClusterState;
+use crate::system::units::named;
+use crate::text::{mqctl, text};
+
+/// What is needed to tell whether the queues of a release run, and what to do if they do not.
+#[derive(Clone, Debug, PartialEq)]
+pub struct QueueCheck {
+    /// The profile's name, for hints.
+    pub profile: String,
+    /// The pods that the release has or should have.
+    pub pods: Vec<String>,
+}
+
+/// The subjects of each repair on each broker.
+type Repairs<'a> = BTreeMap<(Repair, &'a str), Subjects>;
+
+/// Queues or virtual hosts.
+#[derive(Default)]
+struct Subjects {
+    /// Their names for people, in backticks.
+    names: Vec<String>,
+    /// Their names for the broker.
+    keys: Vec<Value>,
+}
+
+/// Plans the repairs. Returns `None` if every queue runs with all its members.
+///
+/// # Errors
+/// Queues do not run, and no repair can help them.
+pub fn repair_queues(
+    release: &Release,
+    state: &ClusterState,
+    cluster: &ClusterQueues,
+    timeout: Duration,
+) -> Result<Option<Plan>, Failure> {
+    let check = QueueCheck::new(release, state);
+    let repairs = check.repairs(cluster);
+    if repairs.is_empty() {
+        let headline = "mqctl cannot repair these queues without a loss";
+        return match check.failure(cluster, ErrorKind::Mismatch, headline) {
+            Some(failure) => Err(Failure { unchanged: true, ..failure }),
+            None => Ok(None),
+        };
+    }
+
+    let faults = faults::find(cluster, &check.pods);
+    let beyond_repair = faults::describe(faults.iter().filter(|fault| !fault.can_run()));
+    let warnings = beyond_repair.iter().map(|line| text!["this plan cannot repair ", line]);
+
+    let first_pod = &release.names.pods[0];
+    let mut steps = Vec::new();
+    for ((repair, broker), subjects) in repairs {
+        let pod = pod_of(broker);
+        // A lost broker has no pod that could run the command.
+        let through = if repair == Repair::Delete { first_pod } else { &pod };
+        let op = repair.command(&release.target, through, broker, &subjects.keys, timeout);
+
+        let mut step =
+            describe_repair(repair, &pod).notes([named(&subjects.names)]).action(RepairQueues(op));
+        if repair == Repair::RestartBroker {
+            step = step.wait(Condition::Ready(vec![pod]));
+        }
+        steps.push(step);
+    }
+    steps.push(
+        Step::reads("every queue runs", "asks all brokers for leaders and members")
+            .action(VerifyQueues(check))
+            .action(WaitForQueueLeaders { pod: first_pod.clone() })
+            .done("all queues checked"),
+    );
+
+    let name = &release.profile.name;
+    Ok(Some(Plan {
+        summary: "recover (queues)".to_owned(),
+        warnings: warnings.collect(),
+        next_steps: vec![text![format!("all queues of {name} run.   "), mqctl!["status", name]]],
+        timeout,
+        ..Plan::new("recover", release, state, steps)
+    }))
+}
+
+impl QueueCheck {
+    pub fn new(release: &Release, state: &ClusterState) -> Self {
+        Self { profile: release.profile.name.clone(), pods: state.expected_pods(&release.names) }
+    }
+
+    /// Returns whether a repair can still change something.
+    pub fn has_repairs(&self, cluster: &ClusterQueues) -> bool {
+        !self.repairs(cluster).is_empty()
+    }
+
+    fn repairs<'a>(&self, cluster: &'a ClusterQueues) -> Repairs<'a> {
+        let mut repairs = Repairs::new();
+
+        for stopped in &cluster.stopped_vhosts {
+            let subjects =
+                repairs.entry((Repair::StartVhosts, stopped.broker.as_str())).or_default();
+            subjects.names.push(format!("`{}`", stopped.vhost));
+            subjects.keys.push(json!(stopped.vhost));
+        }
+
+        for fault in faults::find(cluster, &self.pods).iter().filter(|fault| fault.can_run()) {
+            for repair in repairs_of(fault) {
+                let subjects = repairs.entry(repair).or_default();
+                subjects.names.push(format!("`{}`", fault.queue));
+                subjects.keys.push(json!([fault.queue.vhost, fault.queue.name]));
+            }
+        }
+        repairs
+    }
+
+    /// Returns the error that names what is still wrong, or `None` if everything runs. Only a queue
+    /// that clients cannot use justifies a rebuild.
+    pub fn failure(
+        &self,
+        cluster: &ClusterQueues,
+        kind: ErrorKind,
+        headline: &str,
+    ) -> Option<Failure> {
+        let faults = faults::find(cluster, &self.pods);
+        let lines: Vec<String> =
+            faults::describe_vhosts(cluster).chain(faults::describe(&faults)).collect();
+        if lines.is_empty() {
+            return None;
+        }
+
+        let unusable = faults.iter().find(|fault| !fault.runs());
+        let code = match unusable {
+            Some(fault) if fault.queue.kind != QueueType::Classic => ErrorCode::QqLeaderless,
+            None if cluster.stopped_vhosts.is_empty() => ErrorCode::QqMembers,
+            _ => ErrorCode::StoppedQ,
+        };
+
+        let needs_lost_broker =
+            faults.iter().any(|fault| !fault.can_run() && fault.has(Cause::BrokerLost));
+        let hint = if needs_lost_broker {
+            text![
+                "if the volume of a lost broker exists, raise `replicas` in the profile, then: ",
+                mqctl!["upgrade", self.profile]
+            ]
+        } else {
+            mqctl!["logs", self.profile].comment("shows the errors of the brokers")
+        };
+
+        let message = format!("{headline}\n  {}", lines.join("\n  "));
+        let mut failure = Failure::new(kind, message).code(code).hint(hint);
+        if unusable.is_some() {
+            let cost = "the last resort: keeps the definitions, loses all messages";
+            failure = failure.hint(mqctl!["rebuild", self.profile].comment(cost));
+        }
+        Some(failure)
+    }
+}
+
+fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
+    let queue = fault.queue;
+    let mut repairs = Vec::new();
+
+    for &(broker, cause) in &fault.absent {
+        let needed: &[Repair] = match cause {
+            Cause::ProcessStopped | Cause::VhostStopped if queue.kind == QueueType::Classic => {
+                &[Repair::Start]
+            }
+            Cause::ProcessStopped | Cause::VhostStopped => &[Repair::Start, Repair::Replace],
+            Cause::RaftStopped => &[Repair::RestartBroker],
+            Cause::BrokerLost => &[Repair::Delete],
+            Cause::BrokerDown => &[],
+        };
+        repairs.extend(needed.iter().map(|repair| (*repair, broker)));
+    }
+
+    if queue.state() == QueueState::Leaderless {
+        repairs.extend(queue.online.first().map(|broker| (Repair::Elect, broker.as_str())));
+    }
+    repairs.extend(fault.vacant.iter().map(|broker| (Repair::Add, *broker)));
+    repairs
+}
+
+/// The step of a repair, still without its action.
+fn describe_repair(repair: Repair, pod: &str) -> Step {
+    let (title, detail) = match repair {
+        Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
+        Repair::Start => ("start queues on", "from their data on its volume"),
+        Repair::RestartBroker => {
+            ("restart the broker in", "moves its leaders first; disconnects its clients")
+        }
+        Repair::Elect => {
+            ("start an election on", "only a member with all confirmed messages can win")
+        }
+        Repair::Replace => {
+            ("replace dead members on", "if they did not start, and their queue has a leader")
+        }
+        Repair::Delete => {
+            ("delete members on", "its broker is lost; the leaders have all messages")
+        }
+        Repair::Add => ("add members on", "they copy the messages of their leaders"),
+    };
+    Step::changes(format!("{title} {pod}"), detail)
+}

@@ -1,0 +1,78 @@
+//! The reason for the conclusion about an outage: a code for programs, and a sentence for the user.
+
+use super::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use super::evidence::{Conclusion, Evidence, Quorum};
+
+pub(super) struct Reason {
+    /// Scripts read the code, so it never changes.
+    pub(super) code: &'static str,
+    pub(super) message: String,
+}
+
+impl Reason {
+    fn new(code: &'static str, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+
+    pub(super) fn of(evidence: &Evidence) -> Self {
+        let has_lost_metadata = evidence.without_metadata().next().is_some();
+        match &evidence.conclusion {
+            Conclusion::Running(_) | Conclusion::Mixed if has_lost_metadata => Self::new(
+                "metadata-taken",
+                "a refused upgrade to 4.3 removed users, vhosts and queues",
+            ),
+            Conclusion::Running(_) => Self::new(
+                "serves-clients",
+                "the other brokers copy their data from the running ones",
+            ),
+            Conclusion::Mnesia(order) => Self::of_order(order),
+            Conclusion::Khepri(quorum) => Self::of_quorum(quorum),
+            Conclusion::Blank => Self::new("nothing-there", "no volume contains data"),
+            Conclusion::Mixed => Self::new(
+                "different-stores",
+                "the brokers' files belong to different metadata stores",
+            ),
+            Conclusion::Unread => Self::new("nothing-read", "no broker could be read"),
+        }
+    }
+
+    fn of_order(order: &ShutdownOrder) -> Self {
+        if order.newest.is_empty() {
+            return Self::new("contradiction", "the evidence is contradictory");
+        }
+
+        let mut unread = order.newest.clone();
+        unread.retain(|pod| order.unread.contains(pod));
+
+        match order.confidence {
+            Confidence::Certain => {
+                Self::new("saw-all-stop", "it recorded the stop of all other brokers")
+            }
+            Confidence::Likely => Self::new(
+                "nobody-saw-it-stop",
+                "no broker recorded its stop, but the evidence of another broker is missing",
+            ),
+            Confidence::Tie if unread.is_empty() => {
+                Self::new("nobody-saw-all-stop", "none of them recorded the stop of the others")
+            }
+            Confidence::Tie => Self::new(
+                "unread-may-be-newer",
+                format!("{} may be newer and could not be read", unread.join(", ")),
+            ),
+        }
+    }
+
+    fn of_quorum(quorum: &Quorum) -> Self {
+        let volumes =
+            format!("{} of {} volumes have data", quorum.with_data.len(), quorum.members.len());
+
+        if quorum.majority() {
+            Self::new("majority", format!("{volumes}: a majority boots by itself, in any order"))
+        } else {
+            Self::new(
+                "no-majority",
+                format!("{volumes}: without a majority, no broker boots by itself"),
+            )
+        }
+    }
+}

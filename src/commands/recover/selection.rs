@@ -1,0 +1,200 @@
+//! Selects the strategy to run: by the flags, by an interrupted recovery, or by asking the user.
+
+use anyhow::Result;
+
+use super::outage::Outage;
+use super::planner::start_first::ForceBootMethod;
+use super::strategy::table::{self, EXPLANATION, last_resort, rebuild_hint};
+use super::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate, recommended};
+use super::{RecoverArgs, StrategyChoice, make_plan};
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::release::state::recovery_note::RecoveryInProgress;
+use crate::text::mqctl;
+use crate::ui::output;
+use crate::ui::prompt::{self, Interactivity};
+use crate::ui::screen::Stream;
+
+pub(super) struct SelectedStrategy {
+    pub(super) strategy: Strategy,
+    pub(super) details: StrategyDetails,
+    pub(super) force_boot_method: ForceBootMethod,
+    /// The strategy is abandoned instead of carried out.
+    pub(super) abandons: bool,
+}
+
+impl SelectedStrategy {
+    pub(super) fn new(strategy: Strategy, details: StrategyDetails) -> Self {
+        Self { strategy, details, force_boot_method: ForceBootMethod::Live, abandons: false }
+    }
+}
+
+impl From<RecoveryInProgress> for SelectedStrategy {
+    fn from(note: RecoveryInProgress) -> Self {
+        Self::new(note.strategy, note.details)
+    }
+}
+
+/// Returns `None` if the user quits.
+pub(super) fn select(
+    args: &RecoverArgs,
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+) -> Result<Option<SelectedStrategy>> {
+    if let Some(strategy) = args.strategy.and_then(StrategyChoice::strategy) {
+        return select_requested(outage, strategy, args.node.as_deref(), ForceBootMethod::Live)
+            .map(Some);
+    }
+
+    // An interrupted recovery continues, unless a strategy did not help and this one is refused.
+    if let Some(interrupted) = resumable(outage) {
+        let evidence = &outage.readings.evidence;
+        let has_not_helped = outage.tried().is_some_and(|tried| {
+            tried.refusal(evidence, &outage.state.restarting_pods()).is_some()
+        });
+        let is_refused = options
+            .iter()
+            .any(|option| option.strategy == interrupted.strategy && option.details.is_err());
+        if !(has_not_helped && is_refused) {
+            return Ok(Some(interrupted));
+        }
+    }
+
+    if args.strategy == Some(StrategyChoice::Auto) || context.globals.dry_run {
+        let best = require_recommended(outage, options)?;
+        return select_if_allowed(outage, best).map(Some);
+    }
+    if context.interactivity == Interactivity::Interactive {
+        return ask(context, outage, options);
+    }
+
+    // The evidence may have been saved, so this is not `before_changes`.
+    let message =
+        "no strategy given, and mqctl runs non-interactively; no broker was started or stopped";
+    let auto = mqctl!["recover", outage.release.profile.name, "--strategy", "auto", "--yes"];
+    Err(Failure::new(ErrorKind::Usage, message).hint(auto).into())
+}
+
+/// Selects the strategy and the first broker that the user requests. They replace a recovery in
+/// progress if the evidence allows it. Otherwise that recovery continues.
+pub(super) fn select_requested(
+    outage: &Outage,
+    strategy: Strategy,
+    requested_pod: Option<&str>,
+    force_boot_method: ForceBootMethod,
+) -> Result<SelectedStrategy> {
+    let evidence = &outage.readings.evidence;
+    let requested = evaluate(strategy, evidence, requested_pod);
+    let is_refused = requested.details.is_err();
+
+    if let Some(interrupted) = resumable(outage) {
+        let is_same_strategy = interrupted.strategy == strategy;
+        let has_requested_pod = requested_pod
+            .is_none_or(|pod| interrupted.details.first.iter().any(|first| first == pod));
+
+        let continues = if interrupted.strategy == Strategy::Repair {
+            // Nothing replaces a repair.
+            true
+        } else if evidence.nodes.iter().any(|node| node.runs) {
+            is_same_strategy || is_refused
+        } else {
+            // A broker that has loaded its own copy is the newest from then on, even while it still
+            // boots. The evidence may then refuse the strategy that did this, but the strategy can
+            // still be finished.
+            is_refused && is_same_strategy && has_requested_pod
+        };
+        if continues {
+            return Ok(interrupted);
+        }
+    }
+
+    Ok(SelectedStrategy { force_boot_method, ..select_if_allowed(outage, &requested)? })
+}
+
+/// Returns the recovery in progress. A necessary repair replaces every other strategy.
+fn resumable(outage: &Outage) -> Option<SelectedStrategy> {
+    let note = outage.recovery_in_progress()?;
+    let needs_repair = outage.readings.evidence.damaged().next().is_some();
+    if needs_repair && note.strategy != Strategy::Repair {
+        return None;
+    }
+    Some(note.into())
+}
+
+/// Lets the user choose one of the allowed strategies.
+fn ask(
+    context: &Context,
+    outage: &Outage,
+    options: &[StrategyOption],
+) -> Result<Option<SelectedStrategy>> {
+    let best = require_recommended(outage, options)?;
+    let allowed: Vec<&StrategyOption> =
+        options.iter().filter(|option| option.details.is_ok()).collect();
+    let mut items: Vec<String> = allowed.iter().map(|option| option.title()).collect();
+    items.extend(["explain", "show the commands", "quit"].map(str::to_owned));
+
+    loop {
+        let choice = prompt::select("Choose a recovery", &items)?;
+        if let Some(option) = allowed.get(choice) {
+            return select_if_allowed(outage, option).map(Some);
+        }
+
+        // The items after the strategies.
+        match choice - allowed.len() {
+            0 => {
+                output::print_status_always(table::page(options, false));
+                output::print_prose(EXPLANATION, Stream::Stderr);
+            }
+            1 => {
+                let selected = select_if_allowed(outage, best)?;
+                let plan = make_plan(context, outage, &selected, "recover", &[])?;
+                output::print_status_verbatim(&plan.commands_in_text());
+            }
+            _ => return Ok(None),
+        }
+    }
+}
+
+/// If the strategy is refused, the error says why, and what can be done instead.
+fn select_if_allowed(outage: &Outage, option: &StrategyOption) -> Result<SelectedStrategy> {
+    let why = match &option.details {
+        Ok(details) => return Ok(SelectedStrategy::new(option.strategy, details.clone())),
+        Err(why) => why,
+    };
+
+    let name = &outage.release.profile.name;
+    let message = format!("{} is refused: {why}", option.strategy.word());
+    let mut failure = Failure::before_changes(ErrorKind::Mismatch, message);
+    if let Some(best) = recommended(&outage.strategies(None)) {
+        let recover = mqctl!["recover", name, "--strategy", best.strategy.word()];
+        failure = failure.hint(recover.comment(format!("{}: {}", best.title(), best.risk)));
+    }
+    failure.hints.extend(last_resort(name, &outage.readings.evidence));
+    Err(failure.into())
+}
+
+fn require_recommended<'a>(
+    outage: &Outage,
+    options: &'a [StrategyOption],
+) -> Result<&'a StrategyOption, Failure> {
+    if let Some(best) = recommended(options) {
+        return Ok(best);
+    }
+
+    let name = &outage.release.profile.name;
+    let first_refusal = options.iter().find_map(|option| option.details.clone().err());
+    let message =
+        format!("no recovery strategy is possible: {}", first_refusal.unwrap_or_default());
+    let failure = Failure::before_changes(ErrorKind::Mismatch, message);
+
+    if outage.tried().is_some() {
+        return Err(failure
+            .hint(mqctl!["doctor", name].comment("why brokers fail to start"))
+            .hint(rebuild_hint(name)));
+    }
+    let mut failure =
+        failure.hint(mqctl!["recover", name, "--evidence-only"].comment("show the evidence"));
+    failure.hints.extend(last_resort(name, &outage.readings.evidence));
+    Err(failure)
+}

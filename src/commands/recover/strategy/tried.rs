@@ -1,0 +1,78 @@
+//! The last strategy that timed out. It is not recommended again as long as a broker fails to
+//! start.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Strategy, StrategyOption};
+use crate::commands::recover::evidence::broker_reading::BrokerReading;
+use crate::commands::recover::evidence::{BrokerEvidence, Evidence};
+use crate::kube::objects::ConfigMap;
+use crate::rabbitmq::BootPhase;
+use crate::release::state::recovery_note::with_note;
+use crate::system::timestamp::Timestamp;
+
+/// The note's key in the ConfigMap with the evidence.
+const KEY: &str = "tried.json";
+
+/// A strategy that ran into its time limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimedOutStrategy {
+    pub strategy: Strategy,
+    pub at: Timestamp,
+}
+
+impl TimedOutStrategy {
+    pub fn read(config_map: &ConfigMap) -> Option<Self> {
+        serde_json::from_str(config_map.data.get(KEY)?).ok()
+    }
+
+    /// Returns the part of the ConfigMap that belongs to the note.
+    pub fn object(self, name: &str, release: &str) -> Value {
+        with_note(name, release, KEY, &self)
+    }
+
+    /// Returns why the strategy does not help, if the brokers that it started fail instead of
+    /// waiting or booting. `restarting` contains pods with more than one restart, because their
+    /// containers run for a while between two crashes.
+    pub fn refusal(self, evidence: &Evidence, restarting: &[&str]) -> Option<String> {
+        let failing: Vec<&BrokerEvidence> =
+            evidence.nodes.iter().filter(|node| fails_to_start(node, restarting)).collect();
+        let has_booted_since =
+            evidence.readings().filter_map(BrokerReading::last_boot).any(|booted| booted > self.at);
+        // This recovery removes the lock file that makes the broker fail.
+        let has_lock_file = failing.iter().any(|node| node.has_upgrade_lock());
+        if failing.is_empty() || has_booted_since || has_lock_file {
+            return None;
+        }
+
+        let pods: Vec<&str> = failing.iter().map(|node| node.pod.as_str()).collect();
+        Some(format!(
+            "it was tried at {} and did not help: {} still fails to start",
+            self.at,
+            pods.join(", ")
+        ))
+    }
+
+    /// Marks the strategy as refused in the list of all strategies.
+    pub fn mark_refused(
+        self,
+        evidence: &Evidence,
+        restarting: &[&str],
+        options: &mut [StrategyOption],
+    ) {
+        let Some(why) = self.refusal(evidence, restarting) else { return };
+        for option in options {
+            if option.strategy == self.strategy && option.details.is_ok() {
+                option.details = Err(why.clone());
+            }
+        }
+    }
+}
+
+fn fails_to_start(node: &BrokerEvidence, restarting: &[&str]) -> bool {
+    let crashes = node.crashes
+        || node.phase == Some(BootPhase::BootFailed)
+        || restarting.contains(&node.pod.as_str());
+    crashes && !node.runs && !node.waits_for_tables()
+}

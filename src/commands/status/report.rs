@@ -1,0 +1,166 @@
+//! What `status` has read, and the conclusions that its page and its JSON share.
+
+use strum::Display;
+
+use super::last_backup::LastBackup;
+use super::queues::Queues;
+use crate::kube::objects::Service;
+use crate::profile::Release;
+use crate::rabbitmq::BrokerStatus;
+use crate::release::drift::Difference;
+use crate::release::helm_records::HelmRecords;
+use crate::release::state::{ClusterState, Pod, PodState, ScaledToZero};
+use crate::release::verdict::{FailedRead, Verdict};
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::text::{Command, mqctl};
+
+pub(super) struct StatusReport<'a> {
+    pub(super) release: &'a Release,
+    pub(super) state: ClusterState,
+    pub(super) records: HelmRecords,
+    /// In the order of the pods' names.
+    pub(super) answers: Vec<Result<BrokerStatus, String>>,
+    pub(super) queues: Queues,
+    pub(super) secrets: &'a SecretStore,
+    pub(super) drift: Vec<Difference>,
+    /// Who stopped the cluster by scaling it to zero.
+    pub(super) scaled_to_zero: Option<ScaledToZero>,
+    /// Reads without a usable answer.
+    pub(super) failed: Vec<FailedRead>,
+    pub(super) last_backup: LastBackup,
+}
+
+/// The state of the release in one word, as Kubernetes and its brokers report it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum Phase {
+    Running,
+    /// Some brokers serve clients, or all do but something is wrong.
+    Degraded,
+    Starting,
+    /// Scaled to zero on purpose.
+    Stopped,
+    Down,
+    #[strum(serialize = "not installed")]
+    NotInstalled,
+    /// Another chart has installed the release, and its objects have other names.
+    #[strum(serialize = "other chart")]
+    OtherChart,
+}
+
+impl StatusReport<'_> {
+    pub(super) fn verdict(&self) -> Verdict {
+        Verdict::new(self.phase() != Phase::Running, &self.failed)
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        if self.state.stateful_set.is_none() {
+            return match self.state.foreign_chart(&self.release.profile) {
+                Some(_) => Phase::OtherChart,
+                None => Phase::NotInstalled,
+            };
+        }
+
+        if self.running().next().is_some() || self.state.ready().next().is_some() {
+            if self.is_faulty() { Phase::Degraded } else { Phase::Running }
+        } else if self.scaled_to_zero.is_some() {
+            Phase::Stopped
+        } else if self.state.pods.iter().any(Pod::is_running) {
+            Phase::Starting
+        } else {
+            Phase::Down
+        }
+    }
+
+    /// Whether at least one fault is certain. A broker that did not answer is not a fault.
+    fn is_faulty(&self) -> bool {
+        let size = self.answers.len();
+        let is_impaired = |broker: &BrokerStatus| {
+            let misses_members = broker.up.as_ref().is_some_and(|up| up.len() != size);
+            let has_alarm = broker.alarms.as_ref().is_some_and(|alarms| !alarms.is_empty());
+            misses_members || has_alarm
+        };
+
+        self.state.ready().count() < size
+            || self.answers.iter().flatten().any(|broker| broker.running == Some(false))
+            || self.running().any(is_impaired)
+            || self.queues.has_fault()
+            || self.state.rebuild().is_some()
+            || self.credentials_agree() == Some(false)
+    }
+
+    /// The answers of the brokers that have booted.
+    pub(super) fn running(&self) -> impl Iterator<Item = &BrokerStatus> {
+        self.answers.iter().flatten().filter(|broker| broker.running == Some(true))
+    }
+
+    /// Whether the profile, the Secret and the brokers have the same secrets, and the brokers
+    /// accept the login. `None` if nothing could be compared.
+    pub(super) fn credentials_agree(&self) -> Option<bool> {
+        let mut agreements: Vec<bool> = Vec::new();
+
+        for kind in SecretKind::BOTH {
+            let in_cluster = self.state.secret.as_ref().and_then(|secret| secret.get(kind));
+            if let (Some(local), Some(in_cluster)) = (self.secrets.get(kind), in_cluster) {
+                agreements.push(local.fingerprint() == in_cluster.fingerprint());
+            }
+        }
+
+        let local_cookie = if self.release.profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+            None
+        } else {
+            self.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint)
+        };
+        for broker in self.running() {
+            let cookie = broker.cookie.as_deref().and_then(Fingerprint::from_hex);
+            if let (Some(local_cookie), Some(cookie)) = (&local_cookie, &cookie) {
+                agreements.push(local_cookie == cookie);
+            }
+            agreements.extend(broker.login);
+        }
+
+        (!agreements.is_empty()).then(|| !agreements.contains(&false))
+    }
+
+    /// Adds up a number of all running brokers. `None` if no broker reported it, which does not
+    /// mean zero.
+    pub(super) fn sum(&self, number: fn(&BrokerStatus) -> Option<u64>) -> Option<u64> {
+        self.running().filter_map(number).reduce(|sum, number| sum + number)
+    }
+
+    /// How many queues have not reported their messages: their leader is changing, or their broker
+    /// is down.
+    pub(super) fn uncounted_queues(&self) -> u64 {
+        let countable = self.running().filter_map(|broker| broker.countable).max().unwrap_or(0);
+        let counted = self.sum(|broker| broker.counted).unwrap_or(countable);
+        countable.saturating_sub(counted)
+    }
+
+    /// mqctl's own Service for external clients.
+    pub(super) fn external_service(&self) -> Option<&Service> {
+        self.state.external.as_ref().filter(|service| service.is_managed_by_mqctl())
+    }
+
+    /// The objects in Helm's release records whose API the cluster does not serve.
+    pub(super) fn objects_of_removed_apis(&self) -> Vec<String> {
+        self.records
+            .unusable
+            .iter()
+            .flat_map(|record| &record.removed)
+            .map(|removed| format!("{} of {}", removed.object, removed.api))
+            .collect()
+    }
+
+    pub(super) fn pod(&self, name: &str) -> Option<&Pod> {
+        self.state.pods.iter().find(|pod| pod.name == name)
+    }
+
+    pub(super) fn pod_state(&self, name: &str) -> PodState {
+        self.pod(name).map_or(PodState::Missing, |pod| pod.state.clone())
+    }
+
+    /// The command that gives queues their missing members.
+    pub(super) fn add_members_command(&self) -> Command {
+        mqctl!["recover", self.release.profile.name]
+    }
+}

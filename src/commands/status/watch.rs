@@ -1,0 +1,79 @@
+//! `--watch`: shows a result again and again until Ctrl-C.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::context::{Context, can_redraw};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, kind_of};
+use crate::system::clock::interruptible_sleep;
+use crate::ui::output;
+use crate::ui::page::Page;
+use crate::ui::screen::{self, Stream};
+
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// What one round of reads has to show.
+#[derive(PartialEq)]
+pub(crate) enum Frame {
+    Page(Page),
+    Json(Value),
+    Error(Page),
+}
+
+/// Reads and shows a frame until Ctrl-C. On a screen, each page replaces the last one. In a pipe
+/// and as JSON, a frame is printed if it differs from the last one. While the cluster does not
+/// answer, the error takes the place of the result.
+pub(crate) fn watch(context: &Context, read: &dyn Fn() -> Result<Frame>) -> Result<ExitCode> {
+    let redraws = !context.json() && can_redraw(Stream::Stdout);
+    let mut last = None;
+
+    while !context.interrupted() {
+        let frame = match read() {
+            _ if context.interrupted() => break,
+            Ok(frame) => frame,
+            Err(error) if may_pass(&error) => Frame::Error(output::error_page(&error)),
+            Err(error) => return Err(error),
+        };
+
+        if redraws && last.is_none() {
+            screen::scroll_away();
+        }
+        let is_open = match &frame {
+            Frame::Page(page) | Frame::Error(page) if redraws => {
+                screen::redraw(page, &format!("read at {:.0}; Ctrl-C ends", context.now()))
+            }
+            _ if last.as_ref() == Some(&frame) => true,
+            // An empty line separates a result from the next one.
+            Frame::Page(_) | Frame::Json(_) => frame.print() && output::print_verbatim(""),
+            Frame::Error(_) => frame.print(),
+        };
+        if !is_open {
+            return Ok(ExitCode::Success);
+        }
+
+        last = Some(frame);
+        interruptible_sleep(PAUSE, &|| context.interrupted());
+    }
+    Ok(ExitCode::Interrupted)
+}
+
+impl Frame {
+    /// Returns false if the reader has closed the pipe.
+    pub(crate) fn print(&self) -> bool {
+        match self {
+            Self::Page(page) => output::try_print_result(page.clone()),
+            Self::Json(json) => output::print_json(json),
+            Self::Error(page) => {
+                output::print_status_always(page.clone());
+                true
+            }
+        }
+    }
+}
+
+fn may_pass(error: &anyhow::Error) -> bool {
+    matches!(kind_of(error), ErrorKind::Unreachable | ErrorKind::TimedOut | ErrorKind::Failed)
+}

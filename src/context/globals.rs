@@ -1,0 +1,258 @@
+//! The flags of every command.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::{FalseyValueParser, OsStringValueParser, TypedValueParser};
+use clap::{Args, ValueEnum};
+
+use crate::system::units;
+
+/// The flags of every command.
+#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
+#[derive(Debug, Clone, Args)]
+pub struct Globals {
+    /// The command that the user has run, such as `credentials show`.
+    #[arg(skip)]
+    pub command: String,
+
+    /// Read this profile file (default: search for NAME.yaml)
+    #[arg(
+        long,
+        global = true,
+        value_name = "PATH",
+        value_parser = path(),
+        env = "MQCTL_PROFILE",
+        hide_env_values = true,
+        help_heading = "Target"
+    )]
+    pub profile: Option<PathBuf>,
+
+    /// Use this kube context (default: the profile's or the current one)
+    ///
+    /// mqctl refuses a context that differs from the one in the profile.
+    #[arg(
+        long,
+        global = true,
+        value_name = "NAME",
+        env = "MQCTL_CONTEXT",
+        hide_env_values = true,
+        help_heading = "Target"
+    )]
+    pub context: Option<String>,
+
+    /// Use this kubeconfig file (default: `KUBECONFIG` or ~/.kube/config)
+    #[arg(
+        long,
+        global = true,
+        value_name = "PATH",
+        value_parser = path(),
+        env = "MQCTL_KUBECONFIG",
+        hide_env_values = true,
+        help_heading = "Target"
+    )]
+    pub kubeconfig: Option<PathBuf>,
+
+    /// Use this namespace (default: `namespace` of the profile)
+    #[arg(
+        short,
+        long,
+        global = true,
+        value_name = "NAME",
+        env = "MQCTL_NAMESPACE",
+        hide_env_values = true,
+        help_heading = "Target"
+    )]
+    pub namespace: Option<String>,
+
+    /// Folder for backups of definitions (default: ~/.local/state/mqctl)
+    #[arg(
+        long,
+        global = true,
+        value_name = "PATH",
+        value_parser = path(),
+        env = "MQCTL_BACKUP_DIR",
+        hide_env_values = true,
+        help_heading = "Target"
+    )]
+    pub backup_dir: Option<PathBuf>,
+
+    /// Print the result as text or as JSON
+    #[arg(
+        short,
+        long,
+        global = true,
+        value_enum,
+        default_value_t = Output::Text,
+        env = "MQCTL_OUTPUT",
+        hide_env_values = true,
+        help_heading = "Output"
+    )]
+    pub output: Output,
+
+    /// Show the plan without changing anything
+    #[arg(
+        long,
+        global = true,
+        env = "MQCTL_DRY_RUN",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Confirmation"
+    )]
+    pub dry_run: bool,
+
+    /// Skip the confirmation, except for steps that can lose data
+    #[arg(
+        short,
+        long,
+        global = true,
+        env = "MQCTL_YES",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Confirmation"
+    )]
+    pub yes: bool,
+
+    /// Confirm steps that can lose data, by the name of the release
+    ///
+    /// Includes --yes. If the release is protected, you must type the name at a terminal instead.
+    #[arg(
+        long,
+        global = true,
+        value_name = "RELEASE",
+        env = "MQCTL_CONFIRM",
+        hide_env_values = true,
+        help_heading = "Confirmation"
+    )]
+    pub confirm: Option<String>,
+
+    /// Never prompt: use defaults, or fail if an answer is required
+    #[arg(
+        long,
+        global = true,
+        env = "MQCTL_NO_INPUT",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Confirmation"
+    )]
+    pub no_input: bool,
+
+    /// Allow commands that the profile runs to get secrets
+    ///
+    /// By default, mqctl runs only commands that you have approved at a terminal.
+    #[arg(
+        long,
+        global = true,
+        env = "MQCTL_ALLOW_COMMANDS",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Confirmation"
+    )]
+    pub allow_commands: bool,
+
+    /// Limit each wait, such as 90s or 10m (default: `timeouts.boot`)
+    ///
+    /// `timeouts.boot` is a field of the profile. The wait for the address of an external Service
+    /// takes up to 2m by default. Helm has a limit of its own, `timeouts.install`.
+    #[arg(
+        long,
+        global = true,
+        value_name = "TIME",
+        value_parser = duration,
+        env = "MQCTL_TIMEOUT",
+        hide_env_values = true,
+        help_heading = "Timeout"
+    )]
+    pub timeout: Option<Duration>,
+
+    /// Print only results and errors
+    #[arg(
+        short,
+        long,
+        global = true,
+        env = "MQCTL_QUIET",
+        hide_env_values = true,
+        value_parser = switch(),
+        help_heading = "Output"
+    )]
+    pub quiet: bool,
+
+    /// Print each helm and kubectl command with its duration
+    ///
+    /// -vv also prints the input of the commands, without secrets.
+    #[arg(
+        short,
+        long,
+        global = true,
+        action = clap::ArgAction::Count,
+        env = "MQCTL_VERBOSE",
+        hide_env_values = true,
+        help_heading = "Output"
+    )]
+    pub verbose: u8,
+
+    /// Use colors; `auto` respects `NO_COLOR` and turns them off in pipes
+    #[arg(
+        long,
+        global = true,
+        value_enum,
+        default_value_t = Color::Auto,
+        env = "MQCTL_COLOR",
+        hide_env_values = true,
+        help_heading = "Output"
+    )]
+    pub color: Color,
+}
+
+/// The format of the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    Text,
+    Json,
+}
+
+/// When to use colors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Color {
+    Auto,
+    Always,
+    Never,
+}
+
+impl Globals {
+    /// Treats empty values as unset, because pipelines define many empty variables.
+    #[must_use]
+    pub fn without_empty(mut self) -> Self {
+        self.timeout.take_if(|timeout| timeout.is_zero());
+        for path in [&mut self.profile, &mut self.kubeconfig, &mut self.backup_dir] {
+            path.take_if(|path| path.as_os_str().is_empty());
+        }
+        for text in [&mut self.context, &mut self.namespace, &mut self.confirm] {
+            text.take_if(|text| text.is_empty());
+        }
+        self
+    }
+}
+
+/// Parses a time limit. An empty text is zero, which [`Globals::without_empty`] removes.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    if text.is_empty() {
+        return Ok(Duration::ZERO);
+    }
+
+    let time = units::duration(text).map_err(|expected| expected.to_string())?;
+    if time.is_zero() || time > units::MAX_TIMEOUT {
+        return Err("expected 1s to 24h".to_owned());
+    }
+    Ok(time)
+}
+
+/// Accepts `MQCTL_YES=1`, `=true` and `=yes`. An empty variable turns the flag off.
+fn switch() -> FalseyValueParser {
+    FalseyValueParser::new()
+}
+
+/// Unlike clap's parser of paths, it accepts an empty variable.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
+}

@@ -1,0 +1,159 @@
+//! Finds and reads the profile of a command.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use super::{Context, variable};
+use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::{self, refusal};
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::kube::target::Target;
+use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
+use crate::system::process::{Program, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+use crate::ui::output;
+use crate::ui::prompt::Interactivity;
+
+impl Context {
+    /// Finds and reads the profile, and determines the target.
+    pub(crate) fn load(&self, name: Option<&str>) -> Result<Release> {
+        self.load_with_policy(name, LookupPolicy::IfNeeded)
+    }
+
+    /// Loads the profile like `load`, but `policy` determines when mqctl asks Helm about the chart.
+    pub(crate) fn load_with_policy(
+        &self,
+        name: Option<&str>,
+        policy: LookupPolicy,
+    ) -> Result<Release> {
+        self.set_target_flags(self.globals.namespace.as_deref());
+        let path = self.profile_path(name)?;
+        self.report_shadowed(name, &path);
+
+        let interactivity =
+            if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
+        let lookup = ChartLookup { tools: &self.tools, interactivity, policy };
+        // Reading the profile may start Helm, which must not inherit the secrets.
+        self.tools.remove_from_env(secret_variables::in_file(&path));
+        let mut profile = profile::load_with(&path, &|wanted| lookup.metadata(wanted))
+            .map_err(invalid_profile)?;
+        self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
+
+        let mut target = self.target(&profile)?;
+        if profile.chart_family() == chart::CUSTOM {
+            self.read_names(&mut profile, &target)?;
+            target = self.target(&profile)?;
+        }
+
+        self.profile_keys.set(profile.keys()).ok();
+        self.require_known_cluster(&profile)?;
+        Ok(Release::new(profile, target))
+    }
+
+    /// Returns the release of a profile that was drafted, or loaded from another file.
+    pub(crate) fn release(&self, profile: Profile) -> Result<Release> {
+        let target = self.target(&profile)?;
+        Ok(Release::new(profile, target))
+    }
+
+    /// Renders a custom chart to find out the names of its objects. If the chart is unavailable,
+    /// the manifest of the installed release contains them.
+    fn read_names(&self, profile: &mut Profile, target: &Target) -> Result<()> {
+        self.tools.require_installed(&Program::Helm)?;
+
+        let values = vec![StdinPart::Text(profile.chart_values().to_string())];
+        let render = helm::template(target, &profile.chart_source(&self.cache()?), values);
+        let mut reply = self.tools.run(&render, &SecretStore::default())?;
+        self.stop_if_interrupted()?;
+        if let Err(failure) = helm::read_template(&reply) {
+            reply = self.tools.run(&helm::manifest(target), &SecretStore::default())?;
+            if !reply.success() {
+                return Err(Failure { unchanged: true, ..failure }.into());
+            }
+        }
+
+        if profile.read_names(&yaml::parse_documents(&reply.stdout))? {
+            return Ok(());
+        }
+
+        let message = format!(
+            "{}: no StatefulSet of this chart runs image `{}`",
+            profile.path.display(),
+            profile.image.repository
+        );
+        Err(Failure::before_changes(ErrorKind::InvalidProfile, message)
+            .hint("name the chart's value for the image: `chart.custom.keys.image`")
+            .into())
+    }
+
+    /// Replaces the hints of an error if the cluster rejected an object and the error says what the
+    /// cluster accepts. The new hint says what to change.
+    pub(crate) fn advise(&self, mut error: anyhow::Error) -> anyhow::Error {
+        if let (Some(keys), Some(failure)) =
+            (self.profile_keys.get(), error.downcast_mut::<Failure>())
+        {
+            refusal::advise(failure, *keys);
+        }
+        error
+    }
+
+    /// Reports if this profile hides another profile of the same name. For example, a Git checkout
+    /// may contain a profile with the same name as one in the user's own folder.
+    fn report_shadowed(&self, name: Option<&str>, path: &Path) {
+        if let Some(name) = name
+            && self.globals.profile.is_none()
+            && let Some(Namesake::Shadows(other)) =
+                profile::namesake(name, path, &self.search_path())
+        {
+            output::print_status(format!("reading {}, not {}", path.display(), other.display()));
+        }
+    }
+
+    /// Returns the folders in which mqctl looks for profiles.
+    pub(crate) fn search_path(&self) -> SearchPath {
+        let config = variable("XDG_CONFIG_HOME")
+            .map(PathBuf::from)
+            .or_else(|| Some(self.home.as_ref()?.join(".config")));
+        SearchPath {
+            working: PathBuf::from("profiles"),
+            named: variable("MQCTL_PROFILES").map(PathBuf::from),
+            user: config.map(|config| config.join("mqctl/profiles")),
+        }
+    }
+
+    pub(crate) fn profile_path(&self, name: Option<&str>) -> Result<PathBuf> {
+        let explicit = self.globals.profile.as_deref();
+        let name = match (name, explicit) {
+            (Some(name), _) => name.to_owned(),
+            (None, Some(path)) => {
+                path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
+            }
+            (None, None) => {
+                return Ok(profile::only_profile(&self.search_path(), &self.globals.command)?);
+            }
+        };
+
+        profile::find(&name, explicit, &self.search_path()).map_err(|missing| {
+            let mut failure = Failure::new(ErrorKind::InvalidProfile, missing.to_string());
+            if let Some(hint) = missing.hint() {
+                failure = failure.hint(hint);
+            }
+            failure.into()
+        })
+    }
+}
+
+fn invalid_profile(error: LoadError) -> anyhow::Error {
+    if let LoadError::ChartLookup(error) = error {
+        return error;
+    }
+
+    let mut failure = Failure::new(ErrorKind::InvalidProfile, error.to_string());
+    if let Some(hint) = error.hint() {
+        failure = failure.hint(hint);
+    }
+    failure.into()
+}

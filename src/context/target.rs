@@ -1,0 +1,113 @@
+//! Determines the cluster of a command, and keeps it the same during the run.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use super::{Context, variable};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubeconfig::Kubeconfig;
+use crate::kube::target::Target;
+use crate::profile::Profile;
+use crate::profile::known_cluster::KnownCluster;
+use crate::system::atomic_file::TemporaryFile;
+use crate::system::units::DnsLabel;
+use crate::text::command_name;
+use crate::ui::output;
+
+impl Context {
+    /// Determines the kube context, the namespace and the release. Flags come first, then the
+    /// profile. If neither names a context, mqctl uses the current context of the kubeconfig.
+    pub(crate) fn target(&self, profile: &Profile) -> Result<Target> {
+        self.pin_kubeconfig();
+
+        let context = match (&self.globals.context, &profile.context) {
+            (Some(flag), Some(own)) if flag != own => {
+                let message =
+                    format!("profile `{}` is for kube context `{own}`, not `{flag}`", profile.name);
+                return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                    .hint("leave --context (or MQCTL_CONTEXT) out")
+                    .code(ErrorCode::Context)
+                    .into());
+            }
+            (Some(flag), _) => Some(flag.clone()),
+            (None, Some(own)) => Some(own.clone()),
+            (None, None) => self.kubeconfig().current_context(),
+        };
+
+        let namespace = self.globals.namespace.as_deref().map(parse_namespace).transpose()?;
+        Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
+    }
+
+    /// Adds `--kubeconfig` and `--context` of this run, and the namespace, to the commands that
+    /// mqctl suggests.
+    pub(crate) fn set_target_flags(&self, namespace: Option<&str>) {
+        let file = self.globals.kubeconfig.as_ref().map(|file| file.display().to_string());
+        command_name::set_target_flags([
+            ("kubeconfig", file.as_deref()),
+            ("context", self.globals.context.as_deref()),
+            ("namespace", namespace),
+        ]);
+    }
+
+    /// Returns the kubeconfig. It is read only once, so that a change of the current context or of
+    /// the file cannot move this run to another cluster.
+    pub(crate) fn kubeconfig(&self) -> &Kubeconfig {
+        self.kubeconfig.get_or_init(|| Kubeconfig::read(&self.kubeconfig_files()))
+    }
+
+    /// Returns the names of all contexts in the kubeconfig. The current context is the first one.
+    pub(crate) fn contexts(&self) -> Vec<String> {
+        let current = self.kubeconfig().current_context();
+        let mut contexts = self.kubeconfig().contexts();
+        contexts.sort_by_key(|name| Some(name) != current.as_ref());
+        contexts
+    }
+
+    /// Checks that the `context` of the profile leads to the same cluster as before. Several
+    /// clusters may have a context of this name.
+    pub(super) fn require_known_cluster(&self, profile: &Profile) -> Result<()> {
+        let Some(context) = &profile.context else { return Ok(()) };
+        let Some(cluster) = self.kubeconfig().cluster(context) else { return Ok(()) };
+        let Ok(state) = self.state_folder() else { return Ok(()) };
+
+        let known = self.known.get_or_init(|| KnownCluster::new(&state, profile, context, cluster));
+        known.require_same(profile, context)
+    }
+
+    /// Makes Helm and kubectl read a private copy of the kubeconfig that this run has read.
+    fn pin_kubeconfig(&self) {
+        if self.tools.is_pinned() {
+            return;
+        }
+        let Some(text) = self.kubeconfig().to_copy() else { return };
+
+        match TemporaryFile::new("mqctl-kubeconfig", &text) {
+            Ok(copy) => self.tools.pin(copy),
+            Err(error) => output::print_warning(format!(
+                "cannot copy the kubeconfig, so a change of it during this run may redirect mqctl \
+                 to another cluster: {error:#}"
+            )),
+        }
+    }
+
+    pub(super) fn kubeconfig_files(&self) -> Vec<PathBuf> {
+        match (&self.globals.kubeconfig, variable("KUBECONFIG")) {
+            (Some(file), _) => vec![file.clone()],
+            (None, Some(list)) => list.split(':').map(PathBuf::from).collect(),
+            (None, None) => self.home.iter().map(|home| home.join(".kube/config")).collect(),
+        }
+    }
+}
+
+/// Parses the value of `--namespace`. The namespace in the profile is checked together with the
+/// profile.
+fn parse_namespace(text: &str) -> Result<DnsLabel> {
+    text.parse().map_err(|expected| {
+        let message = format!("`--namespace`: {expected}");
+        Failure::before_changes(ErrorKind::Usage, message)
+            .hint("leave --namespace (or MQCTL_NAMESPACE) out")
+            .into()
+    })
+}

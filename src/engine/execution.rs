@@ -1,0 +1,59 @@
+//! What the actions of a running plan share.
+
+use anyhow::Result;
+
+use super::Plan;
+use super::lease::ReleaseLease;
+use super::report::ExecutionReport;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::kube::kubectl;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::ui::progress::Progress;
+
+/// The hint after a failure: every plan continues where an earlier run has stopped.
+pub(crate) const CONTINUE: &str = "run the same command again to continue";
+
+pub(crate) struct Execution<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) plan: &'a Plan,
+    pub(crate) secrets: &'a mut SecretStore,
+    pub(crate) progress: &'a Progress,
+    pub(crate) lock: &'a ReleaseLease<'a>,
+    pub(crate) report: ExecutionReport,
+    /// Replaces the completion message of the current step if the step could not do everything that
+    /// was planned.
+    pub(crate) done_message: Option<String>,
+}
+
+impl Execution<'_> {
+    /// Runs a command, and returns its output even if the command fails.
+    pub(crate) fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
+        self.context.tools.run(call, self.secrets)
+    }
+
+    /// Runs a command that must succeed. If Helm 3 refuses a flag of Helm 4, the command runs again
+    /// without it.
+    pub(crate) fn require(&self, call: &CommandSpec) -> Result<CommandOutput> {
+        let reply = self.run(call)?;
+        if reply.success() {
+            return Ok(reply);
+        }
+        self.context.stop_if_interrupted()?;
+
+        if let Some(again) = helm::for_helm_3(call, &reply) {
+            return self.require(&again);
+        }
+        if let Some(failure) = call.stdin.explain(&reply) {
+            return Err(failure.into());
+        }
+        Err(kubectl::from_output(&call.name(), &reply).into())
+    }
+}
+
+/// The error for a wait that has reached its time limit.
+pub(crate) fn timed_out(text: impl Into<String>) -> Failure {
+    Failure::new(ErrorKind::TimedOut, text).hint(CONTINUE)
+}

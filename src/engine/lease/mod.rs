@@ -1,0 +1,145 @@
+//! Uses a Lease so that only one mqctl process changes a release at a time. mqctl acquires the
+//! Lease before the first change, renews it while the plan runs, and releases it at the end, also
+//! after a failure. To detect an expired Lease, mqctl uses only its own clock, because the clocks
+//! of other computers may differ. If a plan requires that another release does not change, mqctl
+//! acquires the Lease of that release first and holds it for the same time.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::Plan;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::kube::lease::{self, Lease};
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects};
+use crate::profile::{Profile, Release};
+use crate::release::observe::StateQuery;
+use crate::release::state::{Baseline, ClusterState};
+use crate::system::clock::interruptible_sleep;
+use crate::system::machine;
+use crate::system::process::CommandRunner;
+use crate::system::secret::SecretStore;
+use crate::ui::output;
+
+pub(crate) use release_lease::ReleaseLease;
+
+mod release_lease;
+
+/// The interval at which mqctl reads a Lease that another process holds.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A request for the Lease that lets only one mqctl process at a time change a release.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LeaseRequest {
+    /// The profile's name, for a hint.
+    pub profile: String,
+    /// The existing Lease to take over, as it was last read. `None` if mqctl has to create it.
+    pub from: Option<Lease>,
+    /// The state for which the plan was made. It must be the same after the Lease is acquired.
+    pub baseline: Baseline,
+    /// The Lease of a second release that must not change meanwhile.
+    pub additional: Option<Box<AdditionalLease>>,
+}
+
+/// The Lease of a second release, besides the one that the plan is for.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AdditionalLease {
+    pub target: Target,
+    /// The Lease's name.
+    pub lease: String,
+    pub claim: LeaseRequest,
+}
+
+impl LeaseRequest {
+    /// Only an expired Lease can be taken over.
+    pub(crate) fn on(profile: &Profile, state: &ClusterState) -> Self {
+        Self {
+            profile: profile.name.clone(),
+            from: state.lease.clone().filter(|lease| lease.is_expired),
+            baseline: state.baseline.clone(),
+            additional: None,
+        }
+    }
+}
+
+/// Reads the state of a release before it is changed. If another mqctl process holds the Lease,
+/// waits until that process ends or its Lease expires, and reads the state again. If the other
+/// process renews the Lease, it is alive, and this function fails instead of waiting for it. With
+/// `--dry-run`, it never waits.
+///
+/// # Errors
+/// The other process is alive (exit 75), and nothing was changed. Errors of `observe` are returned,
+/// too.
+pub(crate) fn fetch_when_free(
+    context: &Context,
+    query: &StateQuery<'_>,
+    observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
+) -> Result<ClusterState> {
+    let mut expired_version = None;
+    loop {
+        let mut state = observe(&context.tools, query)?;
+        let Some(lease) = &mut state.lease else { return Ok(state) };
+
+        lease.is_expired |= expired_version.as_ref() == Some(&lease.resource_version);
+        if lease.is_expired || context.globals.dry_run {
+            return Ok(state);
+        }
+        expired_version = wait_for_holder(context, query.release, lease)?;
+    }
+}
+
+/// Waits until the Lease is deleted, its holder is dead, or it was not renewed for its whole
+/// duration. In the last case, returns the resource version of the expired Lease.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "door: our own clock says how long it was not renewed"
+)]
+fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result<Option<String>> {
+    let Release { profile, target, names } = release;
+    let seconds = seen.duration.as_secs();
+    output::print_status(format!(
+        "`{}` is locked by {seen}; waiting up to {seconds} s",
+        target.release
+    ));
+
+    let end = Instant::now() + seen.duration;
+    while Instant::now() < end {
+        interruptible_sleep(READ_INTERVAL, &|| context.interrupted());
+        context.stop_if_interrupted()?;
+
+        let Some(current) = fetch_lease(context, target, &names.lease)? else { return Ok(None) };
+        if machine::has_exited(&current.process) {
+            return Ok(None);
+        }
+        if current.resource_version != seen.resource_version {
+            let failure = current.held_error(&target.release, &profile.name);
+            return Err(Failure { unchanged: true, ..failure }.into());
+        }
+    }
+    Ok(Some(seen.resource_version.clone()))
+}
+
+/// Removes the Lease of a dead process if the plan changes nothing. Otherwise the plan takes the
+/// Lease over.
+pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
+    let Some(LeaseRequest { from: Some(previous), .. }) = &plan.lease else { return };
+    if plan.changes() || !previous.is_expired {
+        return;
+    }
+
+    let call = lease::remove(&plan.target, &plan.names.lease, previous);
+    if context.tools.run(&call, &SecretStore::default()).is_ok_and(|reply| reply.success()) {
+        output::print_status(format!("removed the lock of {previous}: that process has ended"));
+    }
+}
+
+fn fetch_lease(context: &Context, target: &Target, name: &str) -> Result<Option<Lease>> {
+    let get = kubectl::get(target, &[format!("lease/{name}")]);
+    let reply = context.tools.run(&get, &SecretStore::default())?;
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get", &reply).into());
+    }
+    Ok(objects::read_all(&reply)?.pop())
+}

@@ -1,0 +1,378 @@
+//! The Lease that this process holds while a plan runs.
+
+use std::sync::mpsc::RecvTimeoutError;
+use std::sync::{Mutex, mpsc};
+use std::time::Duration;
+
+use anyhow::Result;
+use zeroize::Zeroizing;
+
+use super::{LeaseRequest, fetch_lease};
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::engine::execution::CONTINUE;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::lease::{self, LEASE_DURATION, Lease};
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects};
+use crate::system::machine;
+use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+use crate::ui::output;
+
+/// The interval between renewals: a third of `LEASE_DURATION`, so that one failed renewal does not
+/// lose the Lease.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
+
+/// How the API server says, in lower case, that the Lease is gone or is not the expected one.
+const CONFLICTS: [&str; 6] = [
+    "not found",
+    "notfound",
+    "conflict",
+    "has been modified",
+    "precondition",
+    "request is invalid",
+];
+
+/// The Lease of the release that a plan changes. Dropping this value does not release the Lease:
+/// call `release`.
+pub(crate) struct ReleaseLease<'a> {
+    context: &'a Context,
+    plan: &'a Plan,
+    target: &'a Target,
+    name: &'a str,
+    /// The Lease to acquire; `None` if the plan needs none.
+    request: Option<&'a LeaseRequest>,
+    state: Mutex<LeaseState>,
+    /// The Lease of a second release that must not change meanwhile.
+    additional: Option<Box<Self>>,
+}
+
+/// Whether this process holds the Lease.
+enum LeaseState {
+    NotAcquired,
+    Held {
+        lease: Box<Lease>,
+        /// When this process last acquired or renewed the Lease. This is the time of day, because
+        /// the monotonic clock stands still while the computer sleeps, and the clocks of other
+        /// processes do not.
+        written: jiff::Timestamp,
+    },
+    Lost,
+}
+
+impl<'a> ReleaseLease<'a> {
+    pub(crate) fn new(context: &'a Context, plan: &'a Plan) -> Self {
+        let request = plan.lease_request();
+        let additional =
+            request.and_then(|request| request.additional.as_ref()).map(|other| Self {
+                context,
+                plan,
+                target: &other.target,
+                name: &other.lease,
+                request: Some(&other.claim),
+                state: Mutex::new(LeaseState::NotAcquired),
+                additional: None,
+            });
+
+        Self {
+            context,
+            plan,
+            target: &plan.target,
+            name: &plan.names.lease,
+            request,
+            state: Mutex::new(LeaseState::NotAcquired),
+            additional: additional.map(Box::new),
+        }
+    }
+
+    /// Acquires the Lease. If the first step of the plan creates the Secret, that step also creates
+    /// the Lease, in the same call.
+    ///
+    /// # Errors
+    /// Another mqctl process holds a Lease that the plan needs (exit 75). This process then holds
+    /// none.
+    pub(crate) fn acquire(&self) -> Result<()> {
+        let Some(additional) = &self.additional else {
+            return self.acquire_own(self.plan.creates_secret_first());
+        };
+        additional.acquire_own(false)?;
+        self.acquire_own(self.plan.creates_secret_first()).inspect_err(|_| additional.release())
+    }
+
+    fn acquire_own(&self, is_created_by_step: bool) -> Result<()> {
+        let Some(request) = self.request else { return Ok(()) };
+        match &request.from {
+            Some(lease) => self.take_over(lease),
+            None if is_created_by_step => Ok(()),
+            None => self.create(false, &[], &SecretStore::default()).map(drop),
+        }
+    }
+
+    /// Creates the Secret in one call with the objects that must exist before it: the namespace, if
+    /// it is missing, and the Lease, if this process does not hold it yet. Returns `false` if no
+    /// Secret was created; an existing Secret stays unchanged.
+    ///
+    /// # Errors
+    /// Another mqctl process holds the Lease (exit 75), or kubectl reports another error.
+    pub(crate) fn create(
+        &self,
+        with_namespace: bool,
+        secret: &[StdinPart],
+        secrets: &SecretStore,
+    ) -> Result<bool> {
+        let creates_lease = self.held().is_none();
+        let manifest = creates_lease.then(|| self.new_lease().manifest(self.target, self.name));
+        let namespace = with_namespace.then(|| kubectl::namespace(self.target));
+        let call = lease::create_with(self.target, namespace, manifest, secret);
+        let reply = self.context.tools.run(&call, secrets)?;
+
+        let created = kubectl::items(&reply);
+        if let Some(lease) = created.iter().find(|object| objects::kind(object) == "Lease") {
+            self.hold(objects::read(lease)?);
+        } else if creates_lease && already_exists(&reply, "leases") {
+            return Err(self.lost_race_error());
+        }
+
+        require_created(&reply)?;
+        Ok(created.iter().any(|object| objects::kind(object) == "Secret"))
+    }
+
+    /// The error that names the process which acquired the Lease first. If that process has
+    /// released the Lease since, its name is not known.
+    fn lost_race_error(&self) -> anyhow::Error {
+        let release = &self.target.release;
+        match fetch_lease(self.context, self.target, self.name) {
+            Ok(Some(lease)) => lease.held_error(release, self.profile()).into(),
+            Ok(None) => {
+                let text = format!("another mqctl process has just changed `{release}`");
+                Failure::new(ErrorKind::TimedOut, text)
+                    .hint("run the same command again")
+                    .code(ErrorCode::Locked)
+                    .into()
+            }
+            Err(error) => error,
+        }
+    }
+
+    /// Takes over the Lease of a dead process or, for `mqctl unlock`, of a process that may still
+    /// run.
+    fn take_over(&self, previous: &Lease) -> Result<()> {
+        let resource_version = self.version_of(previous)?;
+        let own = Lease { resource_version, ..self.new_lease() };
+        let reply =
+            self.run(&lease::replace(self.target, &own.manifest(self.target, self.name)))?;
+
+        if reply.success()
+            && let Some(replaced) = kubectl::items(&reply).first()
+        {
+            output::print_status(format!("took over the lock of {previous}"));
+            self.hold(objects::read(replaced)?);
+            return Ok(());
+        }
+        if !is_conflict(&reply) {
+            return Err(kubectl::from_output("kubectl replace", &reply).into());
+        }
+
+        let text = format!("another mqctl process has meanwhile locked `{}`", self.target.release);
+        Err(Failure::before_changes(ErrorKind::TimedOut, text)
+            .hint("run the same command again")
+            .hint(mqctl!["status", self.profile()])
+            .code(ErrorCode::Locked)
+            .into())
+    }
+
+    /// The resource version that the replacement must name. A live holder may have renewed the
+    /// Lease while the user confirmed `mqctl unlock`. The new version is used only if the holder is
+    /// still the same.
+    fn version_of(&self, previous: &Lease) -> Result<String> {
+        if !previous.is_expired
+            && let Some(current) = fetch_lease(self.context, self.target, self.name)?
+            && current.holder == previous.holder
+            && current.acquired == previous.acquired
+        {
+            return Ok(current.resource_version);
+        }
+        Ok(previous.resource_version.clone())
+    }
+
+    /// Runs `work`, and renews the Lease in another thread meanwhile.
+    pub(crate) fn with_renewal<T>(&self, work: impl FnOnce() -> T) -> T {
+        if self.request.is_none() {
+            return work();
+        }
+
+        std::thread::scope(|scope| {
+            // Dropping the sender ends the renewal thread, also if `work` panics.
+            let (_working, ended) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                while ended.recv_timeout(RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    self.both().for_each(Self::renew);
+                }
+            });
+            work()
+        })
+    }
+
+    fn renew(&self) {
+        let Some(held) = self.held() else { return };
+        let call = lease::renew(self.target, self.name, &held, &self.now());
+        let Ok(reply) = self.run(&call) else { return };
+
+        // Any other failure may be an API server that is unreachable for a moment. This process
+        // then still holds the Lease.
+        if is_conflict(&reply) {
+            self.set(LeaseState::Lost);
+        } else if reply.success()
+            && let Some(renewed) = objects::read_all(&reply).unwrap_or_default().pop()
+        {
+            self.hold(renewed);
+        }
+    }
+
+    /// Checks that this process still holds the Lease. Otherwise another mqctl process may already
+    /// change the release.
+    ///
+    /// # Errors
+    /// The Lease was removed by `mqctl unlock`, taken over, or not renewed for too long (exit 75).
+    pub(crate) fn require_held(&self) -> Result<()> {
+        self.both().try_for_each(Self::require_own_held)
+    }
+
+    fn require_own_held(&self) -> Result<()> {
+        // After a sleep of the computer, only the API server knows whether another process has
+        // taken the Lease.
+        if self.is_in_doubt() {
+            self.renew();
+        }
+        if !self.is_in_doubt() {
+            return Ok(());
+        }
+
+        let text = format!(
+            "lost the lock on `{}`: another process removed or acquired it; remaining steps were \
+             skipped",
+            self.target.release
+        );
+        Err(Failure::new(ErrorKind::TimedOut, text)
+            .hint(mqctl!["status", self.profile()])
+            .hint(CONTINUE)
+            .code(ErrorCode::Locked)
+            .into())
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        self.state.lock().is_ok_and(|state| match &*state {
+            LeaseState::NotAcquired => false,
+            LeaseState::Held { written, .. } => {
+                self.context.now().duration_since(*written).unsigned_abs() > LEASE_DURATION
+            }
+            LeaseState::Lost => true,
+        })
+    }
+
+    /// Deletes the Lease if this process still holds it.
+    pub(crate) fn release(&self) {
+        self.both().for_each(Self::remove);
+    }
+
+    /// Gives up the Lease before any step has run. A Lease that was taken over stays: it tells the
+    /// next plan that a pending Helm release belongs to a dead process.
+    pub(crate) fn release_unused(&self) {
+        for lease in self.both() {
+            if lease.request.is_some_and(|request| request.from.is_none()) {
+                lease.remove();
+            }
+        }
+    }
+
+    fn remove(&self) {
+        let Some(held) = self.held() else { return };
+        let reply = self.run(&lease::remove(self.target, self.name, &held));
+
+        if !reply.is_ok_and(|reply| reply.success() || is_conflict(&reply)) {
+            output::print_warning(format!(
+                "cannot delete the Lease {}; run mqctl unlock {}",
+                self.name,
+                self.profile()
+            ));
+        }
+    }
+
+    /// This Lease and the additional one.
+    fn both(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.additional.as_deref())
+    }
+
+    fn held(&self) -> Option<Lease> {
+        match &*self.state.lock().ok()? {
+            LeaseState::Held { lease, .. } => Some(Lease::clone(lease)),
+            LeaseState::NotAcquired | LeaseState::Lost => None,
+        }
+    }
+
+    fn hold(&self, lease: Lease) {
+        self.set(LeaseState::Held { lease: Box::new(lease), written: self.context.now() });
+    }
+
+    fn set(&self, new: LeaseState) {
+        if let Ok(mut state) = self.state.lock() {
+            *state = new;
+        }
+    }
+
+    fn new_lease(&self) -> Lease {
+        let process = machine::current_process();
+        let holder = format!("{} pid {} {}", self.context.user(), process.pid, self.plan.command);
+        Lease::new(holder, process, self.now())
+    }
+
+    /// The current time in the format of the API server, so that times of a Lease can be compared
+    /// as texts.
+    fn now(&self) -> String {
+        self.context.now().strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string()
+    }
+
+    fn profile(&self) -> &'a str {
+        self.request.map_or("", |request| &request.profile)
+    }
+
+    fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
+        self.context.tools.run(call, &SecretStore::default())
+    }
+}
+
+fn already_exists(reply: &CommandOutput, kind: &str) -> bool {
+    reply.stderr.lines().any(|line| line.contains("already exists") && line.contains(kind))
+}
+
+fn is_conflict(reply: &CommandOutput) -> bool {
+    let error = reply.stderr.to_lowercase();
+    !reply.success() && CONFLICTS.iter().any(|words| error.contains(words))
+}
+
+/// Fails if kubectl could not create an object. Objects that exist already are no
+/// error.
+fn require_created(reply: &CommandOutput) -> Result<()> {
+    let mut lines = reply.stderr.lines().skip_while(|line| {
+        line.trim().is_empty() || line.contains("already exists") || line.starts_with("Warning:")
+    });
+    let first = lines.next();
+    if reply.success() || (first.is_none() && already_exists(reply, "\"")) {
+        return Ok(());
+    }
+
+    // The first error is the cause of the others: without a namespace, no object can be created in
+    // it. It may have several lines.
+    let rest = lines.take_while(|line| !line.starts_with("Error from server"));
+    let stderr = first.into_iter().chain(rest).collect::<Vec<_>>().join("\n");
+    let output = CommandOutput {
+        code: reply.code,
+        stdout: Zeroizing::default(),
+        stderr,
+        timed_out: reply.timed_out,
+    };
+    Err(kubectl::from_output("kubectl create", &output).into())
+}

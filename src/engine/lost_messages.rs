@@ -1,0 +1,94 @@
+//! The messages that a rebuild loses, by queue.
+
+use std::cmp::Reverse;
+use std::fmt::Display;
+
+use serde::Serialize;
+
+use crate::rabbitmq::inventory::ClusterInventory;
+use crate::rabbitmq::queues::Queue;
+use crate::system::units::count;
+use crate::ui::page::Page;
+
+/// More queues than this are counted, not listed. The JSON output contains all of them.
+const LISTED: usize = 20;
+
+/// The messages that were in the cluster when the plan was made.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LostMessages {
+    /// The durable queues that are not known to be empty, the largest first. `None` if no broker
+    /// listed its queues.
+    queues: Option<Vec<QueueLoss>>,
+    in_temporary_queues: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct QueueLoss {
+    /// The virtual host and the name.
+    queue: String,
+    /// Ready and unacknowledged messages. `None` for a stream, and if the queue did not answer.
+    messages: Option<u64>,
+    stream: bool,
+}
+
+impl LostMessages {
+    pub(crate) fn of(inventory: &ClusterInventory) -> Self {
+        let mut queues: Vec<QueueLoss> = inventory.queues.iter().map(QueueLoss::of).collect();
+        queues.retain(|loss| loss.messages != Some(0));
+        queues.sort_by_cached_key(|loss| (Reverse(loss.messages), loss.queue.clone()));
+
+        Self { queues: Some(queues), in_temporary_queues: Some(inventory.transient_messages) }
+    }
+
+    /// The total, and one line for each queue.
+    pub(crate) fn page(&self) -> Page {
+        let Some(queues) = &self.queues else {
+            return Page::from(
+                "all messages will be lost; their number is unknown, because no broker counted \
+                 them",
+            );
+        };
+        let temporary = self.in_temporary_queues.unwrap_or(0);
+        let durable: u64 = queues.iter().filter_map(|loss| loss.messages).sum();
+        let total = count(temporary + durable, "message");
+
+        let mut page = Page::new();
+        page.line(match queues.iter().filter(|loss| loss.messages.is_none()).count() {
+            0 => format!("{total} will be lost, and all that clients publish from now on"),
+            unknown => {
+                format!(
+                    "{total} will be lost, and an unknown number in {}",
+                    count(unknown, "queue")
+                )
+            }
+        });
+
+        for QueueLoss { queue, messages, stream } in queues.iter().take(LISTED) {
+            match messages {
+                Some(messages) => page.fact(column(messages), queue),
+                None if *stream => page.fact(column("unknown"), format!("{queue} (a stream)")),
+                None => page.fact(column("unknown"), format!("{queue} (the queue did not answer)")),
+            }
+        }
+        if queues.len() > LISTED {
+            let rest = count(queues.len() - LISTED, "queue");
+            page.fact(column(""), format!("{rest} more; -o json lists all"));
+        }
+        if temporary > 0 {
+            page.fact(column(temporary), "in temporary queues");
+        }
+        page
+    }
+}
+
+impl QueueLoss {
+    fn of(queue: &Queue) -> Self {
+        Self { queue: queue.title(), messages: queue.messages(), stream: queue.is_stream() }
+    }
+}
+
+/// The number of messages, aligned to the right.
+fn column(messages: impl Display) -> String {
+    format!("{messages:>10}  ")
+}

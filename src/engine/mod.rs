@@ -1,0 +1,161 @@
+//! Plans, and how they run. A plan is a list of steps that mqctl can print, count, refuse and
+//! compare in a test. Planning is pure: `session` shows a plan, asks for consent and executes it.
+
+use std::time::Duration;
+
+use crate::chart::ResourceNames;
+use crate::helm::manifest_diff::ObjectChange;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::profile::Release;
+use crate::release::state::ClusterState;
+use crate::text::Text;
+
+pub use crate::release::health::ExpectedHealth;
+pub use lease::{AdditionalLease, LeaseRequest};
+pub use local::LocalChange;
+pub use notes::PlanNotes;
+pub(crate) use step::{Action, StepId, Task};
+pub use step::{Condition, Impact, Step};
+
+mod consent;
+pub(crate) mod create_secret;
+pub(crate) mod execution;
+pub(crate) mod health;
+mod hooks;
+pub(crate) mod lease;
+mod local;
+pub(crate) mod lost_messages;
+mod notes;
+pub(crate) mod operator;
+pub(crate) mod outdated;
+mod page;
+pub(crate) mod report;
+mod run;
+mod session;
+pub mod step;
+pub(crate) mod wait;
+
+/// The steps of a command, and what mqctl prints about them.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The name of the command, such as `upgrade` or `definitions sync`.
+    pub command: &'static str,
+    pub target: Target,
+    pub names: ResourceNames,
+    /// The text after the target in the first line, such as chart, version and size.
+    pub summary: String,
+    pub steps: Vec<Step>,
+    pub warnings: Vec<Text>,
+    /// Explanations, drift and lint warnings, which are printed below the steps.
+    pub notes: PlanNotes,
+    /// The objects of the release that the plan creates, changes or removes.
+    pub changes: Vec<ObjectChange>,
+    /// The text that is printed if there are no steps.
+    pub no_change_message: String,
+    /// The lines that are printed after all steps have succeeded.
+    pub next_steps: Vec<Text>,
+    /// The time limit for each wait that has no limit of its own.
+    pub timeout: Duration,
+    /// Whether the profile has `protected: true`, or the cluster records that another one had.
+    /// Destructive steps then need a confirmation at a terminal: `--confirm` is not enough.
+    pub protected: bool,
+    /// The Lease that locks the release. `None` if the plan needs no lock.
+    pub lease: Option<LeaseRequest>,
+}
+
+impl Plan {
+    /// A plan with these steps, and those that they need if an operator runs the release. Each
+    /// planner adds its own texts and warnings.
+    pub(crate) fn new(
+        command: &'static str,
+        release: &Release,
+        state: &ClusterState,
+        steps: Vec<Step>,
+    ) -> Self {
+        let Release { profile, target, names } = release;
+        Self {
+            command,
+            target: target.clone(),
+            names: names.clone(),
+            summary: String::new(),
+            steps: operator::add_steps(release, state, steps),
+            warnings: Vec::new(),
+            notes: PlanNotes::default(),
+            changes: Vec::new(),
+            no_change_message: String::new(),
+            next_steps: Vec::new(),
+            timeout: profile.timeouts.boot,
+            protected: profile.protected || state.secret_annotations.is_protected,
+            lease: Some(LeaseRequest::on(profile, state)),
+        }
+    }
+
+    /// The highest impact of all steps, or `ReadOnly` if there are no steps.
+    pub fn impact(&self) -> Impact {
+        self.steps.iter().map(|step| step.impact).max().unwrap_or(Impact::ReadOnly)
+    }
+
+    pub fn changes(&self) -> bool {
+        self.impact() > Impact::ReadOnly
+    }
+
+    pub fn count(&self, impact: Impact) -> usize {
+        self.steps.iter().filter(|step| step.impact == impact).count()
+    }
+
+    /// The operations by which the plan may change something.
+    pub(crate) fn ops(&self) -> impl Iterator<Item = Op> {
+        self.steps.iter().flat_map(|step| step.ops(&self.target, &self.names))
+    }
+
+    /// The diffs of the files that the plan replaces.
+    pub fn diffs(&self) -> impl Iterator<Item = &str> {
+        self.steps.iter().filter_map(|step| step.diff.as_deref())
+    }
+
+    /// The warnings of the planner, and a remark if the protection of the release applies to this
+    /// plan.
+    pub(crate) fn all_warnings(&self) -> Vec<Text> {
+        let mut warnings = self.warnings.clone();
+        if self.protected && self.impact() == Impact::Destructive {
+            let remark = format!(
+                "`{}` is protected: this plan runs only if you type its name at a terminal",
+                self.target.release
+            );
+            warnings.push(remark.into());
+        }
+        warnings
+    }
+
+    /// The Lease to acquire. A plan that changes nothing needs none.
+    fn lease_request(&self) -> Option<&LeaseRequest> {
+        if self.changes() { self.lease.as_ref() } else { None }
+    }
+
+    /// The name for hints. A plan without a Lease does not record it, and uses that of the release.
+    fn profile_name(&self) -> &str {
+        self.lease.as_ref().map_or(&self.target.release, |request| &request.profile)
+    }
+
+    /// Whether the first action creates mqctl's Secret. The same kubectl call can then create the
+    /// Lease.
+    pub(crate) fn creates_secret_first(&self) -> bool {
+        self.steps.first().is_some_and(|step| step.is(create_secret::STEP))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_impacts_and_shows_waits() {
+        assert!(
+            [Impact::ReadOnly, Impact::Additive, Impact::Modifying, Impact::Destructive]
+                .is_sorted()
+        );
+        let step = Step::reads("a", "b").wait(Condition::AllReady);
+        assert_eq!(step.word(), "waits");
+    }
+}

@@ -1,0 +1,38 @@
+//! What a plan reports besides its steps.
+
+use super::lost_messages::LostMessages;
+use crate::release::drift::{self, Difference};
+use crate::release::lint::{self, LintWarning};
+use crate::ui::page::Page;
+
+/// The explanations, differences and lint warnings of a plan.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PlanNotes {
+    /// What changes in a running release and what that costs, in one sentence.
+    pub summary: Option<String>,
+    /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go
+    /// back.
+    pub explanations: Vec<(&'static str, String)>,
+    /// Changes that were made outside Helm and that a step reverts. They are printed below that
+    /// step.
+    pub fixed_by_steps: Vec<Difference>,
+    /// Differences from the profile that no step removes.
+    pub drift: Vec<Difference>,
+    /// Lint warnings for the release as the plan leaves it.
+    pub forecast: Vec<LintWarning>,
+    /// The messages that the plan destroys. They are printed last, right before the prompt.
+    pub lost_messages: Option<LostMessages>,
+}
+
+impl PlanNotes {
+    /// The sections between the steps and the warnings.
+    pub(super) fn page(&self) -> Page {
+        let mut page = Page::new();
+        for (label, explanation) in &self.explanations {
+            page.fact(format!("{label:<14}"), explanation);
+        }
+        page.append(drift::page(&self.drift));
+        page.append(lint::page(&self.forecast));
+        page
+    }
+}

@@ -1,0 +1,113 @@
+//! The result of a run: the steps that are done, failed or not reached, and what their tasks have
+//! found.
+
+use std::any::Any;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Plan;
+use crate::error;
+use crate::error::exit_code::ExitCode;
+use crate::text::Text;
+
+#[derive(Default)]
+pub(crate) struct ExecutionReport {
+    pub(crate) done: Vec<CompletedStep>,
+    /// Titles of the steps that were not reached.
+    pub(crate) not_reached: Vec<String>,
+    /// The title of the step that failed, and why.
+    pub(crate) failed: Option<(String, anyhow::Error)>,
+    pub(super) findings: Vec<Box<dyn Finding>>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct CompletedStep {
+    pub(crate) title: String,
+    pub(crate) seconds: f64,
+}
+
+/// What tasks have found out, for later tasks of the plan and for the user. A report has at most
+/// one of each type.
+pub(crate) trait Finding: Any + Send {
+    /// The key and the value in the JSON report. `None` if there is nothing to report.
+    fn to_json(&self) -> Option<(&'static str, Value)>;
+
+    /// A line for standard output after all steps have succeeded.
+    fn result_line(&self) -> Option<String> {
+        None
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// A command that helps with the warnings.
+    fn hint(&self, _profile: &str) -> Option<Text> {
+        None
+    }
+
+    /// Whether messages or queues are missing without the user's consent. The plan then counts as
+    /// partly done.
+    fn has_losses(&self) -> bool {
+        false
+    }
+}
+
+impl ExecutionReport {
+    /// The finding of this type, which is empty until a task fills it.
+    pub(crate) fn finding<T: Finding + Default>(&mut self) -> &mut T {
+        if !self.findings.iter().any(|finding| is::<T>(&**finding)) {
+            self.findings.push(Box::new(T::default()));
+        }
+
+        let mut findings = self.findings.iter_mut().map(|finding| &mut **finding as &mut dyn Any);
+        findings
+            .find_map(|finding| finding.downcast_mut())
+            .unwrap_or_else(|| unreachable!("added above"))
+    }
+
+    pub(crate) fn set<T: Finding>(&mut self, finding: T) {
+        self.findings.retain(|other| !is::<T>(&**other));
+        self.findings.push(Box::new(finding));
+    }
+
+    pub(super) fn has_losses(&self) -> bool {
+        self.findings.iter().any(|finding| finding.has_losses())
+    }
+
+    pub(crate) fn outcome(&self) -> ExitCode {
+        match &self.failed {
+            Some((_, error)) => error::kind_of(error).exit_code(),
+            None if self.has_losses() => ExitCode::PartialFailure,
+            None => ExitCode::Success,
+        }
+    }
+
+    pub(crate) fn to_json(&self, plan: &Plan) -> Value {
+        let failed = self.failed.as_ref().map(|(title, error)| {
+            let code = error::error_code_of(error);
+            json!({"title": title, "message": format!("{error:#}"), "code": code})
+        });
+
+        let mut report = json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Report",
+            "target": plan.target,
+            "verb": plan.command,
+            "outcome": self.outcome().meaning(),
+            "exitCode": self.outcome().code(),
+            "done": self.done,
+            "failed": failed,
+            "notReached": self.not_reached,
+        });
+        for (key, value) in self.findings.iter().filter_map(|finding| finding.to_json()) {
+            report[key] = value;
+        }
+        report
+    }
+}
+
+fn is<T: Finding>(finding: &dyn Any) -> bool {
+    finding.is::<T>()
+}

@@ -1,0 +1,220 @@
+//! Shows a plan, asks for consent and executes the plan.
+
+use anyhow::Result;
+
+use super::consent::{Consent, require_consent};
+use super::execution::Execution;
+use super::lease::{self, ReleaseLease};
+use super::report::{ExecutionReport, Finding};
+use super::{Impact, Plan, hooks, outdated, run};
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, kind_of};
+use crate::system::secret::SecretStore;
+use crate::text::command_name;
+use crate::ui::output;
+use crate::ui::progress::Progress;
+use crate::ui::prompt::Interactivity;
+
+impl Context {
+    /// Executes a plan: prints it, asks for confirmation, runs the steps and prints the report.
+    /// With `--dry-run` or without steps, only prints the plan. Commands call this instead of
+    /// handling `--dry-run`, confirmation and output themselves.
+    pub(crate) fn run_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
+        self.run_renewable_plan(plan, secrets, None)
+    }
+
+    /// Executes a plan like `run_plan`. `plan_again` is for a plan that rests on queues, clients or
+    /// files, which no Lease protects. It runs after a prompt, and its plan must have the effects
+    /// that the user has agreed to.
+    pub(crate) fn run_renewable_plan(
+        &self,
+        plan: &Plan,
+        secrets: &mut SecretStore,
+        plan_again: Option<&dyn Fn() -> Result<Plan>>,
+    ) -> Result<ExitCode> {
+        let plan = &hooks::add_to(self, plan, secrets)?;
+        if self.globals.dry_run || plan.steps.is_empty() {
+            self.print_plan(plan);
+            if !self.globals.dry_run {
+                lease::remove_abandoned(self, plan);
+            }
+            return Ok(ExitCode::Success);
+        }
+
+        self.announce(plan);
+        let consent = require_consent(self, plan)?;
+        if consent == Consent::Prompted
+            && let Some(plan_again) = plan_again
+        {
+            let with_hooks = || hooks::add_to(self, &plan_again()?, secrets);
+            outdated::require_same_effects(self, plan, &with_hooks)?;
+        }
+
+        let report = self.execute(plan, secrets)?;
+        Ok(self.print_report(plan, report))
+    }
+
+    /// Executes a plan of a command that prints another result, such as the evidence of
+    /// `mqctl recover --evidence-only`. Messages about the plan go to stderr, so that stdout
+    /// contains only that result.
+    pub(crate) fn run_secondary_plan(
+        &self,
+        plan: &Plan,
+        secrets: &mut SecretStore,
+    ) -> Result<ExitCode> {
+        if self.globals.dry_run || plan.steps.is_empty() {
+            for step in &plan.steps {
+                output::print_status(format!("skipped because of --dry-run: {}", step.title));
+            }
+            return Ok(ExitCode::Success);
+        }
+
+        let plan = &hooks::add_to(self, plan, secrets)?;
+        if plan.impact() > Impact::Additive {
+            self.announce(plan);
+        }
+        require_consent(self, plan)?;
+
+        let report = self.execute(plan, secrets)?;
+        Ok(self.print_problems(plan, report))
+    }
+
+    /// Executes a plan that only gathers evidence, and returns its finding. Returns `None` with
+    /// `--dry-run`, and if the plan `is_optional` and the user cannot or does not confirm it.
+    pub(crate) fn run_reading_plan<T: Finding + Default>(
+        &self,
+        plan: &Plan,
+        is_optional: bool,
+    ) -> Result<Option<T>> {
+        if is_optional && !self.globals.dry_run && !self.can_confirm() {
+            return Ok(None);
+        }
+
+        output::print_status(plan.page());
+        if self.globals.dry_run {
+            return Ok(None);
+        }
+
+        match require_consent(self, plan) {
+            Err(error) if is_optional && kind_of(&error) == ErrorKind::Declined => return Ok(None),
+            Err(error) => return Err(error),
+            Ok(_) => {}
+        }
+
+        let mut report = self.execute(plan, &mut SecretStore::default())?;
+        self.stop_if_interrupted()?;
+        match report.failed.take() {
+            Some((_, error)) => Err(error),
+            None => Ok(Some(std::mem::take(report.finding()))),
+        }
+    }
+
+    /// Whether the user can confirm a plan: at a terminal, or by a flag.
+    pub(crate) fn can_confirm(&self) -> bool {
+        self.interactivity == Interactivity::Interactive
+            || self.globals.yes
+            || self.globals.confirm.is_some()
+    }
+
+    fn execute(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExecutionReport> {
+        self.stop_if_interrupted()?;
+        run::require_writable(plan)?;
+        if let Some(known) = self.known.get()
+            && let Err(error) = known.remember()
+        {
+            output::print_warning(format!(
+                "mqctl cannot detect if the kube context changes to another cluster: {error:#}"
+            ));
+        }
+
+        let lock = ReleaseLease::new(self, plan);
+        lock.acquire()?;
+        outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
+
+        let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;
+        let progress = Progress::new(is_animated, self.globals.quiet);
+        let run = Execution {
+            context: self,
+            plan,
+            secrets,
+            progress: &progress,
+            lock: &lock,
+            report: ExecutionReport::default(),
+            done_message: None,
+        };
+        let report = lock.with_renewal(|| run::execute(run));
+
+        lock.release();
+        lease::remove_abandoned(self, plan);
+        Ok(report)
+    }
+
+    /// Prints a plan that will not run as the result of the command.
+    fn print_plan(&self, plan: &Plan) {
+        if self.json() {
+            output::print_json(&plan.to_json());
+            return;
+        }
+
+        output::print_result(plan.page());
+        if self.globals.verbose > 0 && !plan.steps.is_empty() {
+            output::print_verbatim(&plan.commands_in_text());
+        }
+
+        if self.globals.dry_run
+            && plan.changes()
+            && let Some(command) = command_name::typed_without("--dry-run")
+        {
+            output::print_next_command(command);
+        }
+    }
+
+    /// Prints a plan that is about to run to stderr.
+    fn announce(&self, plan: &Plan) {
+        if self.interactivity == Interactivity::Interactive || self.globals.verbose > 0 {
+            output::print_status(plan.page());
+        } else {
+            output::print_status(plan.brief_page());
+        }
+    }
+
+    fn print_report(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
+        if self.json() {
+            output::print_json(&report.to_json(plan));
+        } else if report.failed.is_none() {
+            for line in report.findings.iter().filter_map(|finding| finding.result_line()) {
+                output::print_result(line);
+            }
+
+            // The next steps would suggest success although messages or queues are missing.
+            if !report.has_losses() {
+                for line in &plan.next_steps {
+                    output::print_result(line.clone());
+                }
+            }
+        }
+        self.print_problems(plan, report)
+    }
+
+    /// Prints the warnings of the findings, and the error of the step that has failed.
+    fn print_problems(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
+        for finding in &report.findings {
+            for warning in finding.warnings() {
+                output::print_warning(warning);
+            }
+            if let Some(hint) = finding.hint(plan.profile_name()) {
+                output::print_hint(hint);
+            }
+        }
+
+        let outcome = report.outcome();
+        if let Some((step, error)) = report.failed {
+            output::print_error(&self.advise(error).context(format!("{}: {step}", plan.command)));
+            if !report.not_reached.is_empty() {
+                output::print_status(format!("steps not run: {}", report.not_reached.join(", ")));
+            }
+        }
+        outcome
+    }
+}

@@ -1,0 +1,279 @@
+//! Waits until the cluster reaches a condition, and shows the state of each pod meanwhile.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::Condition;
+use super::execution::{CONTINUE, Execution, timed_out};
+use crate::error::code::ErrorCode;
+use crate::error::{self, ErrorKind, Failure};
+use crate::kube::objects::pod;
+use crate::kube::{kubectl, objects};
+use crate::rabbitmq::BootPhase::{RecoveringQueues, StartupComplete, WaitingForTables};
+use crate::release::state::{Pod, PodState, StatefulSet};
+use crate::system::clock;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::units::format_duration;
+use not_ready::not_ready;
+use rollout::Rollout;
+
+mod not_ready;
+mod rollout;
+
+/// The shortest pause between two checks. A check starts one or two kubectl processes, and each
+/// takes 0.1 s of CPU time.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+/// The pause is at least this many times as long as the last check took. A slow check shows that
+/// this computer is busy. If the cluster runs on it, the brokers need the CPU time to boot.
+const PAUSE_FACTOR: u32 = 3;
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// The least time limit for pods to stop. A broker that has much data to write may take its whole
+/// grace period.
+const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
+
+/// Waits until the condition is true.
+///
+/// # Errors
+/// The time limit expires (exit 75, with the state of each pod), the user presses Ctrl-C, or the
+/// API server is still unreachable at the time limit (exit 69).
+pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
+    match condition {
+        Condition::AllReady => until(
+            run,
+            |_| true,
+            |rollout| rollout.stateful_set.as_ref().is_some_and(StatefulSet::all_ready),
+        ),
+        Condition::Deleted(pods) => until_gone(run, pods),
+        Condition::WaitingForPeers(pods) => until_each(run, pods, waits_or_serves),
+        Condition::Booted(pods) => until_each(run, pods, has_booted),
+        Condition::Ready(pods) => until_each(run, pods, |state| *state == PodState::Ready),
+        Condition::Completed(pod, limit) => until_completed(run, pod, *limit),
+    }
+}
+
+/// Waits until `is_done` accepts the state of the release. Meanwhile shows the state of each pod
+/// that `is_shown` accepts.
+fn until(
+    run: &Execution<'_>,
+    is_shown: impl Fn(&Pod) -> bool,
+    is_done: impl Fn(&Rollout) -> bool,
+) -> Result<()> {
+    let mut last = None;
+    let reached = poll(run, run.plan.timeout, || {
+        let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
+        for pod in rollout.pods.iter().filter(|pod| is_shown(pod)) {
+            show(run, &pod.name, &pod.state);
+        }
+        Ok(Some(is_done(last.insert(rollout))))
+    })?;
+
+    run.progress.clear_pods();
+    if reached { Ok(()) } else { Err(not_ready(run, last.as_ref())) }
+}
+
+/// Waits until `accepts` accepts the state of each of these pods.
+fn until_each(
+    run: &Execution<'_>,
+    pods: &[String],
+    accepts: impl Fn(&PodState) -> bool,
+) -> Result<()> {
+    let is_awaited = |pod: &Pod| pods.contains(&pod.name);
+    until(run, is_awaited, |rollout| {
+        rollout.pods.iter().filter(|pod| is_awaited(pod)).all(|pod| accepts(&pod.state))
+    })
+}
+
+/// Whether the broker waits for its peers, or has passed that phase because it did not need to
+/// wait.
+fn waits_or_serves(state: &PodState) -> bool {
+    matches!(
+        state,
+        PodState::Ready
+            | PodState::Booting(WaitingForTables { .. } | RecoveringQueues | StartupComplete)
+    )
+}
+
+fn has_booted(state: &PodState) -> bool {
+    matches!(state, PodState::Ready | PodState::Booting(StartupComplete))
+}
+
+fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
+    if pods.is_empty() {
+        return Ok(());
+    }
+
+    let limit = run.plan.timeout.max(MIN_STOP_LIMIT);
+    let names: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
+    let get = kubectl::get(&run.plan.target, &names);
+
+    let reached = poll(run, limit, || {
+        let Some(remaining) = fetch_objects(run, &get)? else { return Ok(None) };
+        for pod in &remaining {
+            show(run, objects::name(pod), &PodState::Terminating);
+        }
+        Ok(Some(remaining.is_empty()))
+    })?;
+
+    run.progress.clear_pods();
+    if !reached {
+        let text = format!("{} did not stop within {}", pods.join(", "), format_duration(limit));
+        return Err(timed_out(text).into());
+    }
+    Ok(())
+}
+
+/// Waits until a helper pod has ended. Only its phase shows whether its script succeeded.
+fn until_completed(run: &Execution<'_>, name: &str, limit: Duration) -> Result<()> {
+    let target = &run.plan.target;
+    let get = kubectl::get(target, &[format!("pod/{name}")]);
+
+    let reached = poll(run, limit, || {
+        let Some(pods) = fetch_objects(run, &get)? else { return Ok(None) };
+        let Some(object) = pods.first() else { return Ok(Some(false)) };
+        let pod::Pod { status, .. } = objects::read(object)?;
+        if status.phase != "Failed" {
+            return Ok(Some(status.phase == "Succeeded"));
+        }
+
+        // A pod that the node rejected for lack of resources has no log, but a message.
+        let text = match status.message {
+            Some(message) => format!("the helper pod `{name}` failed: {message}"),
+            None => format!("the helper pod `{name}` failed"),
+        };
+        let logs = target.kubectl(&["logs", name]).comment("shows its output");
+        Err(Failure::new(ErrorKind::Failed, text).hint(logs).into())
+    })?;
+
+    if !reached {
+        let text =
+            format!("the helper pod `{name}` did not complete within {}", format_duration(limit));
+        return Err(timed_out(text).into());
+    }
+    Ok(())
+}
+
+/// Repeats the call until it succeeds. Reports the number of tries if there was more than one.
+pub(super) fn until_succeeds(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
+    let mut tries = 0;
+    let mut problem = String::new();
+    let reached = poll(run, run.plan.timeout, || {
+        let reply = run.run(call)?;
+        tries += 1;
+        if !reply.success() {
+            problem = reason_to_repeat(&reply)?;
+        }
+        Ok(Some(reply.success()))
+    })?;
+
+    if !reached {
+        return Err(timed_out(format!("failed {tries} times: {problem}")).into());
+    }
+    if tries > 1 {
+        run.progress.message(&format!("succeeded after {tries} tries"));
+    }
+    Ok(())
+}
+
+/// Repeats the call until a booting broker accepts it, and shows the state of each pod meanwhile.
+pub(super) fn until_accepted(run: &Execution<'_>, call: &CommandSpec) -> Result<()> {
+    let mut last = None;
+    let mut problem = String::new();
+    let reached = poll(run, run.plan.timeout, || {
+        let reply = run.run(call)?;
+        if reply.success() {
+            return Ok(Some(true));
+        }
+        problem = reason_to_repeat(&reply)?;
+
+        let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
+        for pod in &rollout.pods {
+            show(run, &pod.name, &pod.state);
+        }
+        last = Some(rollout);
+        Ok(Some(false))
+    })?;
+
+    run.progress.clear_pods();
+    if reached { Ok(()) } else { Err(not_ready(run, last.as_ref()).context(problem)) }
+}
+
+/// Why a call has failed that may succeed later.
+///
+/// # Errors
+/// The user lacks the permission for the call.
+fn reason_to_repeat(reply: &CommandOutput) -> Result<String> {
+    let failure = kubectl::from_output("kubectl exec", reply);
+    if failure.kind == ErrorKind::PermissionDenied {
+        return Err(failure.into());
+    }
+    Ok(failure.message)
+}
+
+fn show(run: &Execution<'_>, pod: &str, state: &PodState) {
+    run.progress.pod(pod, &state.to_string(), state.tenths());
+}
+
+/// Calls `check` until it returns `Some(true)`, or the limit expires. `None` means that the API
+/// server did not answer. It may be restarting, so the wait continues. The user is told when the
+/// API server stops answering and when it answers again.
+pub(crate) fn poll(
+    run: &Execution<'_>,
+    limit: Duration,
+    mut check: impl FnMut() -> Result<Option<bool>>,
+) -> Result<bool> {
+    let pause = |took: Duration| (took * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+    let stop = || run.context.stop_if_interrupted();
+
+    let last_answer = clock::poll(limit, pause, stop, || {
+        // An API server that has just restarted denies every request until it has loaded its
+        // authorization rules.
+        let answer = match check() {
+            Ok(answer) => answer,
+            Err(error)
+                if error::kind_of(&error) == ErrorKind::PermissionDenied
+                    && run.progress.is_server_unreachable() =>
+            {
+                None
+            }
+            Err(error) => return Err(error),
+        };
+
+        run.progress.set_server_reachable(answer.is_some());
+        Ok(if answer == Some(true) { Break(answer) } else { Continue(answer) })
+    })?;
+
+    last_answer.ok_or_else(|| unreachable(limit))
+}
+
+fn unreachable(limit: Duration) -> anyhow::Error {
+    let text = format!(
+        "the API server did not answer at the end of the wait ({})",
+        format_duration(limit)
+    );
+    Failure::new(ErrorKind::Unreachable, text).hint(CONTINUE).code(ErrorCode::Unreachable).into()
+}
+
+/// Runs `kubectl get` within a wait. `None` means that there is no usable answer, as for `poll`: an
+/// answer that was cut off must not look as if the objects were gone.
+///
+/// # Errors
+/// The user may not read the objects. Waiting would not change that.
+pub(crate) fn fetch_objects(run: &Execution<'_>, get: &CommandSpec) -> Result<Option<Vec<Value>>> {
+    let reply = run.run(get)?;
+    if !reply.success() {
+        let failure = kubectl::from_output("kubectl get", &reply);
+        if failure.kind == ErrorKind::PermissionDenied {
+            return Err(failure.into());
+        }
+        return Ok(None);
+    }
+    if !kubectl::is_whole(&reply) {
+        return Ok(None);
+    }
+
+    run.progress.set_server_reachable(true);
+    Ok(Some(kubectl::items(&reply)))
+}

@@ -1,0 +1,117 @@
+//! Reads how far the pods of a release have come, for one check of a wait.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+
+use super::fetch_objects;
+use crate::engine::Plan;
+use crate::engine::execution::Execution;
+use crate::kube::{kubectl, objects};
+use crate::rabbitmq;
+use crate::rabbitmq::log::trusted;
+use crate::release::events;
+use crate::release::state::{Pod, PodState, StatefulSet};
+use crate::system::character_codes;
+
+/// The StatefulSet and its pods at one moment.
+pub(super) struct Rollout {
+    pub(super) stateful_set: Option<StatefulSet>,
+    /// Sorted by name, with those that should exist and are missing.
+    pub(super) pods: Vec<Pod>,
+    /// The redacted logs of the brokers that boot or have crashed, by the name of the pod.
+    pub(super) logs: BTreeMap<String, String>,
+}
+
+impl Rollout {
+    /// Returns `None` if the API server gave no usable answer. `last` is the result of the check
+    /// before.
+    pub(super) fn fetch(run: &Execution<'_>, last: Option<&Self>) -> Result<Option<Self>> {
+        let Plan { target, names, .. } = run.plan;
+        let Some(listed) = fetch_objects(run, &kubectl::list(target, "statefulsets,pods"))? else {
+            return Ok(None);
+        };
+
+        let mut stateful_set = None;
+        let mut pods = Vec::new();
+        for object in &listed {
+            let name = objects::name(object);
+            match objects::kind(object) {
+                "StatefulSet" if name == names.stateful_set => {
+                    stateful_set = Some(StatefulSet::read(object)?);
+                }
+                "Pod" if names.is_broker_pod(name) => {
+                    pods.push(Pod::read(object, &target.container)?);
+                }
+                _ => {}
+            }
+        }
+
+        for name in &names.pods {
+            if !pods.iter().any(|pod| pod.name == *name) {
+                pods.push(Pod::missing(name));
+            }
+        }
+        pods.sort_by(|left, right| left.name.cmp(&right.name));
+
+        let logs = fetch_logs(run, &mut pods)?;
+
+        // Most pods get their container between two checks, so the events are read only if one has
+        // not.
+        let lacked_container = last.is_some_and(|last| last.pods.iter().any(lacks_container));
+        if lacked_container && pods.iter().any(lacks_container) {
+            explain_by_events(run, &mut pods)?;
+        }
+        Ok(Some(Self { stateful_set, pods, logs }))
+    }
+}
+
+/// Reads the logs of the pods that boot or have crashed, and sets the boot phase of the former.
+fn fetch_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<BTreeMap<String, String>> {
+    let starting: Vec<&mut Pod> = pods
+        .iter_mut()
+        .filter(|pod| matches!(pod.state, PodState::Booting(_) | PodState::Crashed(_)))
+        .collect();
+    if starting.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+
+    let target = &run.plan.target;
+    let reply = run.run(&kubectl::logs(target, Some(trusted::LOG_LINES)))?;
+
+    let mut logs = BTreeMap::new();
+    for pod in starting {
+        let log = kubectl::container_lines(&reply.stdout, &pod.name, &target.container);
+        if let PodState::Booting(phase) = &mut pod.state {
+            *phase = rabbitmq::phase(&trusted::trusted(&log), &pod.name);
+        }
+        logs.insert(pod.name.clone(), run.secrets.redact(&character_codes::as_text(&log)));
+    }
+    Ok(logs)
+}
+
+fn lacks_container(pod: &Pod) -> bool {
+    matches!(pod.state, PodState::Creating(_) | PodState::Rejected(_) | PodState::Missing)
+}
+
+/// Explains with events why pods do not start. For a pod whose container is not created yet, this
+/// is its newest event, such as an image pull or a missing volume. For a pod that the API server
+/// rejects, it is the reason, such as a quota or a policy.
+fn explain_by_events(run: &Execution<'_>, pods: &mut [Pod]) -> Result<()> {
+    let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
+    let events = objects::read_all(&reply)?;
+
+    for pod in pods {
+        let state = match pod.state {
+            PodState::Creating(_) => {
+                events::newest_message(&events, &pod.uid).map(PodState::Creating)
+            }
+            PodState::Missing => events::pod_rejection(&events, &pod.name).map(PodState::Rejected),
+            _ => None,
+        };
+        if let Some(state) = state {
+            pod.state = state;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,177 @@
+//! Finds the changes that remove something behind a mask. A plan shows `(masked) -> (masked)` both
+//! for a new password and for a file of definitions that has lost its users.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use regex::Regex;
+use serde_json::Value;
+use similar::{Algorithm, capture_diff_slices};
+
+use super::{Side, child_path, has_named_items, item_name, object_name};
+use crate::kube::objects::kind;
+use crate::system::pattern::pattern;
+use crate::system::secret::KEYS;
+use crate::system::secret::in_values::{MASK, masked};
+
+/// Returns the masked fields of an object that lose something, such as `Secret/q
+/// data.definitions.json`.
+pub(super) fn in_changed_object(before: &Value, after: &Value) -> Vec<String> {
+    let mut paths = Vec::new();
+    if kind(before) == "Secret" {
+        let new = files(after);
+        for (key, text) in files(before) {
+            let new_text = new.iter().find(|(other, _)| *other == key).map_or("", |(_, text)| text);
+            if text_loses_something(&text, new_text) {
+                paths.push(format!("data.{key}"));
+            }
+        }
+    } else {
+        let before = without_checksums(before);
+        let after = without_checksums(after);
+        let old = Side { value: &before, shown: &masked(&before) };
+        let new = Side { value: &after, shown: &masked(&after) };
+        search(&mut paths, "", old, new);
+    }
+
+    paths.iter().map(|path| format!("{} {path}", object_name(before))).collect()
+}
+
+/// An annotation such as `checksum/secret` is masked for its name, but only repeats another object.
+fn without_checksums(object: &Value) -> Value {
+    let mut object = object.clone();
+    if let Some(Value::Object(annotations)) =
+        object.pointer_mut("/spec/template/metadata/annotations")
+    {
+        annotations.retain(|key, _| !key.starts_with("checksum/"));
+    }
+    object
+}
+
+/// Returns the keys of a removed Secret. Cookie and password do not count, because mqctl's Secret
+/// has them.
+pub(super) fn in_removed_object(object: &Value) -> Vec<String> {
+    if kind(object) != "Secret" {
+        return Vec::new();
+    }
+
+    let is_credential = |key: &str| key == "username" || KEYS.iter().any(|(own, _)| *own == key);
+    let lost =
+        files(object).into_iter().filter(|(key, text)| !is_credential(key) && !text.is_empty());
+    lost.map(|(key, _)| format!("{} data.{key}", object_name(object))).collect()
+}
+
+/// Returns the keys of a Secret with their decoded texts. Binary data stay encoded.
+fn files(secret: &Value) -> Vec<(String, String)> {
+    let mut files = Vec::new();
+    for (key, data) in secret["data"].as_object().into_iter().flatten() {
+        let data = data.as_str().unwrap_or_default();
+        let bytes = STANDARD.decode(data.replace('\n', "")).ok();
+        let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+        files.push((key.clone(), text.unwrap_or_else(|| data.to_owned())));
+    }
+
+    for (key, text) in secret["stringData"].as_object().into_iter().flatten() {
+        files.push((key.clone(), text.as_str().unwrap_or_default().to_owned()));
+    }
+    files
+}
+
+/// Adds the paths at and below `path` whose masked values lose something.
+fn search(paths: &mut Vec<String>, path: &str, before: Side<'_>, after: Side<'_>) {
+    let is_masked = before.value != before.shown || after.value != after.shown;
+    if before.value == after.value || !is_masked {
+        return;
+    }
+
+    let loses = match (before.value, after.value) {
+        (Value::Object(old), Value::Object(new)) => {
+            // A variable that now comes from a Secret still has a value.
+            for key in old.keys().filter(|key| *key != "value" || !new.contains_key("valueFrom")) {
+                search(paths, &child_path(path, key), before.get(key), after.get(key));
+            }
+            false
+        }
+        (Value::Array(old), Value::Array(new)) if has_named_items(old) && has_named_items(new) => {
+            for name in old.iter().filter_map(item_name) {
+                search(paths, &format!("{path}[{name}]"), before.item(name), after.item(name));
+            }
+            false
+        }
+        (Value::String(old), Value::String(new)) if before.shown != MASK && after.shown != MASK => {
+            loses_masked_setting(old, before.shown.as_str().unwrap_or_default(), new)
+        }
+        (old, new) => text_loses_something(&as_text(old), &as_text(new)),
+    };
+    if loses {
+        paths.push(path.to_owned());
+    }
+}
+
+fn as_text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// Checks only the masked lines of a text of settings, because the plan shows the others.
+fn loses_masked_setting(old: &str, shown: &str, new: &str) -> bool {
+    let masked_lines = old.lines().zip(shown.lines()).filter(|(line, shown)| line != shown);
+    let remaining = labels(new);
+    masked_lines.map(|(line, _)| line).any(|line| !labels(&significant(line)).is_subset(&remaining))
+}
+
+/// Returns whether a text in any format loses a setting, a named entry, or words that no others
+/// replace.
+fn text_loses_something(old: &str, new: &str) -> bool {
+    let old = significant(old);
+    let new = significant(new);
+    if !labels(&old).is_subset(&labels(&new)) {
+        return true;
+    }
+
+    let old = words(&old);
+    let new = words(&new);
+    let count = |all: &[&str], word: &str| all.iter().filter(|other| **other == word).count();
+    capture_diff_slices(Algorithm::Myers, &old, &new).iter().any(|change| {
+        // Words that have only moved are not lost.
+        change.old_range().len() > change.new_range().len()
+            && old[change.old_range()].iter().any(|word| count(&new, word) < count(&old, word))
+    })
+}
+
+/// Leaves out what may shrink without a loss: comments, the list of brokers, the password that
+/// mqctl's Secret has, and the lines of a certificate or key.
+fn significant(text: &str) -> String {
+    const DISPENSABLE: [&str; 3] =
+        ["#", "cluster_formation.classic_config.nodes.", "default_pass "];
+    static PEM: LazyLock<Regex> =
+        LazyLock::new(|| pattern(r"-----BEGIN [^-]*-----[^-]*-----END [^-]*-----"));
+
+    let text = PEM.replace_all(text, "PEM");
+    let mut lines: Vec<&str> = text.lines().map(str::trim).collect();
+    lines.retain(|line| !DISPENSABLE.iter().any(|start| line.starts_with(start)));
+    lines.join("\n")
+}
+
+/// Returns the keys of settings that have a value, and the names of entries in JSON.
+fn labels(text: &str) -> BTreeSet<&str> {
+    static LABEL: LazyLock<Regex> = LazyLock::new(|| {
+        pattern(r#"(?m)^[ \t]*([\w.-]+)[ \t]*=[ \t]*[^=\s]|"name"\s*:\s*"([^"]*)""#)
+    });
+
+    LABEL
+        .captures_iter(text)
+        .filter_map(|groups| Some(groups.get(1).or(groups.get(2))?.as_str()))
+        .collect()
+}
+
+fn words(text: &str) -> Vec<&str> {
+    text.split(|c: char| c.is_whitespace() || "\"',:=<>{}[]".contains(c))
+        .filter(|word| !word.is_empty())
+        .collect()
+}

@@ -1,0 +1,428 @@
+//! Compares a new manifest with the deployed one, object by object and field by field.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::Value;
+use similar::{ChangeTag, TextDiff};
+
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::{self, kind};
+use crate::system::secret::in_values::{MASK, masked};
+use crate::system::yaml;
+
+mod masked_removal;
+#[cfg(test)]
+mod tests;
+
+/// The mutable fields of a StatefulSet's `spec`. The API server rejects a change of any other
+/// field.
+const MUTABLE: [&str; 7] = [
+    "replicas",
+    "ordinals",
+    "template",
+    "updateStrategy",
+    "revisionHistoryLimit",
+    "persistentVolumeClaimRetentionPolicy",
+    "minReadySeconds",
+];
+
+/// The field that says in which order pods are created. It is immutable.
+const POLICY: &str = "spec.podManagementPolicy";
+
+/// The annotation that prevents helm from deleting an object if its value is `keep`, in the
+/// manifest or in the cluster.
+pub const RESOURCE_POLICY: &str = "helm.sh/resource-policy";
+
+/// Fields that are not compared, because they only change together with other fields.
+const DERIVED: [&str; 2] = ["mqctl/values", "helm.sh/chart"];
+
+/// The path of annotations with checksums, which are not compared either. Charts choose the rest of
+/// the name.
+const CHECKSUM: &str = ".annotations.checksum/";
+
+/// An object that differs between two manifests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ObjectChange {
+    /// Kind and name, such as `StatefulSet/prodmq`.
+    pub object: String,
+    pub what: ChangeKind,
+    /// The changed fields; empty if the object is created or removed.
+    pub fields: Vec<FieldChange>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ChangeKind {
+    Created,
+    Changed,
+    Removed,
+}
+
+/// A changed field. Secrets are masked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FieldChange {
+    pub path: String,
+    pub from: Option<String>,
+    pub to: Option<String>,
+}
+
+/// All differences between two manifests.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ManifestDiff {
+    pub objects: Vec<ObjectChange>,
+    /// The pod template differs, so that every pod is recreated.
+    pub restarts_pods: bool,
+    /// Changed fields that are immutable in a StatefulSet, such as `spec.volumeClaimTemplates`.
+    pub immutable: Vec<String>,
+    /// The fields that lose something which their masks hide, each with its object.
+    pub masked_removals: Vec<String>,
+}
+
+impl ManifestDiff {
+    /// Compares two manifests, which are YAML documents as helm stores them.
+    pub fn between(old: &str, new: &str) -> Self {
+        Self::between_objects(yaml::parse_documents(old), yaml::parse_documents(new))
+    }
+
+    /// Compares two manifests, but ignores what also differs between two renderings of the new one.
+    /// These are certificates, passwords and times that the chart generates, and their checksums.
+    pub(crate) fn without_generated(old: &str, new: &str, again: &str) -> Self {
+        let old = yaml::parse_documents(old);
+        let mut new = yaml::parse_documents(new);
+        let again = yaml::parse_documents(again);
+
+        for object in &mut new {
+            if let Some(deployed) = counterpart(&old, object)
+                && let Some(rendered_again) = counterpart(&again, object)
+            {
+                keep_generated(deployed, object, rendered_again);
+            }
+        }
+        Self::between_objects(old, new)
+    }
+
+    fn between_objects(old: Vec<Value>, new: Vec<Value>) -> Self {
+        let old = normalize(old);
+        let new = normalize(new);
+
+        let mut diff = Self::default();
+        for object in &new {
+            match counterpart(&old, object) {
+                Some(before) => diff.compare(before, object),
+                None => diff.push(object, ChangeKind::Created, Vec::new()),
+            }
+        }
+        diff.compare_operator_stateful_sets(&old, &new);
+
+        for object in &old {
+            if counterpart(&new, object).is_none() && !is_kept(object) {
+                diff.push(object, ChangeKind::Removed, Vec::new());
+                diff.masked_removals.extend(masked_removal::in_removed_object(object));
+            }
+        }
+        diff
+    }
+
+    /// Finds out whether the operator would restart the pods, and which immutable fields of its
+    /// StatefulSet would change.
+    fn compare_operator_stateful_sets(&mut self, old: &[Value], new: &[Value]) {
+        let sets = |objects: &[Value]| with_stateful_sets(objects).split_off(objects.len());
+        for (before, after) in sets(old).iter().zip(&sets(new)) {
+            let mut set = Self::default();
+            set.compare(before, after);
+
+            // The `RabbitmqCluster` shows the other fields already.
+            for change in &mut set.objects {
+                change
+                    .fields
+                    .retain(|field| set.immutable.iter().any(|key| field.path.starts_with(key)));
+            }
+
+            self.objects.extend(set.objects.into_iter().filter(|change| !change.fields.is_empty()));
+            self.immutable.extend(set.immutable);
+            self.restarts_pods |= set.restarts_pods;
+        }
+    }
+
+    /// Compares the pod management policy with that of the live StatefulSet instead of the deployed
+    /// manifest. A recovery recreates the StatefulSet as `Parallel`, and then the API server
+    /// rejects a chart with another policy.
+    pub(crate) fn compare_pod_management_policy(&mut self, live: &Value, rendered: &Value) {
+        let policy = |set: &Value| {
+            set["spec"]["podManagementPolicy"].as_str().unwrap_or("OrderedReady").to_owned()
+        };
+        let from = policy(live);
+        let to = policy(rendered);
+
+        self.immutable.retain(|field| field != POLICY);
+        if from == to {
+            return;
+        }
+
+        self.immutable.push(POLICY.to_owned());
+        let field = FieldChange::new(POLICY, Some(from), Some(to));
+        match self.objects.iter_mut().find(|change| change.object == object_name(rendered)) {
+            Some(change) => change.set_field(field),
+            None => self.push(rendered, ChangeKind::Changed, vec![field]),
+        }
+    }
+
+    /// Masks all values of an object if one of them contains a secret, because the previous value
+    /// may be a secret, too.
+    pub(crate) fn redact(&mut self, is_secret: &dyn Fn(&str) -> bool) {
+        let has_secret = |field: &FieldChange| {
+            [&field.from, &field.to].into_iter().flatten().any(|text| is_secret(text))
+        };
+
+        for change in &mut self.objects {
+            if !change.fields.iter().any(has_secret) {
+                continue;
+            }
+
+            for path in change.shrinking_paths() {
+                let place = format!("{} {path}", change.object);
+                if !self.masked_removals.contains(&place) {
+                    self.masked_removals.push(place);
+                }
+            }
+            change.fields.iter_mut().for_each(FieldChange::mask);
+        }
+    }
+
+    fn push(&mut self, object: &Value, what: ChangeKind, fields: Vec<FieldChange>) {
+        self.objects.push(ObjectChange { object: object_name(object), what, fields });
+    }
+
+    fn compare(&mut self, before: &Value, after: &Value) {
+        let mut fields = Vec::new();
+        if before != after {
+            let old = Side { value: before, shown: &masked(before) };
+            let new = Side { value: after, shown: &masked(after) };
+            diff_values(&mut fields, "", old, new);
+            self.masked_removals.extend(masked_removal::in_changed_object(before, after));
+        }
+        if kind(after) == "Secret" {
+            fields.iter_mut().for_each(FieldChange::mask);
+        }
+        if !fields.is_empty() {
+            self.push(after, ChangeKind::Changed, fields);
+        }
+
+        if kind(after) == "StatefulSet" {
+            self.restarts_pods |= before["spec"]["template"] != after["spec"]["template"];
+            self.immutable.extend(changed_immutable_fields(&before["spec"], &after["spec"]));
+        }
+    }
+}
+
+/// The object of the same kind and name in another manifest.
+fn counterpart<'a>(manifest: &'a [Value], object: &Value) -> Option<&'a Value> {
+    let name = object_name(object);
+    manifest.iter().find(|candidate| object_name(candidate) == name)
+}
+
+/// Replaces each value that differs between two renderings with the deployed value.
+fn keep_generated(deployed: &Value, new: &mut Value, again: &Value) {
+    if new == again {
+        return;
+    }
+
+    match (&mut *new, again) {
+        (Value::Object(map), Value::Object(other)) if map.len() == other.len() => {
+            for (key, value) in map.iter_mut() {
+                keep_generated(&deployed[key.as_str()], value, &other[key.as_str()]);
+            }
+        }
+        (Value::Array(items), Value::Array(other)) if items.len() == other.len() => {
+            for (index, item) in items.iter_mut().enumerate() {
+                keep_generated(&deployed[index], item, &other[index]);
+            }
+        }
+        // A value that is not deployed yet remains a change.
+        _ if deployed.is_null() => {}
+        _ => *new = deployed.clone(),
+    }
+}
+
+/// Returns whether helm keeps the object although it no longer belongs to the release.
+pub(crate) fn is_kept(object: &Value) -> bool {
+    objects::annotation(object, RESOURCE_POLICY) == Some("keep")
+}
+
+/// Removes the fields that the API server adds to volume claim templates itself, because they are
+/// no real difference.
+fn normalize(mut objects: Vec<Value>) -> Vec<Value> {
+    for object in objects.iter_mut().filter(|object| kind(object) == "StatefulSet") {
+        let templates =
+            object.pointer_mut("/spec/volumeClaimTemplates").and_then(Value::as_array_mut);
+        for template in templates.into_iter().flatten().filter_map(Value::as_object_mut) {
+            template.remove("apiVersion");
+            template.remove("kind");
+        }
+    }
+    objects
+}
+
+/// The immutable fields that differ between two versions of a StatefulSet's `spec`.
+fn changed_immutable_fields(before: &Value, after: &Value) -> Vec<String> {
+    keys_of_both(before, after)
+        .into_iter()
+        .filter(|key| !MUTABLE.contains(key) && before[*key] != after[*key])
+        .map(|key| format!("spec.{key}"))
+        .collect()
+}
+
+fn keys_of_both<'a>(before: &'a Value, after: &'a Value) -> BTreeSet<&'a str> {
+    let maps = [before, after].into_iter().filter_map(Value::as_object);
+    maps.flatten().map(|(key, _)| key.as_str()).collect()
+}
+
+fn child_path(path: &str, key: &str) -> String {
+    if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
+}
+
+/// Returns kind and name, such as `Service/prodmq`.
+pub(crate) fn object_name(object: &Value) -> String {
+    format!("{}/{}", kind(object), objects::name(object))
+}
+
+impl ObjectChange {
+    /// Returns the fields that are removed, or that lose more lines than they gain.
+    fn shrinking_paths(&self) -> Vec<&str> {
+        let shrinks = |path: &&str| {
+            let fields = self.fields.iter().filter(|field| field.path == *path);
+            let removed = fields.clone().filter(|field| field.from.is_some()).count();
+            let added = fields.filter(|field| field.to.is_some()).count();
+            removed > added
+        };
+        self.fields.iter().map(|field| field.path.as_str()).filter(shrinks).collect()
+    }
+
+    fn set_field(&mut self, field: FieldChange) {
+        match self.fields.iter_mut().find(|listed| listed.path == field.path) {
+            Some(listed) => *listed = field,
+            None => self.fields.push(field),
+        }
+    }
+}
+
+impl FieldChange {
+    fn new(path: &str, from: Option<String>, to: Option<String>) -> Self {
+        Self { path: path.to_owned(), from, to }
+    }
+
+    fn mask(&mut self) {
+        for text in [&mut self.from, &mut self.to].into_iter().flatten() {
+            MASK.clone_into(text);
+        }
+    }
+}
+
+/// One side of a comparison.
+#[derive(Clone, Copy)]
+struct Side<'a> {
+    value: &'a Value,
+    /// The same value with its secrets masked.
+    shown: &'a Value,
+}
+
+impl Side<'_> {
+    fn get(self, key: &str) -> Self {
+        Self { value: &self.value[key], shown: &self.shown[key] }
+    }
+
+    fn item(self, name: &str) -> Self {
+        let list = self.value.as_array().map_or(&[][..], Vec::as_slice);
+        let index =
+            list.iter().position(|item| item_name(item) == Some(name)).unwrap_or(list.len());
+        Self { value: &self.value[index], shown: &self.shown[index] }
+    }
+
+    fn line(self, index: Option<usize>) -> Option<String> {
+        self.shown.as_str()?.lines().nth(index?).map(str::to_owned)
+    }
+
+    /// Returns the value as text. The text is masked if the other side contains a secret, because
+    /// the value that replaces a secret, or was replaced by it, may be a secret, too.
+    fn text(self, other: Self) -> Option<String> {
+        match self.shown {
+            Value::Null => None,
+            _ if other.value != other.shown && self.value == self.shown => Some(MASK.to_owned()),
+            Value::String(text) => Some(text.clone()),
+            shown => Some(shown.to_string()),
+        }
+    }
+}
+
+fn diff_values(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+    let is_derived =
+        DERIVED.iter().any(|derived| path.ends_with(derived)) || path.contains(CHECKSUM);
+    if before.value == after.value || is_derived {
+        return;
+    }
+
+    match (before.value, after.value) {
+        (Value::Object(_), Value::Object(_)) => {
+            for key in keys_of_both(before.value, after.value) {
+                diff_values(fields, &child_path(path, key), before.get(key), after.get(key));
+            }
+        }
+        (Value::Array(old), Value::Array(new)) if has_named_items(old) && has_named_items(new) => {
+            diff_by_name(fields, path, before, after);
+        }
+        (Value::String(old), Value::String(new)) if old.contains('\n') || new.contains('\n') => {
+            diff_by_line(fields, path, before, after);
+        }
+        _ => fields.push(FieldChange::new(path, before.text(after), after.text(before))),
+    }
+}
+
+/// Returns the name of a list item. Volume claim templates have their name in the metadata.
+pub(crate) fn item_name(item: &Value) -> Option<&str> {
+    item["name"].as_str().or_else(|| item["metadata"]["name"].as_str())
+}
+
+fn has_named_items(list: &[Value]) -> bool {
+    list.iter().all(|item| item_name(item).is_some())
+}
+
+/// Compares lists of containers, variables or volumes. Items are matched by name, because their
+/// order may change.
+fn diff_by_name(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+    let lists = [before.value, after.value].into_iter().filter_map(Value::as_array);
+    let mut names = Vec::new();
+    for name in lists.flatten().filter_map(item_name) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+
+    for name in names {
+        diff_values(fields, &format!("{path}[{name}]"), before.item(name), after.item(name));
+    }
+}
+
+/// Compares texts of several lines, such as a file in a ConfigMap, and reports each removed and
+/// each added line. If the secrets in a text cannot be separated from the rest, the whole text is
+/// masked.
+fn diff_by_line(fields: &mut Vec<FieldChange>, path: &str, before: Side<'_>, after: Side<'_>) {
+    if before.shown == MASK || after.shown == MASK {
+        fields.push(FieldChange::new(path, Some(MASK.to_owned()), Some(MASK.to_owned())));
+        return;
+    }
+
+    // The real lines are compared, and the masked ones are reported.
+    let old = before.value.as_str().unwrap_or_default();
+    let new = after.value.as_str().unwrap_or_default();
+    for change in TextDiff::from_lines(old, new).iter_all_changes() {
+        let (from, to) = match change.tag() {
+            ChangeTag::Equal => continue,
+            ChangeTag::Delete => (before.line(change.old_index()), None),
+            ChangeTag::Insert => (None, after.line(change.new_index())),
+        };
+        fields.push(FieldChange::new(path, from, to));
+    }
+}

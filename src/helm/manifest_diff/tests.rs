@@ -1,0 +1,91 @@
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::*;
+
+/// Compares two versions of an object that contain these values.
+fn changes(old: &Value, new: &Value) -> ManifestDiff {
+    let object = |spec: &Value| {
+        json!({"kind": "ConfigMap", "metadata": {"name": "q"}, "data": spec}).to_string()
+    };
+    ManifestDiff::between(&object(old), &object(new))
+}
+
+#[test]
+fn masks_all_forms_of_secrets() {
+    let secrets = |word: &str| {
+        vec![
+            json!({"a.conf": format!("x = 1\nssl_options.password = {word}\n")}),
+            json!({"a.conf": format!("x = 1\nproxy = http://me:{word}@host\n")}),
+            json!({"advanced.config": format!(
+                "[{{rabbit, [\n  {{default_pass,\n    <<\"{word}\">>}}\n]}}].\n"
+            )}),
+            json!({"defs": format!(
+                "{{\n\"users\": [\n{{\"name\": \"a\", \"password_hash\":\n \"{word}\"}}]}}\n"
+            )}),
+            json!({"tls.key": format!(
+                "-----BEGIN EC PRIVATE KEY-----\n{word}\n-----END EC PRIVATE KEY-----\n"
+            )}),
+            json!({"env": [{"name": "URL", "value": format!("amqp://u:{word}@h")}]}),
+            json!({"env": [{"name": "API_KEY", "value": word}, {"name": "LANG", "value": "C"}]}),
+            json!({"args": ["run", "--pass", word]}),
+            json!({"args": ["run", format!("--password={word}")]}),
+            json!({"command": [
+                "sh", "-c", format!("rabbitmqctl add_user bob {word}\necho done"),
+            ]}),
+            json!({"probe": {"httpHeaders": [
+                {"name": "Authorization", "value": format!("Basic {word}")},
+            ]}}),
+            json!({"login": {"password": word}, "pin": {"token": 1}}),
+        ]
+    };
+
+    for (old, new) in secrets("CANARYOLD").iter().zip(secrets("CANARYNEW")) {
+        let nothing = json!({"a.conf": "x = 1\n"});
+        let plain: BTreeMap<_, _> =
+            old.as_object().unwrap().keys().map(|key| (key, "plain")).collect();
+        let same_place = json!(plain);
+        for (before, after) in [(old, &new), (&nothing, &new), (old, &nothing), (old, &same_place)]
+        {
+            let shown = format!("{:?}", changes(before, after));
+            assert!(
+                !shown.contains("CANARY") && shown.contains(MASK),
+                "{before} -> {after}\n{shown}"
+            );
+        }
+    }
+}
+
+#[test]
+fn shows_changes_next_to_a_secret() {
+    let conf =
+        |size: u8| json!({"a.conf": format!("size = {size}\nssl_options.password = CANARY\n")});
+    let shown = format!("{:?}", changes(&conf(1), &conf(2)));
+    assert!(
+        shown.contains("size = 1") && shown.contains("size = 2") && !shown.contains(MASK),
+        "{shown}"
+    );
+}
+
+#[test]
+fn ignores_values_that_the_chart_generates() {
+    let manifest = |key: &str, replicas: u32, annotation: &str| {
+        format!(
+            "kind: Secret\nmetadata: {{name: certs}}\ndata: {{tls.key: {key}}}\n---\n\
+             kind: StatefulSet\nmetadata: {{name: mq}}\n\
+             spec: {{replicas: {replicas}, template: \
+             {{metadata: {{annotations: {{checksum/certs: {key}, a: {annotation}}}}}}}}}\n"
+        )
+    };
+    let [old, new, again] = ["a", "b", "c"].map(|key| manifest(key, 3, "x"));
+    assert!(!ManifestDiff::between(&old, &new).objects.is_empty());
+    assert_eq!(ManifestDiff::without_generated(&old, &new, &again), ManifestDiff::default());
+
+    let changed =
+        ManifestDiff::without_generated(&old, &manifest("b", 5, "y"), &manifest("c", 5, "y"));
+    let paths: Vec<&str> =
+        changed.objects[0].fields.iter().map(|field| field.path.as_str()).collect();
+    assert_eq!(paths, ["spec.replicas", "spec.template.metadata.annotations.a"]);
+    assert!(changed.restarts_pods);
+}

@@ -1,0 +1,472 @@
+//! Builds helm commands and reads their output. A function that returns a `CommandSpec` runs
+//! nothing: its comment says what the command does.
+//!
+//! Helm 3.8 to 4.x accept the same arguments for all of this. Only this module handles the
+//! differences: Helm 2 has no `list --filter`, and Helm 4 has no `list --all`, so that the states
+//! are listed one by one.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::op::{Effect, Needs, Op};
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec, Program, StdinPart};
+use crate::text::{Command, text};
+
+pub mod hooks;
+pub mod manifest_diff;
+pub mod record;
+pub mod record_secrets;
+pub mod removed_apis;
+
+const ANY_STATE: [&str; 6] =
+    ["--deployed", "--failed", "--pending", "--uninstalling", "--uninstalled", "--superseded"];
+
+/// The operator rewrites fields of a RabbitmqCluster, such as `1024Mi` to `1Gi`. Server-side apply
+/// would then refuse every upgrade as a conflict.
+const CLIENT_SIDE: &str = "--server-side=false";
+
+/// The text with which the charts of Bitnami report that they did not find the existing passwords.
+const PASSWORDS: &str = "PASSWORDS ERROR";
+
+/// The chart arguments of a helm command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChartSource {
+    /// The path of the chart, or a chart reference.
+    pub reference: String,
+    /// The version of a chart that is not on this computer.
+    pub version: Option<String>,
+}
+
+impl ChartSource {
+    fn args(&self) -> Vec<&str> {
+        match &self.version {
+            Some(version) => vec![&self.reference, "--version", version],
+            None => vec![&self.reference],
+        }
+    }
+}
+
+/// A release as `helm list -o json` prints it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct HelmRelease {
+    #[serde(default)]
+    pub name: String,
+    pub revision: String,
+    pub status: String,
+    pub chart: String,
+    pub updated: String,
+}
+
+impl HelmRelease {
+    /// Returns whether the last operation has not finished: helm still runs, or helm or its
+    /// computer was stopped.
+    pub fn pending(&self) -> bool {
+        self.status.starts_with("pending-") || self.status == "uninstalling"
+    }
+
+    /// Returns whether an upgrade or a rollback has not finished. Then there are pods of the
+    /// previous revision, and perhaps some of the next one.
+    pub fn is_interrupted_upgrade(&self) -> bool {
+        matches!(self.status.as_str(), "pending-upgrade" | "pending-rollback")
+    }
+
+    /// Returns when the last operation began, or `None` if the time cannot be read.
+    pub fn started_at(&self) -> Option<Timestamp> {
+        // Go prints a time as `2026-11-22 08:57:17.15775346 +0000 UTC`. The name of the time zone
+        // at the end is not needed.
+        let words: Vec<&str> = self.updated.splitn(4, ' ').take(3).collect();
+        Timestamp::strptime("%Y-%m-%d %H:%M:%S%.f %z", words.join(" ")).ok()
+    }
+
+    pub fn deployed(&self) -> bool {
+        self.status == "deployed"
+    }
+}
+
+/// One revision of a release, as `helm history -o json` prints it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Revision {
+    pub revision: u64,
+    pub status: String,
+    /// Name and version of the chart, such as `rabbitmq-16.0.16`.
+    pub chart: String,
+}
+
+/// A command in the namespace of the release. `args` begin with the subcommand.
+fn call(target: &Target, args: &[&str]) -> CommandSpec {
+    let mut command = call_without_cluster(args);
+    command.args.extend(["--namespace".to_owned(), target.namespace.clone()]);
+    if let Some(context) = &target.context {
+        command.args.extend(["--kube-context".to_owned(), context.clone()]);
+    }
+    if let Some(file) = &target.kubeconfig {
+        command.args.extend(["--kubeconfig".to_owned(), file.display().to_string()]);
+    }
+    command
+}
+
+fn call_without_cluster(args: &[&str]) -> CommandSpec {
+    let subcommand = args.first().map(|&word| word.to_owned());
+    CommandSpec { subcommand, ..CommandSpec::new(Program::Helm, args.iter().copied()) }
+}
+
+/// Prints a part of a chart: `chart` for its Chart.yaml, `values` for its default values. This
+/// needs no cluster.
+pub fn show(part: &str, chart: &ChartSource) -> CommandSpec {
+    let mut args = vec!["show", part];
+    args.extend(chart.args());
+    call_without_cluster(&args).with_timeout(Duration::from_secs(60))
+}
+
+/// Reads the release, whatever its state is.
+pub fn list(target: &Target) -> CommandSpec {
+    // The filter is a regular expression. Names in profiles have no special character, but other
+    // releases may have dots.
+    let filter = format!("^{}$", target.release.replace('.', r"\."));
+    call(target, &[&["list", "--filter", &filter, "--output", "json"], &ANY_STATE[..]].concat())
+}
+
+/// Reads all releases of the namespace, whatever their states are.
+pub fn list_all(target: &Target) -> CommandSpec {
+    call(target, &[&["list", "--output", "json"], &ANY_STATE[..]].concat())
+}
+
+/// Returns the release, or `None` if it does not exist.
+///
+/// # Errors
+/// Helm 2, an unreachable cluster, a missing permission, an answer that is not JSON.
+pub fn read_list(reply: &CommandOutput) -> Result<Option<HelmRelease>> {
+    Ok(read_list_of_all(reply)?.into_iter().next())
+}
+
+/// Returns all releases in the output of `list_all`.
+///
+/// # Errors
+/// As `read_list`.
+pub fn read_list_of_all(reply: &CommandOutput) -> Result<Vec<HelmRelease>> {
+    if !reply.success() && reply.stderr.contains("unknown flag: --filter") {
+        let text = "`helm` is Helm 2; mqctl needs Helm 3.8 or later";
+        let convert = Command::new(["helm", "2to3", "convert", "RELEASE"]);
+        let hint = text!["install Helm 3 or 4, then move the release: ", convert];
+        return Err(Failure::new(ErrorKind::Unreachable, text).hint(hint).into());
+    }
+    parse_json("helm list", reply)
+}
+
+/// Parses the output of a successful command. The error quotes nothing, because the output may
+/// contain secrets.
+pub(crate) fn parse_json<T: DeserializeOwned>(command: &str, reply: &CommandOutput) -> Result<T> {
+    if !reply.success() {
+        return Err(kubectl::from_output(command, reply).into());
+    }
+    Ok(serde_json::from_str(&reply.stdout).map_err(|_| no_json(command))?)
+}
+
+fn no_json(command: &str) -> Failure {
+    Failure::new(ErrorKind::Failed, format!("`{command}` printed no valid JSON"))
+}
+
+/// Reads the revisions of a release. The last revision may have failed while an earlier one is
+/// deployed.
+pub fn history(target: &Target) -> CommandSpec {
+    call(target, &["history", &target.release, "--output", "json"])
+}
+
+/// Returns the revisions, the oldest first.
+///
+/// # Errors
+/// Helm fails, or its output is not JSON.
+pub fn read_history(reply: &CommandOutput) -> Result<Vec<Revision>> {
+    parse_json("helm history", reply)
+}
+
+/// Reads the values that were given to one revision, or with `all` also the chart's default values.
+/// Without `--revision`, helm would read the last revision, even if it failed.
+pub fn values(target: &Target, revision: u64, all: bool) -> CommandSpec {
+    let revision = revision.to_string();
+    let mut args =
+        vec!["get", "values", &target.release, "--revision", &revision, "--output", "json"];
+    if all {
+        args.push("--all");
+    }
+    call(target, &args)
+}
+
+/// Returns the values in the output of `values`. `null` means that there are none.
+///
+/// # Errors
+/// Helm fails, or its output is not JSON.
+pub fn read_values(reply: &CommandOutput) -> Result<Map<String, Value>> {
+    let values: Option<Map<String, Value>> = parse_json("helm get values", reply)?;
+    Ok(values.unwrap_or_default())
+}
+
+/// Installs or upgrades the release. The values come from `Profile::values_for_stdin` and are
+/// passed on standard input, so that no argument list and no file contains a secret.
+///
+/// `limit` is the time limit of helm's own requests; helm does not wait for pods. The helm process
+/// gets 20 seconds more.
+pub fn upgrade_install(
+    target: &Target,
+    chart: &ChartSource,
+    values: Vec<StdinPart>,
+    limit: Duration,
+) -> Op {
+    let timeout = format!("{}s", limit.as_secs());
+    let mut args = vec!["upgrade", "--install", &target.release];
+    args.extend(chart.args());
+    args.extend(["--values", "-", "--history-max", "10", "--timeout", &timeout]);
+    if target.has_operator {
+        args.push(CLIENT_SIDE);
+    }
+
+    let effect = Effect::Deploys {
+        release: target.release.clone(),
+        chart: chart.reference.clone(),
+        version: chart.version.clone(),
+    };
+    Op::new(call(target, &args).with_stdin(values), Needs::AllObjectsOfChart, effect)
+        .with_timeout(limit + Duration::from_secs(20))
+}
+
+/// Returns the command for Helm 3 if that has refused this one. It never applies on the server
+/// side, and has no flag for it.
+pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<CommandSpec> {
+    if !reply.stderr.contains("unknown flag: --server-side") {
+        return None;
+    }
+
+    let mut without_flag = refused.clone();
+    without_flag.args.retain(|arg| arg != CLIENT_SIDE);
+    (without_flag != *refused).then_some(without_flag)
+}
+
+/// Renders what `upgrade_install` would send, with the versions that the cluster has, and prints
+/// the release as JSON.
+///
+/// `--dry-run` has no value, because Helm before 3.13 accepts none.
+pub fn dry_run(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
+    let mut args = vec!["upgrade", "--install", &target.release];
+    args.extend(chart.args());
+    args.extend(["--values", "-", "--dry-run", "--output", "json"]);
+    call(target, &args).with_stdin(values)
+}
+
+/// Returns whether the chart failed because it did not find its Secret. Charts that look up their
+/// Secret, such as bitnami/rabbitmq 15.0.3 and later, cannot find it in a dry run without the API
+/// server.
+pub fn needs_server_lookup(reply: &CommandOutput) -> bool {
+    !reply.success() && reply.stderr.contains(PASSWORDS)
+}
+
+/// Changes the command of `dry_run` so that the chart can look up objects in the cluster. It needs
+/// Helm 3.13 or later.
+pub fn with_server_lookup(mut render: CommandSpec) -> CommandSpec {
+    for arg in render.args.iter_mut().filter(|arg| *arg == "--dry-run") {
+        "--dry-run=server".clone_into(arg);
+    }
+    render
+}
+
+/// Returns whether Helm is too old for `with_server_lookup`.
+pub fn lacks_server_lookup(reply: &CommandOutput) -> bool {
+    reply.stderr.contains("for \"--dry-run\" flag")
+}
+
+/// Returns whether helm refused to import existing objects that do not belong to the release.
+pub fn is_about_ownership(error: &anyhow::Error) -> bool {
+    format!("{error:#}").contains("invalid ownership metadata")
+}
+
+/// Returns the manifest in the output of `dry_run`.
+///
+/// # Errors
+/// The chart rejects the values, or helm fails for another reason.
+pub fn read_rendered(reply: &CommandOutput) -> Result<String> {
+    if !reply.success() {
+        return Err(rendering_failure(reply).into());
+    }
+
+    let release = parse_release(reply).ok_or_else(|| no_json("helm upgrade --dry-run"))?;
+    Ok(release["manifest"].as_str().unwrap_or_default().to_owned())
+}
+
+/// The release that a dry run or `helm status` has printed.
+fn parse_release(reply: &CommandOutput) -> Option<Value> {
+    // Helm 4 warns on stderr; Helm 3.8 to 3.12 may print notes before the JSON.
+    let start = reply.stdout.find('{')?;
+    serde_json::from_str(&reply.stdout[start..]).ok()
+}
+
+fn rendering_failure(reply: &CommandOutput) -> Failure {
+    if lacks_server_lookup(reply) {
+        let text = "this chart reads its Secret from the cluster, but a dry run of `helm` before \
+                    3.13 cannot";
+        return Failure::before_changes(ErrorKind::Unreachable, text)
+            .hint("install helm 3.13 or later");
+    }
+
+    if reply.stderr.contains(PASSWORDS) {
+        let text = "the chart did not find password and cookie in its Secret (PASSWORDS ERROR)";
+        return Failure::before_changes(ErrorKind::Mismatch, text).code(ErrorCode::HelmPasswords);
+    }
+
+    if let Some(rest) = reply.stderr.split("no matches for kind ").nth(1)
+        && let Some(kind) = rest.lines().next()
+        && !reply.stderr.contains("current release manifest")
+    {
+        let text = format!("the cluster has no matches for kind {kind}, which the chart creates");
+        let hint = "turn that object off in `values`; if it is a custom resource, you can install \
+                    its CRD instead";
+        return Failure::before_changes(ErrorKind::InvalidProfile, text).hint(hint);
+    }
+
+    Failure { unchanged: true, ..chart_failure("helm upgrade --dry-run", reply) }
+}
+
+/// If Helm cannot render a chart and names no other known cause, the chart has rejected the values.
+fn chart_failure(command: &str, reply: &CommandOutput) -> Failure {
+    let mut failure = kubectl::from_output(command, reply);
+    if failure.kind == ErrorKind::Failed {
+        failure.kind = ErrorKind::InvalidProfile;
+    }
+    failure
+}
+
+/// Reads the manifest of the newest revision.
+pub fn manifest(target: &Target) -> CommandSpec {
+    call(target, &["get", "manifest", &target.release])
+}
+
+/// Reads the metadata of the release as JSON.
+pub fn metadata(target: &Target) -> CommandSpec {
+    call(target, &["get", "metadata", &target.release, "--output", "json"])
+}
+
+/// Reads the manifest of one revision.
+pub fn manifest_of(target: &Target, revision: u64) -> CommandSpec {
+    call(target, &["get", "manifest", &target.release, "--revision", &revision.to_string()])
+}
+
+/// Returns the manifest as helm stores it.
+///
+/// # Errors
+/// Helm fails.
+pub fn read_manifest(reply: &CommandOutput) -> Result<String> {
+    if !reply.success() {
+        return Err(kubectl::from_output("helm get manifest", reply).into());
+    }
+    Ok(reply.stdout.to_string())
+}
+
+/// Renders the chart without asking any cluster.
+pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) -> CommandSpec {
+    let mut args = vec!["template", &target.release];
+    args.extend(chart.args());
+    args.extend(["--values", "-"]);
+    call(target, &args).with_stdin(values)
+}
+
+/// Changes the command of `template` so that the chart renders for `OpenShift`. Charts then set no
+/// user ids.
+pub fn for_openshift(mut render: CommandSpec) -> CommandSpec {
+    render.args.extend(["--api-versions", "security.openshift.io/v1"].map(str::to_owned));
+    render
+}
+
+/// Changes the command of `template` so that the chart renders for this version of Kubernetes.
+pub fn for_kubernetes(mut render: CommandSpec, version: &str) -> CommandSpec {
+    render.args.extend(["--kube-version", version].map(str::to_owned));
+    render
+}
+
+/// Returns the objects in the output of `template`.
+///
+/// # Errors
+/// The chart rejects the values, or helm fails for another reason.
+pub fn read_template(reply: &CommandOutput) -> Result<&str, Failure> {
+    if !reply.success() {
+        return Err(chart_failure("helm template", reply));
+    }
+    Ok(&reply.stdout)
+}
+
+/// Lists the repositories that were added to Helm.
+pub fn repositories() -> CommandSpec {
+    call_without_cluster(&["repo", "list", "--output", "json"])
+}
+
+/// Uninstalls the release. Volumes and mqctl's Secret stay, because they do not belong to the
+/// release.
+pub fn uninstall(target: &Target) -> Op {
+    change_release(target, "uninstall", Effect::Uninstalls { release: target.release.clone() })
+}
+
+/// Rolls a release whose upgrade was interrupted back to the revision before.
+pub fn rollback(target: &Target) -> Op {
+    change_release(target, "rollback", Effect::RollsBack { release: target.release.clone() })
+}
+
+fn change_release(target: &Target, subcommand: &str, effect: Effect) -> Op {
+    let args = [subcommand, &target.release, "--timeout", "3m"];
+    Op::new(call(target, &args), Needs::AllObjectsOfChart, effect)
+        .with_timeout(Duration::from_secs(200))
+}
+
+/// Returns the object in which helm stores one revision.
+pub fn record_name(target: &Target, revision: &str) -> ObjectName {
+    Kind::Secret.named(&format!("sh.helm.release.v1.{}.v{revision}", target.release))
+}
+
+/// Prints the version of helm, such as `v3.22.0` or `v4.3.1`.
+pub fn version() -> CommandSpec {
+    call_without_cluster(&["version", "--short"])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    #[test]
+    fn reads_a_release_from_the_list() {
+        let answer = r#"[{"name":"q","namespace":"n","revision":"4",
+            "updated":"2026-11-22 08:57:17.15775346 +0000 UTC","status":"deployed",
+            "chart":"mqctl-rabbitmq-1.1.0","app_version":"4.3"}]"#;
+        let release = read_list(&reply(0, answer, "")).unwrap().unwrap();
+        assert_eq!(
+            (release.revision.as_str(), release.deployed(), release.pending()),
+            ("4", true, false)
+        );
+        assert_eq!(read_list(&reply(0, "[]", "")).unwrap(), None);
+    }
+
+    #[test]
+    fn reads_missing_values_and_never_quotes_them() {
+        assert_eq!(read_values(&reply(0, "null\n", "")).unwrap(), Map::new());
+        let error = read_values(&reply(0, r#""canary""#, "")).unwrap_err();
+        assert!(!format!("{error:#}").contains("canary"), "{error:#}");
+    }
+
+    #[test]
+    fn escapes_dots_in_the_filter() {
+        let target = Target { release: "my-mq.v2".to_owned(), ..Target::default() };
+        assert_eq!(list(&target).args[2], r"^my-mq\.v2$");
+    }
+
+    #[test]
+    fn detects_helm_2() {
+        let error = read_list(&reply(1, "", "Error: unknown flag: --filter")).unwrap_err();
+        assert!(error.to_string().contains("Helm 2"), "{error}");
+    }
+}

@@ -1,0 +1,251 @@
+//! Helm's record of one revision: a Secret whose text is base64 of gzip of JSON. It contains the
+//! chart's values and all objects, so mqctl never prints its contents.
+//!
+//! Source: helm, pkg/storage/driver/util.go (`encodeRelease`) and secrets.go (labels of the
+//! Secret). Both are the same in Helm 3 and Helm 4.
+
+use std::fmt;
+use std::io::{Read as _, Write as _};
+
+use anyhow::Result;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use zeroize::{Zeroize as _, Zeroizing};
+
+use super::HelmRelease;
+use crate::kube::objects;
+use crate::kube::target::Target;
+use crate::system::digest;
+use crate::system::process::StdinSource;
+
+/// The record of one revision.
+#[derive(Clone, PartialEq)]
+pub struct ReleaseRecord {
+    /// The Secret that contains the record.
+    object: Value,
+    /// The revision, as Helm writes it.
+    release: Value,
+}
+
+impl ReleaseRecord {
+    /// Reads the record from its Secret. Returns `None` if the Secret is not a record of Helm.
+    pub fn read(object: &Value) -> Option<Self> {
+        let release = unpack(object["data"]["release"].as_str()?)?;
+        let is_record = object["metadata"]["labels"]["owner"] == "helm"
+            && release["info"]["status"].is_string();
+        is_record.then(|| Self { object: object.clone(), release })
+    }
+
+    pub fn revision(&self) -> u32 {
+        self.object["metadata"]["labels"]["version"]
+            .as_str()
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(0)
+    }
+
+    /// Returns the status as helm lists it, such as `deployed` or `uninstalling`.
+    pub fn status(&self) -> &str {
+        self.release["info"]["status"].as_str().unwrap_or_default()
+    }
+
+    /// Returns all objects as YAML. Some of them may be Secrets.
+    pub fn manifest(&self) -> &str {
+        self.release["manifest"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the release as `helm list` would print it.
+    pub fn listed(&self) -> HelmRelease {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+
+        let chart = match &self.release["chart"]["metadata"] {
+            Value::Null => String::new(),
+            metadata => format!("{}-{}", text(&metadata["name"]), text(&metadata["version"])),
+        };
+
+        // The record contains the time as RFC 3339, but `helm list` prints another format.
+        let updated = match text(&self.release["info"]["last_deployed"]).parse::<Timestamp>() {
+            Ok(time) => time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC").to_string(),
+            Err(_) => String::new(),
+        };
+
+        HelmRelease {
+            name: text(&self.release["name"]),
+            revision: self.revision().to_string(),
+            status: self.status().to_owned(),
+            chart,
+            updated,
+        }
+    }
+
+    /// Returns the revision as Helm writes it, with all its secrets.
+    pub(crate) fn reveal(&self) -> &Value {
+        &self.release
+    }
+
+    /// Returns the Secret with another manifest and another status, for kubectl. Helm finds the
+    /// record by a label with the status.
+    pub fn repaired(&self, manifest: &str, status: &str) -> SecretManifest {
+        let mut release = self.release.clone();
+        release["manifest"] = manifest.into();
+        release["info"]["status"] = status.into();
+
+        let mut object = self.object.clone();
+        object["metadata"]["labels"]["status"] = status.into();
+        object["data"]["release"] = pack(&release).into();
+        wipe(&mut release);
+        SecretManifest::new(&object)
+    }
+
+    /// Returns a Secret with the same contents that helm does not recognize as a record. Its name
+    /// contains a digest of the contents, so that an existing copy of this name is identical.
+    pub fn copy(&self, target: &Target, lease: &str) -> SecretManifest {
+        let digest = digest::sha256_prefix([self.object["data"].to_string().as_bytes()], 12);
+        let name = format!("{}{}-{digest}", copies_of(lease), self.revision());
+        SecretManifest::new(&json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "type": "Opaque",
+            "data": self.object["data"],
+            "metadata": {"name": name, "labels": target.own_labels()},
+        }))
+    }
+}
+
+/// Prints only the name, because the record contains secrets.
+impl fmt::Debug for ReleaseRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ReleaseRecord({})", objects::name(&self.object))
+    }
+}
+
+/// Overwrites the decoded record, as it contains secrets.
+impl Drop for ReleaseRecord {
+    fn drop(&mut self) {
+        wipe(&mut self.release);
+    }
+}
+
+fn wipe(value: &mut Value) {
+    match value {
+        Value::String(text) => text.zeroize(),
+        Value::Array(items) => items.iter_mut().for_each(wipe),
+        Value::Object(fields) => fields.values_mut().for_each(wipe),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// Returns the prefix in the names of all copies of a release's records.
+pub fn copies_of(lease: &str) -> String {
+    format!("{lease}-record-v")
+}
+
+/// The manifest of a Secret for kubectl. Only its name is printed.
+#[derive(Clone, PartialEq)]
+pub struct SecretManifest {
+    pub name: String,
+    text: Zeroizing<String>,
+}
+
+impl SecretManifest {
+    fn new(object: &Value) -> Self {
+        Self { name: objects::name(object).to_owned(), text: Zeroizing::new(object.to_string()) }
+    }
+}
+
+impl StdinSource for SecretManifest {
+    fn read(&self) -> Result<Zeroizing<String>> {
+        Ok(self.text.clone())
+    }
+}
+
+impl fmt::Display for SecretManifest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Secret {}", self.name)
+    }
+}
+
+impl fmt::Debug for SecretManifest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SecretManifest({})", self.name)
+    }
+}
+
+/// Decodes the text of a record. It is encoded as base64 twice: by Helm, and by Kubernetes as in
+/// every Secret. Helm also reads records that are not compressed.
+fn unpack(data: &str) -> Option<Value> {
+    let bytes = Zeroizing::new(STANDARD.decode(STANDARD.decode(data).ok()?).ok()?);
+    if !bytes.starts_with(&[0x1f, 0x8b, 0x08]) {
+        return serde_json::from_slice(&bytes).ok();
+    }
+
+    let mut text = Zeroizing::new(Vec::new());
+    GzDecoder::new(bytes.as_slice()).read_to_end(&mut text).ok()?;
+    serde_json::from_slice(&text).ok()
+}
+
+/// Encodes a revision for the `data` of its Secret.
+pub(crate) fn pack(release: &Value) -> String {
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+    let text = Zeroizing::new(release.to_string());
+
+    // Writing to memory cannot fail.
+    let bytes = gzip.write_all(text.as_bytes()).and_then(|()| gzip.finish()).unwrap_or_default();
+    STANDARD.encode(STANDARD.encode(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn secret(release: &Value) -> Value {
+        let labels =
+            json!({"name": "q", "owner": "helm", "status": "uninstalling", "version": "4"});
+        let metadata = json!({"name": "sh.helm.release.v1.q.v4", "labels": labels});
+        json!({"kind": "Secret", "metadata": metadata, "data": {"release": pack(release)}})
+    }
+
+    /// Helm's own `list` reads the same record.
+    #[test]
+    fn a_record_says_what_helm_lists() {
+        let info = json!({
+            "last_deployed": "2026-11-22T09:57:17.15775346+01:00",
+            "status": "pending-upgrade",
+        });
+        let chart = json!({"metadata": {"name": "rabbitmq", "version": "6.18.2"}});
+        let listed =
+            ReleaseRecord::read(&secret(&json!({"name": "q", "info": info, "chart": chart})))
+                .unwrap()
+                .listed();
+
+        let words =
+            [&listed.name, &listed.revision, &listed.status, &listed.chart].map(String::as_str);
+        assert_eq!(words, ["q", "4", "pending-upgrade", "rabbitmq-6.18.2"]);
+        assert_eq!(listed.started_at(), Some("2026-11-22T08:57:17.15775346Z".parse().unwrap()));
+    }
+
+    #[test]
+    fn reads_only_records() {
+        for release in [json!({}), json!([]), json!({"info": {}})] {
+            assert_eq!(ReleaseRecord::read(&secret(&release)), None, "{release}");
+        }
+        assert_eq!(ReleaseRecord::read(&json!({"data": {"release": "!"}})), None);
+
+        let mut plain = secret(&Value::Null);
+        plain["data"]["release"] =
+            STANDARD.encode(STANDARD.encode(r#"{"info":{"status":"deployed"}}"#)).into();
+        assert_eq!(ReleaseRecord::read(&plain).unwrap().status(), "deployed");
+    }
+
+    #[test]
+    fn prints_no_contents() {
+        let record = ReleaseRecord::read(&secret(&json!({"info": {"status": "canary"}}))).unwrap();
+        let sealed = record.repaired("canary", "canary");
+        let shown = format!("{record:?} {sealed:?} {sealed}");
+        assert!(!shown.contains("canary") && !shown.contains("H4sI"), "{shown}");
+    }
+}

@@ -1,0 +1,473 @@
+//! Turns the error output of helm and kubectl into a `Failure`: its kind, hints, and the lines
+//! that the user sees.
+
+use zeroize::Zeroizing;
+
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::system::process::CommandOutput;
+use crate::text::{Command, Text, mqctl, text};
+
+/// The failure for a command that did not succeed. The message quotes the error output of the
+/// program. `command` names it, such as `kubectl get`.
+pub fn from_output(command: &str, reply: &CommandOutput) -> Failure {
+    if reply.timed_out {
+        return Failure::new(ErrorKind::TimedOut, format!("`{command}` did not answer in time"));
+    }
+
+    let cause = Cause::from_stderr(&reply.stderr);
+    let line = last_error_line(reply);
+    let message = match cause {
+        Cause::Admission => admission_message(&reply.stderr),
+        Cause::Kubelet => format!("the API server cannot reach the kubelet: {line}"),
+        Cause::HelmBusy => format!("{line}: another helm process is changing this release"),
+        _ => line,
+    };
+
+    let failure = Failure::new(cause.kind(), format!("`{command}`: {message}"));
+    cause.add_hints(failure, &reply.stderr)
+}
+
+/// The failure that a single line of error output describes.
+pub fn from_error_line(command: &str, line: &str) -> Failure {
+    let reply = CommandOutput {
+        code: Some(1),
+        stdout: Zeroizing::default(),
+        stderr: line.to_owned(),
+        timed_out: false,
+    };
+    from_output(command, &reply)
+}
+
+pub fn kind_of(stderr: &str) -> ErrorKind {
+    Cause::from_stderr(stderr).kind()
+}
+
+/// Returns the line that says why a program failed, without its `Error:`. It is never more than one
+/// line, so that no secret from other lines gets into the message.
+pub fn last_error_line(reply: &CommandOutput) -> String {
+    if reply.timed_out {
+        return "it did not answer in time".to_owned();
+    }
+
+    let container_line = container_error(&reply.stderr).and_then(|message| message.lines().next());
+    let last_line = reply.stderr.lines().rfind(|line| !line.trim().is_empty());
+    let line = container_line.or(last_line).unwrap_or("it failed without an error message");
+    strip_error_prefix(line).to_owned()
+}
+
+/// Returns why a program in a container failed, or `None` if kubectl itself failed. `kubectl exec`
+/// adds a line with the exit code, and RabbitMQ's CLI writes the reason after `Error:`.
+pub fn container_error(stderr: &str) -> Option<&str> {
+    let (message, _) = stderr.rsplit_once("command terminated with exit code ")?;
+    Some(message.split_once("Error:").map_or(message, |(_, reason)| reason).trim())
+}
+
+/// The cause of an error that helm or kubectl reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// Another helm operation on the release is in progress.
+    HelmBusy,
+    /// The API server or etcd runs, but cannot handle the request at the moment.
+    Busy,
+    /// The namespace is being deleted and accepts no new objects. The API server reports this as
+    /// `forbidden`, like a missing permission.
+    NamespaceTerminating,
+    /// A quota or a policy of the cluster rejects the object. This may be reported as `forbidden`,
+    /// too.
+    Admission,
+    /// The API server cannot reach a node's kubelet, or the kubelet rejects it. Then `exec` and
+    /// `logs` fail.
+    Kubelet,
+    /// 401: the credentials of the kube context are invalid or expired.
+    Login,
+    Forbidden,
+    Context,
+    /// There is no kube context, so kubectl connects to `localhost:8080`.
+    NoContext,
+    Unreachable,
+    /// The program does not have a flag that mqctl uses: its version is too old.
+    TooOld,
+    Other,
+}
+
+/// The texts that identify each cause, in lower case. The order matters: an error with an earlier
+/// cause may also contain texts of a later one.
+const MARKERS: [(Cause, &[&str]); 11] = [
+    (Cause::HelmBusy, &["another operation (install/upgrade/rollback) is in progress"]),
+    (
+        Cause::Kubelet,
+        &[
+            "error dialing backend",
+            ":10250",
+            "proxy error from",
+            "no agent available",
+            "unable to upgrade connection: unauthorized",
+            "unable to upgrade connection: forbidden",
+        ],
+    ),
+    (
+        Cause::Busy,
+        &[
+            "etcdserver: ",
+            "too many requests",
+            "try again later",
+            "context deadline exceeded",
+            "client.timeout exceeded",
+            "client rate limiter",
+            "timed out waiting for",
+            "request timed out",
+            "unable to return a response in the time allotted",
+            "currently unable to handle the request",
+            "service unavailable",
+            "the object has been modified",
+            "storage is (re)initializing",
+            "apiserver is shutting down",
+            "leader changed",
+            "failed calling webhook",
+        ],
+    ),
+    (Cause::NamespaceTerminating, &["because it is being terminated"]),
+    (
+        Cause::Admission,
+        &[
+            "exceeded quota",
+            "failed quota",
+            "admission webhook",
+            "denied the request",
+            "denied request",
+            "violates podsecurity",
+            " usage per ",
+        ],
+    ),
+    (
+        Cause::Login,
+        &["unauthorized", "must be logged in", "asked for the client to provide credentials"],
+    ),
+    (Cause::Forbidden, &["is forbidden", "forbidden:"]),
+    (Cause::NoContext, &["localhost:8080"]),
+    (Cause::Context, &["no context exists", "context was not found"]),
+    (
+        Cause::Unreachable,
+        &[
+            "unable to connect to the server",
+            "cluster unreachable",
+            "connection refused",
+            "no such host",
+            "i/o timeout",
+            "was refused - did you specify",
+            "no route to host",
+            "tls handshake",
+            "certificate signed by unknown",
+            "unexpected eof",
+            "connection reset",
+            "connection timed out",
+            "connection lost",
+            "broken pipe",
+            "network is unreachable",
+            "server misbehaving",
+            "\": eof",
+        ],
+    ),
+    (Cause::TooOld, &["unknown flag: ", "unknown shorthand flag"]),
+];
+
+impl Cause {
+    fn from_stderr(stderr: &str) -> Self {
+        let message = stderr.to_lowercase();
+        // In `context "prod" does not exist`, the name separates the two texts.
+        if message.contains("context \"") && message.contains("\" does not exist") {
+            return Self::Context;
+        }
+
+        MARKERS
+            .iter()
+            .find(|(_, markers)| contains_any(&message, markers))
+            .map_or(Self::Other, |(cause, _)| *cause)
+    }
+
+    fn kind(self) -> ErrorKind {
+        match self {
+            Self::HelmBusy | Self::Busy | Self::NamespaceTerminating => ErrorKind::TimedOut,
+            Self::Admission | Self::Context => ErrorKind::Mismatch,
+            Self::Forbidden | Self::Login => ErrorKind::PermissionDenied,
+            Self::Kubelet | Self::NoContext | Self::Unreachable | Self::TooOld => {
+                ErrorKind::Unreachable
+            }
+            Self::Other => ErrorKind::Failed,
+        }
+    }
+
+    fn add_hints(self, failure: Failure, stderr: &str) -> Failure {
+        match self {
+            Self::HelmBusy => {
+                failure.hint("run the same command again in a minute").code(ErrorCode::HelmPending)
+            }
+            Self::Busy => failure
+                .hint("run the same command again in a moment: it continues where it stopped"),
+            Self::NamespaceTerminating => failure
+                .hint("run the same command again when the namespace is gone")
+                .code(ErrorCode::Namespace),
+            Self::Admission => {
+                let hint = "change the profile, or ask an administrator for a larger quota or an \
+                            exception; then run the same command again";
+                failure.hint(hint).code(ErrorCode::Admission)
+            }
+            Self::Kubelet => failure.hint(kubelet_hint(stderr)).code(ErrorCode::Unreachable),
+            Self::Login => {
+                let hint = "the login of the kube context is invalid or expired: log in again, or \
+                            use another --context";
+                let test = Command::new(["kubectl", "auth", "whoami"])
+                    .comment("shows whether the API server accepts the login");
+                failure.hint(hint).hint(test)
+            }
+            Self::Forbidden => {
+                let permission = match missing_permission(stderr) {
+                    Some(name) => format!("the permission `{name}`"),
+                    None => "the permission".to_owned(),
+                };
+                let hint =
+                    format!("ask an administrator for {permission}, or use another --context");
+                failure.hint(hint).code(ErrorCode::Rights)
+            }
+            Self::Context => failure
+                .hint(Command::new(["kubectl", "config", "get-contexts"]))
+                .code(ErrorCode::Context),
+            Self::NoContext => {
+                let hint = Command::new(["kubectl", "config", "use-context", "NAME"])
+                    .comment("without a context, kubectl connects to this computer");
+                failure.hint(hint).code(ErrorCode::Unreachable)
+            }
+            Self::Unreachable => {
+                let hint = Command::new(["kubectl", "cluster-info"])
+                    .comment("does the API server answer?");
+                failure.hint(hint).code(ErrorCode::Unreachable)
+            }
+            Self::TooOld => failure.hint(text![
+                "mqctl needs helm 3.8 or later and kubectl 1.22 or later: ",
+                mqctl!["version"].offline()
+            ]),
+            Self::Other => failure,
+        }
+    }
+}
+
+/// Returns the permission that the API server reports as missing, such as `create pods/exec`.
+fn missing_permission(stderr: &str) -> Option<String> {
+    let (_, rest) = stderr.split_once(" cannot ")?;
+    let (verb, rest) = rest.split_once(" resource \"")?;
+    Some(format!("{verb} {}", rest.split_once('"')?.0))
+}
+
+/// Returns the hint that helps the API server to reach the kubelets again. Certificates,
+/// permissions and the network fail with different texts.
+fn kubelet_hint(stderr: &str) -> Text {
+    let message = stderr.to_lowercase();
+    if contains_any(&message, &["tls:", "x509", "certificate"]) {
+        Command::new(["kubectl", "get", "csr"])
+            .comment("approve the kubelets' pending requests: kubectl certificate approve NAME")
+    } else if contains_any(&message, &["unauthorized", "forbidden"]) {
+        "the API server's user for kubelets needs the ClusterRole `system:kubelet-api-admin`".into()
+    } else {
+        Command::new(["kubectl", "get", "nodes"])
+            .comment("the API server must reach port 10250 of each node")
+    }
+}
+
+fn contains_any(message: &str, markers: &[&str]) -> bool {
+    markers.iter().any(|marker| message.contains(marker))
+}
+
+/// Returns the error output from the refusal on, because a policy may list its requirements on many
+/// lines. `CommandRunner` has already masked the secrets that it knows.
+fn admission_message(stderr: &str) -> String {
+    let mut lines = stderr
+        .lines()
+        .skip_while(|line| Cause::from_stderr(line) != Cause::Admission)
+        .filter(|line| !line.trim().is_empty());
+
+    let mut message = strip_error_prefix(lines.next().unwrap_or_default()).to_owned();
+    for line in lines {
+        message += "\n  ";
+        message += line.trim_end();
+    }
+    message
+}
+
+/// Removes the prefixes that helm and kubectl write before every error.
+fn strip_error_prefix(line: &str) -> &str {
+    let prefixes = [
+        "Error: ",
+        "error: ",
+        "Error from server: ",
+        "Error from server (Forbidden): ",
+        "Error from server (NotFound): ",
+        "Error from server (BadRequest): ",
+        "Error from server ",
+        "* ",
+    ];
+    prefixes.iter().fold(line.trim(), |rest, prefix| rest.strip_prefix(prefix).unwrap_or(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    #[test]
+    fn maps_error_messages_to_kinds() {
+        let cases = [
+            (
+                "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?",
+                ErrorKind::Unreachable,
+            ),
+            (
+                "Error: Kubernetes cluster unreachable: Get \"https://x\": dial tcp: lookup x: no such host",
+                ErrorKind::Unreachable,
+            ),
+            (
+                "Error from server (Forbidden): secrets is forbidden: User \"ci\" cannot list resource \"secrets\"",
+                ErrorKind::PermissionDenied,
+            ),
+            ("error: context \"prod\" does not exist", ErrorKind::Mismatch),
+            ("Error: kube context \"prod\" does not exist", ErrorKind::Mismatch),
+            ("error: unknown flag: --server-side", ErrorKind::Unreachable),
+            (
+                "Error: services \"q\" is forbidden: unable to create new content in namespace mq because it is being terminated",
+                ErrorKind::TimedOut,
+            ),
+            (
+                "Error: pods \"q\" is forbidden: exceeded quota: small, requested: pods=1",
+                ErrorKind::Mismatch,
+            ),
+            (
+                "Error: pods \"q\" is forbidden: violates PodSecurity \"restricted:latest\"",
+                ErrorKind::Mismatch,
+            ),
+            (
+                "Error: services \"q\" is forbidden: ValidatingAdmissionPolicy 'p' with binding 'b' denied request: no",
+                ErrorKind::Mismatch,
+            ),
+            (
+                "Error: failed calling webhook \"a\": connect: connection refused",
+                ErrorKind::TimedOut,
+            ),
+            ("Error: something else", ErrorKind::Failed),
+            (
+                "Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress",
+                ErrorKind::TimedOut,
+            ),
+            ("Error from server: etcdserver: leader changed", ErrorKind::TimedOut),
+            ("Error from server: etcdserver: request timed out", ErrorKind::TimedOut),
+            (
+                "Error from server (TooManyRequests): the server has received too many requests and has asked us to try again later",
+                ErrorKind::TimedOut,
+            ),
+            (
+                "Error from server (ServiceUnavailable): the server is currently unable to handle the request",
+                ErrorKind::TimedOut,
+            ),
+            (
+                "Error from server (Timeout): the server was unable to return a response in the time allotted, but may still be processing the request",
+                ErrorKind::TimedOut,
+            ),
+            (
+                "Error from server (Conflict): Operation cannot be fulfilled on statefulsets.apps \"q\": the object has been modified; please apply your changes to the latest version and try again",
+                ErrorKind::TimedOut,
+            ),
+            (
+                "Error: UPGRADE FAILED: client rate limiter Wait returned an error: context deadline exceeded",
+                ErrorKind::TimedOut,
+            ),
+            ("Error: Get \"https://x:6443/api/v1/secrets\": EOF", ErrorKind::Unreachable),
+            (
+                "Error: Get \"https://x:6443/api\": read tcp a->b: read: connection reset by peer",
+                ErrorKind::Unreachable,
+            ),
+            (
+                "Error: Get \"https://x:6443/api\": http2: client connection lost",
+                ErrorKind::Unreachable,
+            ),
+            (
+                "Error: Get \"https://x:6443/api\": write tcp a->b: write: broken pipe",
+                ErrorKind::Unreachable,
+            ),
+        ];
+        for (words, outcome) in cases {
+            assert_eq!(kind_of(words), outcome, "{words}");
+        }
+    }
+
+    #[test]
+    fn suggests_a_fix_for_each_kubelet_error() {
+        let cases = [
+            (
+                "Error from server: error dialing backend: remote error: tls: internal error",
+                "kubectl get csr",
+            ),
+            (
+                "Error from server: Get \"https://192.0.2.1:10250/containerLogs/a/b/c\": x509: certificate has expired",
+                "kubectl get csr",
+            ),
+            (
+                "Error from server: error dialing backend: dial tcp 192.0.2.1:10250: i/o timeout",
+                "port 10250",
+            ),
+            ("Error from server: error dialing backend: No agent available", "port 10250"),
+            ("error: unable to upgrade connection: Unauthorized", "system:kubelet-api-admin"),
+        ];
+        for (words, fix) in cases {
+            let failure = from_output("kubectl exec", &reply(1, "", words));
+            assert!(
+                failure.message.contains("cannot reach the kubelet"),
+                "{words}: {}",
+                failure.message
+            );
+            assert!(failure.hints[0].to_string().contains(fix), "{words}: {:?}", failure.hints);
+            assert_eq!(failure.kind, ErrorKind::Unreachable, "{words}");
+        }
+    }
+
+    #[test]
+    fn distinguishes_a_failed_login_from_a_missing_permission() {
+        let hint =
+            |words: &str| from_output("kubectl get", &reply(1, "", words)).hints[0].to_string();
+        let expired = "error: You must be logged in to the server (Unauthorized)";
+        assert!(hint(expired).contains("log in again"), "{}", hint(expired));
+
+        let refused = "Error from server (Forbidden): pods \"q-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\" in API group \"\" in the namespace \"mq\"";
+        assert!(hint(refused).contains("`create pods/exec`"), "{}", hint(refused));
+    }
+
+    #[test]
+    fn quotes_the_error_of_a_program_in_a_container() {
+        let cases = [
+            (
+                "Error:\n{:no_such_user, \"x\"}\n\ncommand terminated with exit code 70",
+                "{:no_such_user, \"x\"}",
+            ),
+            (
+                "Error: no node\n\nMost common reasons\ncommand terminated with exit code 69",
+                "no node",
+            ),
+            ("cp: no space left\ncommand terminated with exit code 1", "cp: no space left"),
+            ("command terminated with exit code 137\n", "command terminated with exit code 137"),
+        ];
+        for (stderr, reason) in cases {
+            assert_eq!(last_error_line(&reply(1, "", stderr)), reason);
+        }
+    }
+
+    #[test]
+    fn quotes_complete_policy_messages() {
+        let message = "Warning: old\n\
+                       Error from server: admission webhook \"p\" denied the request: \n\n\
+                       labels:\n  team: wanted\n";
+        let text = from_output("kubectl apply", &reply(1, "", message)).message;
+        assert_eq!(
+            text,
+            "`kubectl apply`: admission webhook \"p\" denied the \
+             request:\n  labels:\n    team: wanted"
+        );
+    }
+}

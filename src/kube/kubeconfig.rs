@@ -1,0 +1,252 @@
+//! Reads the kubeconfig files that kubectl reads, too: they say which contexts and clusters exist.
+
+use std::path::{Path, PathBuf};
+use std::{io, mem, slice};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use crate::error::{ErrorKind, Failure};
+use crate::system::input_file::{self, Kind};
+use crate::system::{digest, yaml};
+
+/// The lists of a kubeconfig; each entry has a name.
+const LISTS: [&str; 3] = ["clusters", "contexts", "users"];
+
+/// Checks before the first command that there is a usable kubeconfig.
+///
+/// Like kubectl, this ignores a missing file if another file exists. In a pod, kubectl needs no
+/// kubeconfig at all.
+///
+/// # Errors
+/// No file exists, or a file cannot be read.
+pub(crate) fn require(files: &[PathBuf], in_a_pod: bool) -> Result<()> {
+    let mut missing = Vec::new();
+    for file in files {
+        match read_file(file) {
+            Ok(_) => {}
+            Err(FileError::Missing) => missing.push(file.display().to_string()),
+            Err(FileError::Broken(reason)) => {
+                return Err(unusable(format!("kubeconfig `{}`: {reason}", file.display())).into());
+            }
+        }
+    }
+
+    if missing.len() < files.len() || in_a_pod {
+        return Ok(());
+    }
+
+    let searched =
+        if missing.is_empty() { "no file: HOME is not set".to_owned() } else { missing.join(", ") };
+    Err(unusable(format!("no kubeconfig; looked for {searched}")).into())
+}
+
+fn unusable(text: String) -> Failure {
+    Failure::new(ErrorKind::Unreachable, text).hint("pass --kubeconfig PATH, or set KUBECONFIG")
+}
+
+enum FileError {
+    Missing,
+    Broken(String),
+}
+
+fn read_file(file: &Path) -> Result<Value, FileError> {
+    // Many scripts use `/dev/null` as an empty kubeconfig.
+    if file == Path::new("/dev/null") {
+        return Ok(json!({}));
+    }
+
+    let text = match input_file::read_text(file, Kind::Settings) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FileError::Missing),
+        read => read.map_err(|error| FileError::Broken(error.to_string()))?,
+    };
+    yaml::parse_lenient(&text).map_err(FileError::Broken)
+}
+
+/// The merged kubeconfig of a whole run. It is read once, so that a later change of the files
+/// cannot redirect the run to another cluster.
+pub(crate) struct Kubeconfig(Value);
+
+impl Kubeconfig {
+    /// Merges the files as kubectl does. The first entry of each name wins, and relative paths
+    /// start at the folder of their file. Missing and broken files are skipped, because `require`
+    /// has checked them before.
+    pub(crate) fn read(files: &[PathBuf]) -> Self {
+        let mut merged = json!({"apiVersion": "v1", "kind": "Config", "current-context": ""});
+        for file in files {
+            let mut config = read_file(file).unwrap_or_default();
+            make_absolute(&mut config, file);
+
+            for list in LISTS {
+                let mut added = config[list].as_array_mut().map(mem::take).unwrap_or_default();
+                added.retain(|entry| find(&merged, list, &entry["name"]).is_null());
+                merged[list] = entries(&merged, list).cloned().chain(added).collect();
+            }
+
+            if merged["current-context"] == "" && config["current-context"].is_string() {
+                merged["current-context"] = config["current-context"].take();
+            }
+        }
+        Self(merged)
+    }
+
+    pub(crate) fn current_context(&self) -> Option<String> {
+        self.0["current-context"].as_str().filter(|context| !context.is_empty()).map(str::to_owned)
+    }
+
+    pub(crate) fn contexts(&self) -> Vec<String> {
+        entries(&self.0, "contexts")
+            .filter_map(|context| context["name"].as_str().map(str::to_owned))
+            .collect()
+    }
+
+    /// Returns the address of the context's API server and a digest of its certificate authority.
+    /// Together they distinguish clusters whose contexts have the same name.
+    pub(crate) fn cluster(&self, context: &str) -> Option<String> {
+        let cluster = self.cluster_of(context);
+        let authority = ["certificate-authority-data", "certificate-authority"]
+            .map(|key| cluster[key].to_string());
+        let digest = digest::sha256_prefix(authority.iter().map(String::as_bytes), 12);
+        Some(format!("{} (authority {digest})", cluster["server"].as_str()?))
+    }
+
+    /// Returns whether the address of the API server has no path. Behind a proxy such as Rancher,
+    /// the path selects the cluster, and `kubectl get --raw` may replace it.
+    pub(crate) fn allows_raw_paths(&self, context: &str) -> bool {
+        let server =
+            self.cluster_of(context)["server"].as_str().and_then(|url| url.split_once("://"));
+        server.is_some_and(|(_, rest)| !rest.trim_end_matches('/').contains('/'))
+    }
+
+    fn cluster_of(&self, context: &str) -> &Value {
+        let name = &find(&self.0, "contexts", &context.into())["context"]["cluster"];
+        &find(&self.0, "clusters", name)["cluster"]
+    }
+
+    /// Returns the text for the private copy that helm and kubectl read. Returns `None` if a user
+    /// logs in with an `auth-provider`: kubectl writes new tokens of such a user back into the
+    /// file, and the old tokens may become invalid.
+    pub(crate) fn to_copy(&self) -> Option<Zeroizing<String>> {
+        let writes_back =
+            entries(&self.0, "users").any(|user| user["user"]["auth-provider"].is_object());
+        if writes_back || self.contexts().is_empty() {
+            return None;
+        }
+        Some(Zeroizing::new(self.0.to_string()))
+    }
+}
+
+fn entries<'a>(config: &'a Value, list: &str) -> slice::Iter<'a, Value> {
+    config[list].as_array().map(Vec::as_slice).unwrap_or_default().iter()
+}
+
+fn find<'a>(config: &'a Value, list: &str, name: &Value) -> &'a Value {
+    entries(config, list).find(|entry| entry["name"] == *name).unwrap_or(&Value::Null)
+}
+
+/// Makes the relative paths of a kubeconfig absolute, like client-go's `ResolveLocalPaths`. The
+/// command of an `exec` plugin is a path only if it contains a slash.
+fn make_absolute(config: &mut Value, file: &Path) {
+    let Ok(file) = std::path::absolute(file) else { return };
+    let Some(folder) = file.parent() else { return };
+
+    for cluster in config["clusters"].as_array_mut().into_iter().flatten() {
+        resolve_path(cluster, "/cluster/certificate-authority", folder);
+    }
+
+    for user in config["users"].as_array_mut().into_iter().flatten() {
+        for key in ["client-certificate", "client-key", "tokenFile"] {
+            resolve_path(user, &format!("/user/{key}"), folder);
+        }
+        if user["user"]["exec"]["command"].as_str().is_some_and(|command| command.contains('/')) {
+            resolve_path(user, "/user/exec/command", folder);
+        }
+    }
+}
+
+fn resolve_path(entry: &mut Value, pointer: &str, folder: &Path) {
+    if let Some(Value::String(path)) = entry.pointer_mut(pointer)
+        && !path.is_empty()
+    {
+        *path = folder.join(&*path).to_string_lossy().into_owned();
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests make the files that are looked at")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_missing_files_but_rejects_invalid_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            let path = folder.path().join(name);
+            fs_err::write(&path, text).unwrap();
+            path
+        };
+        let good = file("good", "{\"kind\": Config, \"current-context\": a}");
+        let broken = file("broken", "a: [\n");
+        let list = file("list", "- a\n");
+        let missing = folder.path().join("missing");
+
+        let refused = |files: &[&PathBuf], in_a_pod| {
+            let files: Vec<PathBuf> = files.iter().map(|&file| file.clone()).collect();
+            require(&files, in_a_pod).err().map(|error| error.to_string())
+        };
+        assert_eq!(refused(&[&missing, &good], false), None);
+        assert_eq!(refused(&[&missing], true), None);
+        assert!(refused(&[&missing], false).unwrap().starts_with("no kubeconfig; looked for "));
+        assert!(refused(&[&good, &broken], true).unwrap().contains("not YAML"));
+        assert!(refused(&[&list], false).unwrap().ends_with(": no mapping"));
+        assert_eq!(Kubeconfig::read(&[missing, good]).current_context().as_deref(), Some("a"));
+    }
+
+    #[test]
+    fn merges_files_like_kubectl() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str, server: &str, context: &str| {
+            let path = folder.path().join(name).join("config");
+            fs_err::create_dir_all(path.parent().unwrap()).unwrap();
+            let text = format!(
+                "current-context: {context}\n\
+                 clusters:\n- name: c\n  cluster: {{server: {server}, \
+                 certificate-authority: ca.crt}}\n\
+                 contexts:\n- name: {context}\n  context: {{cluster: c, user: {name}}}\n\
+                 users:\n- name: {name}\n  user: {{client-key: /k, tokenFile: t, \
+                 exec: {{command: aws}}}}\n\
+                 - name: plugin\n  user: {{exec: {{command: bin/login}}}}\n"
+            );
+            fs_err::write(&path, text).unwrap();
+            path
+        };
+
+        let merged =
+            Kubeconfig::read(&[file("a", "https://a", "one"), file("b", "https://b", "two")]);
+        assert_eq!(
+            (merged.current_context().unwrap().as_str(), merged.contexts().len()),
+            ("one", 2)
+        );
+        assert!(
+            merged.cluster("two").unwrap().starts_with("https://a (authority "),
+            "the first cluster `c` wins"
+        );
+
+        let here = folder.path().display().to_string();
+        let user = |name: &str| find(&merged.0, "users", &name.into())["user"].clone();
+        assert_eq!(
+            user("b"),
+            json!({
+                "client-key": "/k",
+                "tokenFile": format!("{here}/b/t"),
+                "exec": {"command": "aws"},
+            })
+        );
+        assert_eq!(user("plugin")["exec"]["command"], format!("{here}/a/bin/login"));
+        assert_eq!(
+            merged.0["clusters"][0]["cluster"]["certificate-authority"],
+            format!("{here}/a/ca.crt")
+        );
+    }
+}

@@ -1,0 +1,505 @@
+//! Builds kubectl commands and reads their output. A function that returns a `CommandSpec` runs
+//! nothing: its comment says what the command does.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::annotations::{BOOTED_TAG, MIGRATION, Migration};
+use super::objects::{Kind, ObjectName};
+use super::op::{Effect, Needs, Op};
+use super::stop_note::{STOPPED, StopNote};
+use super::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec, Program, StdinPart};
+
+pub use super::errors::{container_error, from_error_line, from_output, kind_of, last_error_line};
+pub use super::permissions::Permission;
+pub use super::version::{VersionInfo, Versions, version, versions};
+
+/// The label of helper pods that read or write volumes. It differs from the brokers' labels,
+/// because no Service may send clients to these pods.
+pub const VOLUME_READER_LABEL: &str = "mqctl/reader";
+
+/// The annotation by which the preStop hook of a pod learns that all brokers are being stopped.
+const STOPPING: &str = "mqctl/stopping";
+
+/// Takes the fields of a manifest from other programs. Client-side apply would copy a whole Secret
+/// into an annotation.
+const FORCED_APPLY: [&str; 3] = ["apply", "--server-side", "--force-conflicts"];
+
+/// A command in the namespace of the release. `args` begin with the subcommand.
+pub(crate) fn call(target: &Target, args: &[&str]) -> CommandSpec {
+    call_with_flags(target, &["--namespace", &target.namespace], args)
+}
+
+pub(crate) fn call_without_namespace(target: &Target, args: &[&str]) -> CommandSpec {
+    call_with_flags(target, &[], args)
+}
+
+fn call_with_flags(target: &Target, global_flags: &[&str], args: &[&str]) -> CommandSpec {
+    let mut words = Vec::new();
+    if let Some(file) = &target.kubeconfig {
+        words.extend(["--kubeconfig".to_owned(), file.display().to_string()]);
+    }
+    if let Some(context) = &target.context {
+        words.extend(["--context".to_owned(), context.clone()]);
+    }
+    words.extend(global_flags.iter().chain(args).map(|&word| word.to_owned()));
+
+    let subcommand = args.first().map(|&word| word.to_owned());
+    CommandSpec { subcommand, ..CommandSpec::new(Program::Kubectl, words) }
+}
+
+// Reading objects
+
+/// Reads objects of any kinds by their names, such as `pod/q-0`. This needs only the permission to
+/// `get` them.
+pub fn get(target: &Target, names: &[String]) -> CommandSpec {
+    let mut args = vec!["get", "--ignore-not-found", "--output", "json"];
+    args.extend(names.iter().map(String::as_str));
+    call(target, &args)
+}
+
+/// Reads the StatefulSet of the release, including which program has changed which of its fields.
+pub fn get_with_managers(target: &Target) -> CommandSpec {
+    let set = format!("statefulset/{}", target.stateful_set);
+    call(target, &["get", "--ignore-not-found", "--show-managed-fields", "--output", "json", &set])
+}
+
+/// Reads all objects of these kinds that have the label of the release. If the pods do not have
+/// this label, the command reads the whole namespace, and the callers select objects by name.
+pub fn list(target: &Target, kinds: &str) -> CommandSpec {
+    if target.labels_pods() {
+        call(target, &["get", kinds, "--selector", &target.selector(), "--output", "json"])
+    } else {
+        list_all(target, kinds)
+    }
+}
+
+/// Reads all objects of one kind, or of several kinds separated by commas.
+pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
+    call(target, &["get", kind, "--output", "json"])
+}
+
+/// Reads the Secrets of the namespace, except for Helm's records, which are large.
+pub fn list_secrets(target: &Target) -> CommandSpec {
+    let without_records = "type!=helm.sh/release.v1";
+    call(target, &["get", "secrets", "--field-selector", without_records, "--output", "json"])
+}
+
+/// Reads all objects of one kind in all namespaces.
+pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
+    call(target, &["get", kind, "--all-namespaces", "--output", "json"])
+}
+
+/// Prints the answer of the API server for this path as it is.
+pub fn get_raw(target: &Target, path: &str) -> CommandSpec {
+    call(target, &["get", "--raw", path])
+}
+
+/// The objects in the output of kubectl. `get` prints a List, a single object or nothing; `create`
+/// prints one object after the other.
+pub fn items(reply: &CommandOutput) -> Vec<Value> {
+    let documents = serde_json::Deserializer::from_str(&reply.stdout).into_iter::<Value>();
+    documents.map_while(Result::ok).flat_map(objects_in).collect()
+}
+
+/// The items of a List, or else the object itself.
+fn objects_in(document: Value) -> Vec<Value> {
+    let Value::Object(mut fields) = document else { return Vec::new() };
+    match fields.remove("items") {
+        Some(Value::Array(items)) => items,
+        Some(_) => Vec::new(),
+        None => vec![Value::Object(fields)],
+    }
+}
+
+/// Whether the JSON output is complete. Empty output counts as complete.
+pub fn is_whole(reply: &CommandOutput) -> bool {
+    let mut documents = serde_json::Deserializer::from_str(&reply.stdout).into_iter::<Value>();
+    documents.all(|document| document.is_ok())
+}
+
+/// Whether the output of [`list`] or [`list_all`] is usable. Both print a List even if it has no
+/// items.
+pub fn is_whole_list(reply: &CommandOutput) -> bool {
+    reply.success() && !reply.stdout.trim().is_empty() && is_whole(reply)
+}
+
+// Creating and applying objects
+
+/// Creates objects one by one and prints those that it created. Existing objects stay unchanged.
+pub fn create(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
+    Op::on_objects(create_any(target, manifest), &["create"], &[kind])
+}
+
+/// Like [`create`], for objects that no plan lists: Leases and access reviews.
+pub(super) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
+    call(target, &["create", "--validate=false", "--filename", "-", "--output", "json"])
+        .with_stdin(manifest)
+}
+
+/// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
+/// so it is passed on standard input. The command also overwrites fields that `create` or another
+/// program has set.
+pub fn apply(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
+    Op::on_objects(apply_as("mqctl", target, manifest), &["create", "patch"], &[kind])
+}
+
+/// Creates the namespace of the release. That needs a permission in the whole cluster, which mqctl
+/// checks separately.
+pub fn create_namespace(target: &Target) -> Op {
+    let manifest = vec![StdinPart::Text(namespace(target).to_string())];
+    Op::unchecked(apply_as("mqctl", target, manifest))
+}
+
+/// The manifest of the target's namespace.
+pub fn namespace(target: &Target) -> Value {
+    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": target.namespace}})
+}
+
+/// Applies a manifest under the name of this field manager.
+pub(super) fn apply_as(manager: &str, target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
+    let flags = ["--field-manager", manager, "--filename", "-", "--output", "name"];
+    call(target, &[&FORCED_APPLY[..], &flags].concat()).with_stdin(manifest)
+}
+
+/// Makes Helm the manager of every field in these objects, so that the next `helm upgrade` meets no
+/// conflict. `manifest` is the JSON of one object or of a List.
+pub fn reclaim_fields(target: &Target, manifest: String) -> Op {
+    let objects = objects_in(serde_json::from_str(&manifest).unwrap_or_default());
+    let kinds: Vec<Kind> = objects.iter().filter_map(Kind::of).collect();
+
+    let args = [&FORCED_APPLY[..], &["--field-manager", "helm", "--filename", "-"]].concat();
+    let apply = call(target, &args).with_stdin(vec![StdinPart::Text(manifest)]);
+    Op::on_objects(apply, &["create", "patch"], &kinds)
+}
+
+/// Checks whether the API server would accept these objects from Helm. It changes nothing.
+///
+/// The API server reports only the first of two problems: fields that other programs manage, unless
+/// `forced` is set, and then invalid fields.
+pub fn dry_run_apply(target: &Target, objects: Vec<StdinPart>, forced: bool) -> CommandSpec {
+    let force = format!("--force-conflicts={forced}");
+    let mut args = vec!["apply", "--server-side", "--dry-run=server", &force];
+    args.extend(["--field-manager", "helm", "--filename", "-"]);
+    call(target, &args).with_stdin(objects)
+}
+
+/// Prints the name of each object that the API server would accept in place of the existing one. It
+/// changes nothing.
+pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
+    call(target, &["replace", "--dry-run=server", "--filename", "-", "--output", "name"])
+        .with_stdin(vec![StdinPart::Text(objects.to_owned())])
+}
+
+// Changing fields
+
+pub fn scale(target: &Target, replicas: u32) -> Op {
+    let args = ["scale", "statefulset", &target.stateful_set, "--replicas", &replicas.to_string()];
+    let needs = Needs::Permissions(vec![("patch", "apps", "statefulsets/scale")]);
+    let effect = if replicas == 0 { Effect::StopsLastBroker } else { Effect::ChangesStatefulSet };
+    Op::new(call(target, &args), needs, effect)
+}
+
+/// Replaces all ports of a Service. Ports that stay keep their node ports.
+pub fn set_ports(target: &Target, service: &str, ports: &Value) -> Op {
+    patch_service(target, service, &json!({"spec": {"ports": ports}}))
+}
+
+pub(super) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op {
+    let patch = patch.to_string();
+    let mut args = vec!["patch", "service", service, "--field-manager", "mqctl"];
+    args.extend(["--type", "merge", "--patch", &patch]);
+    patching(Kind::Service, call(target, &args))
+}
+
+/// Requests larger volumes. If `dry_run` is set, the API server only checks whether they may grow.
+pub fn resize_claims(target: &Target, claims: &[&str], size: &str, dry_run: bool) -> Op {
+    let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}}).to_string();
+    let mut flags = vec!["--patch", &patch];
+    if dry_run {
+        flags.push("--dry-run=server");
+    }
+    patch_claims(target, claims, &flags)
+}
+
+pub(super) fn patch_claims(target: &Target, claims: &[&str], flags: &[&str]) -> Op {
+    let args = [&["patch", "persistentvolumeclaim"], claims, flags].concat();
+    patching(Kind::PersistentVolumeClaim, call(target, &args))
+}
+
+/// Changes some keys of a Secret. The patch is passed on standard input.
+pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> Op {
+    let args = ["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"];
+    patching(Kind::Secret, call(target, &args).with_stdin(vec![patch]))
+}
+
+/// The operation of a `kubectl patch`, `annotate` or `label`. All three need the same permission.
+pub(super) fn patching(kind: Kind, command: CommandSpec) -> Op {
+    Op::on_objects(command, &["patch"], &[kind])
+}
+
+// Annotations
+
+/// Tells the preStop hook of every pod that all brokers are being stopped, so that no hook waits
+/// for a quorum.
+pub fn announce_full_stop(target: &Target) -> Op {
+    annotate_pods(target, &["--overwrite", &format!("{STOPPING}=true")])
+}
+
+/// Withdraws [`announce_full_stop`], so that the preStop hooks wait for a quorum again.
+pub fn withdraw_full_stop(target: &Target) -> Op {
+    annotate_pods(target, &[&format!("{STOPPING}-")])
+}
+
+pub(super) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
+    let selector = target.pod_selector();
+    let args = [&["annotate", "pods", "--selector", &selector], change].concat();
+    patching(Kind::Pod, call(target, &args))
+}
+
+/// Records on the StatefulSet to which cluster its messages are migrated.
+pub fn mark_migration(target: &Target, migration: &Migration) -> Op {
+    annotate_stateful_set(target, MIGRATION, Some(&migration.note()))
+}
+
+/// Records on the StatefulSet who stopped it, or removes that record.
+pub fn note_stop(target: &Target, note: Option<&StopNote>) -> Op {
+    annotate_stateful_set(target, STOPPED, note.map(StopNote::to_annotation).as_deref())
+}
+
+/// Sets an annotation on the StatefulSet, or removes it. The operator leaves annotations alone.
+pub(super) fn annotate_stateful_set(target: &Target, key: &str, value: Option<&str>) -> Op {
+    let change = match value {
+        Some(value) => format!("{key}={value}"),
+        None => format!("{key}-"),
+    };
+    let args = ["annotate", "statefulset", &target.stateful_set, "--overwrite", &change];
+    patching(Kind::StatefulSet, call(target, &args)).with_effect(Effect::Isolated)
+}
+
+/// Records on mqctl's Secret which image tag has booted on the volumes.
+pub fn note_boot(target: &Target, secret: &str, tag: &str) -> Op {
+    annotate_secret(target, secret, BOOTED_TAG, tag)
+}
+
+pub fn annotate_secret(target: &Target, secret: &str, key: &str, value: &str) -> Op {
+    let args = ["annotate", "secret", secret, "--overwrite", &format!("{key}={value}")];
+    patching(Kind::Secret, call(target, &args))
+}
+
+pub fn remove_annotation(target: &Target, secret: &str, key: &str) -> Op {
+    patching(Kind::Secret, call(target, &["annotate", "secret", secret, &format!("{key}-")]))
+}
+
+// Deleting objects
+
+/// Deletes objects and waits until they are gone. Missing objects are no error.
+pub fn delete(target: &Target, objects: &[ObjectName]) -> Op {
+    let names: Vec<String> = objects.iter().map(ToString::to_string).collect();
+    let kinds: Vec<Kind> = objects.iter().map(|object| object.kind).collect();
+
+    let mut args = vec!["delete", "--ignore-not-found", "--wait=true", "--timeout", "2m"];
+    args.extend(names.iter().map(String::as_str));
+    Op::on_objects(call(target, &args), &["delete"], &kinds).with_timeout(Duration::from_secs(150))
+}
+
+/// Starts to delete a pod with its own grace period, and does not wait until it is gone.
+pub fn begin_delete(target: &Target, pod: &str) -> Op {
+    delete_pods(target, &[pod], &["--wait=false"])
+}
+
+/// Deletes pods, and waits up to 10 minutes until they are gone.
+pub(super) fn delete_pods_and_wait(
+    target: &Target,
+    pods: &[impl AsRef<str>],
+    flags: &[&str],
+) -> Op {
+    delete_pods(target, pods, &[flags, &["--wait=true", "--timeout", "10m"]].concat())
+        .with_timeout(Duration::from_secs(620))
+}
+
+pub(super) fn delete_pods(target: &Target, pods: &[impl AsRef<str>], flags: &[&str]) -> Op {
+    let names: Vec<String> = pods.iter().map(|pod| format!("pod/{}", pod.as_ref())).collect();
+
+    let mut args = [&["delete", "--ignore-not-found"], flags].concat();
+    args.extend(names.iter().map(String::as_str));
+    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod])
+}
+
+// Programs and ports in pods
+
+/// Runs a program in a broker's container. `timeout` ends it there, because a CLI that hangs
+/// outlives kubectl, and a few of them have caused brokers to be OOM-killed.
+pub fn exec(target: &Target, pod: &str, words: &[&str]) -> Op {
+    exec_within(target, pod, words, Duration::from_secs(60))
+}
+
+/// Enables a feature flag in the whole cluster, or `all` stable ones. A flag that migrates data can
+/// take minutes.
+pub fn enable_feature_flag(target: &Target, flag: &str, limit: Duration) -> Op {
+    let words = ["rabbitmqctl", "-q", "enable_feature_flag", flag];
+    exec_within(target, &target.first_pod(), &words, limit)
+}
+
+fn exec_within(target: &Target, pod: &str, words: &[&str], limit: Duration) -> Op {
+    let seconds = limit.as_secs().to_string();
+    let mut args = vec!["exec", pod, "--container", &target.container, "--"];
+    args.extend(["timeout", "-k", "2", &seconds]);
+    args.extend(words);
+    Op::in_pod(call(target, &args)).with_timeout(limit + Duration::from_secs(10))
+}
+
+/// Runs a shell script in a container. `timeout` ends it there if it hangs, as in [`exec`].
+pub fn exec_script(
+    target: &Target,
+    pod: &str,
+    container: &str,
+    script: Vec<StdinPart>,
+) -> CommandSpec {
+    let mut args = vec!["exec", "--stdin", pod, "--container", container, "--"];
+    args.extend(["timeout", "-k", "2", "50", "sh", "-s"]);
+    call(target, &args).with_stdin(script).with_timeout(Duration::from_secs(60))
+}
+
+/// Runs a program in a broker's container, and passes it this input. The program must limit its own
+/// time.
+pub(crate) fn exec_with_input(
+    target: &Target,
+    pod: &str,
+    words: &[&str],
+    input: Vec<StdinPart>,
+) -> CommandSpec {
+    let mut args = vec!["exec", "--stdin", pod, "--container", &target.container, "--"];
+    args.extend(words);
+    call(target, &args).with_stdin(input)
+}
+
+/// Forwards a free port of 127.0.0.1 to a port of the pod.
+pub fn port_forward(target: &Target, pod: &str, port: u16) -> CommandSpec {
+    let pod = format!("pod/{pod}");
+    call(target, &["port-forward", "--address", "127.0.0.1", &pod, &format!(":{port}")])
+}
+
+/// Reads the local port from a line such as `Forwarding from 127.0.0.1:40123 -> 5672`.
+pub fn forwarded_port(line: &str) -> Option<u16> {
+    line.strip_prefix("Forwarding from 127.0.0.1:")?.split(' ').next()?.parse().ok()
+}
+
+// Logs
+
+/// Reads the last lines of every broker's log, or all lines if `lines` is `None`. One kubectl
+/// process reads all pods, and each line begins with `[pod/NAME/CONTAINER] `.
+///
+/// The command selects the brokers' pods only. If it also selected a pod without such a container,
+/// for example that of a Job, kubectl would print no line of any pod.
+pub fn logs(target: &Target, lines: Option<u32>) -> CommandSpec {
+    let tail = lines.map_or(-1, i64::from).to_string();
+    let mut args = vec!["logs", "--selector", &target.broker_selector];
+    args.extend(["--container", &target.container, "--prefix", "--ignore-errors", "--tail", &tail]);
+    call(target, &args)
+}
+
+/// Reads the last lines that each broker's container logged before its last restart. Containers
+/// that never restarted have none.
+pub fn previous_logs(target: &Target, lines: Option<u32>) -> CommandSpec {
+    let mut command = logs(target, lines);
+    command.args.push("--previous".to_owned());
+    command
+}
+
+/// Reads every broker's log since this time (RFC 3339). Without a time, it reads all lines since
+/// the container started.
+pub fn logs_since(target: &Target, time: Option<&str>) -> CommandSpec {
+    let mut command = logs(target, None);
+    if let Some(time) = time {
+        command.args.push(format!("--since-time={time}"));
+    }
+    command
+}
+
+/// Reads the output of the helper pods that read volumes. Each line begins with
+/// `[pod/NAME/reader]` and a space.
+pub fn reader_logs(target: &Target) -> CommandSpec {
+    let selector = format!("{VOLUME_READER_LABEL}={}", target.release);
+    call(target, &["logs", "--selector", &selector, "--prefix", "--ignore-errors", "--tail", "-1"])
+}
+
+/// The lines of one container from the output of [`logs`], without their prefixes.
+pub fn container_lines(logs: &str, pod: &str, container: &str) -> String {
+    let prefix = format!("[pod/{pod}/{container}] ");
+    let lines: Vec<&str> = logs.lines().filter_map(|line| line.strip_prefix(&prefix)).collect();
+    lines.join("\n")
+}
+
+/// The pod whose log is read, and which of its lines.
+pub struct LogQuery<'a> {
+    pub target: &'a Target,
+    pub pod: &'a str,
+    pub follow: bool,
+    pub previous: bool,
+    pub since: Option<Duration>,
+    pub tail: Option<u32>,
+}
+
+/// Reads the log of one broker with the kubelet's timestamps. After an interruption, it continues
+/// at `resume_at` (RFC 3339) and ignores `since` and `tail`.
+pub fn log(query: &LogQuery<'_>, resume_at: Option<&str>) -> CommandSpec {
+    let target = query.target;
+    let mut command =
+        call(target, &["logs", query.pod, "--container", &target.container, "--timestamps"]);
+    if query.follow {
+        command.args.push("--follow".to_owned());
+    }
+    if query.previous {
+        command.args.push("--previous".to_owned());
+    }
+
+    if let Some(time) = resume_at {
+        command.args.push(format!("--since-time={time}"));
+        return command;
+    }
+
+    if let Some(since) = query.since {
+        command.args.push(format!("--since={}s", since.as_secs()));
+    }
+    if let Some(lines) = query.tail {
+        command.args.push(format!("--tail={lines}"));
+    }
+    command
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use zeroize::Zeroizing;
+
+    use super::*;
+
+    pub(crate) fn reply(code: i32, stdout: &str, stderr: &str) -> CommandOutput {
+        CommandOutput {
+            code: Some(code),
+            stdout: Zeroizing::new(stdout.to_owned()),
+            stderr: stderr.to_owned(),
+            timed_out: false,
+        }
+    }
+
+    #[test]
+    fn names_a_command_by_its_subcommand() {
+        let target = Target { namespace: "get".to_owned(), ..Target::default() };
+        assert_eq!(scale(&target, 1).command().name(), "kubectl scale");
+    }
+
+    #[test]
+    fn reads_items_of_a_list_an_object_and_no_output() {
+        assert_eq!(items(&reply(0, r#"{"items":[{"kind":"Pod"},{"kind":"Pod"}]}"#, "")).len(), 2);
+        assert_eq!(items(&reply(0, r#"{"kind":"Pod"}"#, "")).len(), 1);
+        assert_eq!(
+            items(&reply(0, "{\"kind\":\"Pod\"}\n{\"kind\":\"Pod\"}\n", "")).len(),
+            2,
+            "as `create` prints"
+        );
+        assert_eq!(items(&reply(0, "", "")).len(), 0);
+    }
+}

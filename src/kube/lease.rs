@@ -1,0 +1,247 @@
+//! Kubectl commands for the Lease of a release. Each command changes the Lease only if it is still
+//! the expected one, and fails otherwise.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::kubectl::{call, create_any};
+use super::objects::Metadata;
+use super::target::Target;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::system::machine::ProcessIdentity;
+use crate::system::process::{CommandSpec, StdinPart};
+use crate::text::mqctl;
+
+/// The duration of a Lease. If the holder does not renew it for so long, the holder is considered
+/// dead.
+pub const LEASE_DURATION: Duration = Duration::from_secs(45);
+
+/// The time limit of each command. No command waits for anything, and a command that hangs must not
+/// outlast the Lease.
+const LIMIT: Duration = Duration::from_secs(10);
+
+// The annotations that identify the holder's process.
+const MACHINE: &str = "mqctl/machine";
+const PID: &str = "mqctl/pid";
+const STARTED: &str = "mqctl/started";
+
+/// Which process changes a release, and since when.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "LeaseObject")]
+pub struct Lease {
+    /// A description for people, such as `ci@runner-1 pid 77 upgrade`.
+    pub holder: String,
+    pub process: ProcessIdentity,
+    /// RFC 3339 with microseconds, as the API server prints it.
+    pub acquired: String,
+    pub renewed: String,
+    pub duration: Duration,
+    pub uid: String,
+    /// Empty if the Lease has not been created yet.
+    pub resource_version: String,
+    /// The holder is dead, or has not renewed the Lease for too long.
+    pub is_expired: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct LeaseObject {
+    metadata: Metadata,
+    spec: LeaseSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct LeaseSpec {
+    holder_identity: String,
+    acquire_time: String,
+    renew_time: String,
+    lease_duration_seconds: Option<u64>,
+}
+
+impl From<LeaseObject> for Lease {
+    fn from(LeaseObject { metadata, spec }: LeaseObject) -> Self {
+        let annotation = |key: &str| metadata.annotation(key).unwrap_or_default().to_owned();
+        let process = ProcessIdentity {
+            machine: annotation(MACHINE),
+            pid: annotation(PID),
+            started: annotation(STARTED),
+        };
+        Self {
+            renewed: spec.renew_time,
+            duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, Duration::from_secs),
+            uid: metadata.uid,
+            resource_version: metadata.resource_version,
+            ..Self::new(spec.holder_identity, process, spec.acquire_time)
+        }
+    }
+}
+
+/// Prints the holder, such as `ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC`.
+impl fmt::Display for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = self
+            .holder
+            .split_once(" pid ")
+            .and_then(|(user, rest)| Some((user, rest.split_once(' ')?)));
+        match parts {
+            Some((user, (pid, command))) => write!(f, "{user} (pid {pid}, {command})")?,
+            None if self.holder.is_empty() => f.write_str("an unknown process")?,
+            None => f.write_str(&self.holder)?,
+        }
+
+        if let (Some(day), Some(time)) = (self.acquired.get(..10), self.acquired.get(11..16)) {
+            write!(f, ", since {day} {time} UTC")?;
+        }
+        Ok(())
+    }
+}
+
+impl Lease {
+    /// Returns a Lease that is to be created now.
+    pub fn new(holder: String, process: ProcessIdentity, now: String) -> Self {
+        Self {
+            holder,
+            process,
+            acquired: now.clone(),
+            renewed: now,
+            duration: LEASE_DURATION,
+            uid: String::new(),
+            resource_version: String::new(),
+            is_expired: false,
+        }
+    }
+
+    pub fn manifest(&self, target: &Target, name: &str) -> Value {
+        let ProcessIdentity { machine, pid, started } = &self.process;
+        let mut object = json!({
+            "apiVersion": "coordination.k8s.io/v1",
+            "kind": "Lease",
+            "metadata": {
+                "name": name,
+                "namespace": target.namespace,
+                "labels": target.own_labels(),
+                "annotations": {MACHINE: machine, PID: pid, STARTED: started},
+            },
+            "spec": {
+                "holderIdentity": self.holder,
+                "leaseDurationSeconds": self.duration.as_secs(),
+                "acquireTime": self.acquired,
+                "renewTime": self.renewed,
+            },
+        });
+
+        if !self.resource_version.is_empty() {
+            object["metadata"]["resourceVersion"] = self.resource_version.as_str().into();
+        }
+        object
+    }
+
+    /// Returns the error for another mqctl process that wants to change the release now.
+    pub fn held_error(&self, release: &str, profile: &str) -> Failure {
+        let text = format!("another mqctl process is changing `{release}`: {self}");
+        Failure::new(ErrorKind::TimedOut, text)
+            .hint("run the same command again when it has ended")
+            .hint(mqctl!["unlock", profile].comment("if that process has died or must be stopped"))
+            .code(ErrorCode::Locked)
+    }
+}
+
+/// Creates a Namespace, the Lease and a Secret in this order; each of them is optional.
+///
+/// If one of them exists already, kubectl reports an error but still creates the others.
+pub fn create_with(
+    target: &Target,
+    namespace: Option<Value>,
+    lease: Option<Value>,
+    secret: &[StdinPart],
+) -> CommandSpec {
+    let objects: Vec<String> =
+        [namespace, lease].into_iter().flatten().map(|object| object.to_string()).collect();
+    let comma = if objects.is_empty() || secret.is_empty() { "" } else { "," };
+
+    // The List is put together as text, because the Secret consists of placeholders.
+    let start =
+        format!(r#"{{"apiVersion":"v1","kind":"List","items":[{}{comma}"#, objects.join(","));
+    let mut list = vec![StdinPart::Text(start)];
+    list.extend_from_slice(secret);
+    list.push(StdinPart::Text("]}".to_owned()));
+    create_any(target, list)
+}
+
+/// Replaces the Lease of another process. Fails if that Lease has changed since mqctl read it.
+pub fn replace(target: &Target, lease: &Value) -> CommandSpec {
+    let args = ["replace", "--validate=false", "--filename", "-", "--output", "json"];
+    call(target, &args).with_stdin(vec![StdinPart::Text(lease.to_string())]).with_timeout(LIMIT)
+}
+
+/// Renews the Lease. Fails if another process has acquired it.
+pub fn renew(target: &Target, name: &str, held: &Lease, now: &str) -> CommandSpec {
+    let patch = json!([
+        {"op": "test", "path": "/spec/holderIdentity", "value": held.holder},
+        {"op": "test", "path": "/spec/acquireTime", "value": held.acquired},
+        {"op": "replace", "path": "/spec/renewTime", "value": now},
+    ])
+    .to_string();
+
+    call(target, &["patch", "lease", name, "--type", "json", "--patch", &patch, "--output", "json"])
+        .with_timeout(LIMIT)
+}
+
+/// Deletes the Lease. Fails if the Lease has changed since mqctl read it, which `kubectl delete
+/// lease` would not check.
+pub fn remove(target: &Target, name: &str, held: &Lease) -> CommandSpec {
+    let path =
+        format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/{name}", target.namespace);
+    let options = json!({
+        "apiVersion": "v1",
+        "kind": "DeleteOptions",
+        "preconditions": {"uid": held.uid, "resourceVersion": held.resource_version},
+    });
+
+    call(target, &["delete", "--raw", &path, "--filename", "-"])
+        .with_stdin(vec![StdinPart::Text(options.to_string())])
+        .with_timeout(LIMIT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::target::INSTANCE;
+
+    #[test]
+    fn reads_back_a_written_lease() {
+        let process = ProcessIdentity {
+            machine: "3f9c0d5e22a1".into(),
+            pid: "77".into(),
+            started: "4711".into(),
+        };
+        let time = "2026-11-22T12:03:00.000000Z".to_owned();
+        let mut lease =
+            Lease::new("ci@runner-1 pid 77 credentials rotate".to_owned(), process, time);
+        lease.resource_version = "12".to_owned();
+        let target = Target {
+            namespace: "mq".into(),
+            release: "q".into(),
+            label: INSTANCE.to_owned(),
+            ..Target::default()
+        };
+
+        assert_eq!(Lease::deserialize(&lease.manifest(&target, "q-mqctl")).unwrap(), lease);
+        assert_eq!(
+            lease.to_string(),
+            "ci@runner-1 (pid 77, credentials rotate), since 2026-11-22 12:03 UTC"
+        );
+    }
+
+    #[test]
+    fn reads_the_holder_of_a_lease_of_another_program() {
+        let holder = |spec: Value| Lease::deserialize(&json!({"spec": spec})).unwrap().to_string();
+        assert_eq!(holder(json!({"holderIdentity": "controller-7"})), "controller-7");
+        assert_eq!(holder(json!({})), "an unknown process");
+    }
+}

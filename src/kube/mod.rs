@@ -1,0 +1,18 @@
+//! Kubernetes: its objects, and the kubectl commands that read and change them.
+
+pub mod annotations;
+mod errors;
+pub mod helper_pod;
+pub(crate) mod kubeconfig;
+pub mod kubectl;
+pub mod lease;
+pub mod objects;
+pub mod op;
+pub mod operator;
+pub mod permissions;
+pub mod rebuild_note;
+pub mod recovery;
+pub mod restart;
+pub mod stop_note;
+pub mod target;
+pub(crate) mod version;

@@ -1,0 +1,62 @@
+//! A ConfigMap and a Secret.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use zeroize::Zeroizing;
+
+use super::Metadata;
+use crate::system::secret::Secret;
+use crate::system::secret::references::SecretValues;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ConfigMap {
+    pub metadata: Metadata,
+    pub data: BTreeMap<String, String>,
+}
+
+/// A Kubernetes Secret. It is not `Debug`: its data are secret, and `kubectl apply` copies them
+/// into an annotation.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct SecretObject {
+    pub metadata: Metadata,
+    /// The values are encoded as base64.
+    pub(crate) data: BTreeMap<String, String>,
+}
+
+impl SecretObject {
+    pub(crate) fn decode(&self, key: &str) -> Option<Secret> {
+        Secret::from_base64(self.data.get(key)?)
+    }
+
+    /// Decodes all keys that contain text. Unlike `decode`, it keeps line breaks at the end.
+    pub(crate) fn texts(&self) -> SecretValues {
+        let mut texts = SecretValues::default();
+        for (key, data) in &self.data {
+            let Ok(bytes) = STANDARD.decode(data).map(Zeroizing::new) else { continue };
+            if let Ok(text) = std::str::from_utf8(&bytes) {
+                texts.insert(key, text);
+            }
+        }
+        texts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::kube::objects;
+
+    #[test]
+    fn error_names_the_secret_and_quotes_no_value() {
+        let secret = json!({"kind": "Secret", "metadata": {"name": "q"}, "data": "canary"});
+        let error = format!("{:?}", objects::read::<SecretObject>(&secret).err().unwrap());
+        assert!(error.contains("`Secret/q`") && !error.contains("canary"), "{error}");
+    }
+}

@@ -1,0 +1,208 @@
+//! A container in the `spec` of a pod.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Container {
+    pub name: String,
+    pub image: Option<String>,
+    command: Vec<Scalar>,
+    args: Vec<Scalar>,
+    pub env: Vec<EnvVar>,
+    pub env_from: Vec<EnvFrom>,
+    pub volume_mounts: Vec<VolumeMount>,
+    ports: Vec<ContainerPort>,
+    pub resources: Resources,
+    pub startup_probe: Option<Probe>,
+    pub liveness_probe: Option<Probe>,
+    pub readiness_probe: Option<Probe>,
+    pub lifecycle: Lifecycle,
+    /// `Always` makes an init container a sidecar.
+    pub restart_policy: String,
+}
+
+impl Container {
+    /// Returns the command and its arguments, one on each line.
+    pub fn command(&self) -> String {
+        one_per_line(&self.command) + &one_per_line(&self.args)
+    }
+
+    /// Returns the value of an environment variable, if the manifest itself contains it.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.env.iter().filter(|variable| variable.name == name).find_map(EnvVar::value)
+    }
+
+    /// Returns the number of a named port. A number or an unknown name is returned as it is.
+    pub fn resolve_port<'a>(&'a self, port: &'a str) -> &'a str {
+        self.ports
+            .iter()
+            .find(|named| named.name == port)
+            .map_or(port, |named| &named.container_port.0)
+    }
+}
+
+/// A text that a chart may render without quotes, such as a port or a quantity.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(from = "Value")]
+struct Scalar(String);
+
+impl From<Value> for Scalar {
+    fn from(value: Value) -> Self {
+        Self(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+    }
+}
+
+fn one_per_line(words: &[Scalar]) -> String {
+    words.iter().flat_map(|word| [word.0.as_str(), "\n"]).collect()
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EnvVar {
+    pub name: String,
+    value: Option<Scalar>,
+    pub value_from: EnvVarSource,
+}
+
+impl EnvVar {
+    pub fn value(&self) -> Option<&str> {
+        Some(&self.value.as_ref()?.0)
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EnvVarSource {
+    pub secret_key_ref: Option<SecretSource>,
+    pub config_map_key_ref: Option<SecretSource>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EnvFrom {
+    pub prefix: String,
+    pub secret_ref: Option<SecretSource>,
+    pub config_map_ref: Option<SecretSource>,
+}
+
+/// A Secret as the source of one variable (`key`), of some files (`items`), or as a whole. A
+/// reference to a ConfigMap has the same fields.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct SecretSource {
+    name: String,
+    secret_name: Option<String>,
+    pub key: String,
+    pub items: Vec<KeyToPath>,
+    pub optional: bool,
+}
+
+impl SecretSource {
+    pub fn name(&self) -> &str {
+        self.secret_name.as_ref().unwrap_or(&self.name)
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct KeyToPath {
+    pub key: String,
+    pub path: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeMount {
+    pub name: String,
+    mount_path: String,
+    pub sub_path: Option<String>,
+}
+
+impl VolumeMount {
+    /// Returns the mount path without a slash at its end.
+    pub fn path(&self) -> &str {
+        self.mount_path.trim_end_matches('/')
+    }
+
+    /// Returns whether this path is the mount path or below it.
+    pub fn contains(&self, path: &str) -> bool {
+        path.strip_prefix(self.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct ContainerPort {
+    name: String,
+    container_port: Scalar,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Resources {
+    limits: BTreeMap<String, Scalar>,
+    requests: BTreeMap<String, Scalar>,
+}
+
+impl Resources {
+    pub fn limit(&self, resource: &str) -> Option<&str> {
+        Some(&self.limits.get(resource)?.0)
+    }
+
+    pub fn request(&self, resource: &str) -> Option<&str> {
+        Some(&self.requests.get(resource)?.0)
+    }
+}
+
+/// The hooks of a container. They have the same actions as a probe.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Lifecycle {
+    pub post_start: Option<Probe>,
+    pub pre_stop: Option<Probe>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Probe {
+    exec: Action,
+    tcp_socket: Action,
+    http_get: Action,
+    pub initial_delay_seconds: u32,
+    period_seconds: Option<u32>,
+    failure_threshold: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct Action {
+    command: Vec<Scalar>,
+    port: Option<Scalar>,
+}
+
+impl Probe {
+    /// Returns the command and its arguments, one on each line.
+    pub fn command(&self) -> String {
+        one_per_line(&self.exec.command)
+    }
+
+    /// Returns the name or the number of the port that the kubelet connects to.
+    pub fn port(&self) -> Option<&str> {
+        Some(&self.tcp_socket.port.as_ref().or(self.http_get.port.as_ref())?.0)
+    }
+
+    pub fn period_seconds(&self) -> u64 {
+        self.period_seconds.unwrap_or(10).max(1).into()
+    }
+
+    /// Returns the seconds from a container's start to the failed check that reaches the failure
+    /// threshold.
+    pub fn seconds_until_failure(&self) -> u64 {
+        let retries = self.failure_threshold.unwrap_or(3).saturating_sub(1);
+        u64::from(self.initial_delay_seconds) + u64::from(retries) * self.period_seconds()
+    }
+}

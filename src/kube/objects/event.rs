@@ -1,0 +1,37 @@
+//! An Event.
+
+use serde::Deserialize;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Event {
+    pub involved_object: InvolvedObject,
+    /// `Normal` or `Warning`.
+    pub r#type: String,
+    pub reason: String,
+    pub message: String,
+    last_timestamp: Option<String>,
+    /// Newer components, such as the scheduler, set only this time.
+    #[serde(rename = "eventTime")]
+    first_time: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct InvolvedObject {
+    pub name: String,
+    pub uid: Option<String>,
+}
+
+impl Event {
+    /// Returns when the event last occurred, as RFC 3339.
+    pub fn time(&self) -> &str {
+        self.last_timestamp.as_ref().unwrap_or(&self.first_time)
+    }
+
+    /// Returns the whole message in one line. The webhook of a policy may explain the required
+    /// change at its end.
+    pub fn one_line_message(&self) -> String {
+        self.message.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+}

@@ -1,0 +1,67 @@
+//! The kinds of objects that mqctl changes.
+
+use std::fmt;
+
+use serde_json::Value;
+use strum::EnumString;
+
+use crate::kube::operator;
+use crate::kube::permissions::Permission;
+
+/// A namespaced kind. It parses from the `kind` of a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
+pub enum Kind {
+    ConfigMap,
+    PersistentVolumeClaim,
+    Pod,
+    RabbitmqCluster,
+    Secret,
+    Service,
+    StatefulSet,
+}
+
+impl Kind {
+    /// `None` for the other kinds that a chart may have.
+    pub(crate) fn of(object: &Value) -> Option<Self> {
+        super::kind(object).parse().ok()
+    }
+
+    pub(crate) fn named(self, name: &str) -> ObjectName {
+        ObjectName { kind: self, name: name.to_owned() }
+    }
+
+    pub(crate) fn permission(self, verb: &'static str) -> Permission {
+        match self {
+            Self::ConfigMap => (verb, "", "configmaps"),
+            Self::PersistentVolumeClaim => (verb, "", "persistentvolumeclaims"),
+            Self::Pod => (verb, "", "pods"),
+            Self::RabbitmqCluster => (verb, "rabbitmq.com", "rabbitmqclusters"),
+            Self::Secret => (verb, "", "secrets"),
+            Self::Service => (verb, "", "services"),
+            Self::StatefulSet => (verb, "apps", "statefulsets"),
+        }
+    }
+}
+
+/// An object in the namespace of the release. `Display` prints it as kubectl takes it:
+/// `pod/prodmq-0`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectName {
+    pub kind: Kind,
+    pub name: String,
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let resource = match self.kind {
+            Kind::ConfigMap => "configmap",
+            Kind::PersistentVolumeClaim => "persistentvolumeclaim",
+            Kind::Pod => "pod",
+            Kind::RabbitmqCluster => operator::RESOURCE,
+            Kind::Secret => "secret",
+            Kind::Service => "service",
+            Kind::StatefulSet => "statefulset",
+        };
+        write!(formatter, "{resource}/{}", self.name)
+    }
+}

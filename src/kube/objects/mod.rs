@@ -1,0 +1,183 @@
+//! Kubernetes objects as types, with only the fields that mqctl reads.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::kubectl;
+use crate::error::{ErrorKind, Failure};
+use crate::system::process::CommandOutput;
+
+pub use config::{ConfigMap, SecretObject};
+pub use event::Event;
+pub use kind::{Kind, ObjectName};
+pub use namespace::Namespace;
+pub use service::{Service, ServicePort};
+pub use volume_claim::VolumeClaim;
+
+mod config;
+pub mod container;
+mod event;
+pub(crate) mod kind;
+mod namespace;
+pub mod pod;
+pub mod rabbitmq_cluster;
+pub mod secret_use;
+mod service;
+pub mod stateful_set;
+mod volume_claim;
+
+/// The `metadata` of an object. Times are RFC 3339 in UTC.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Metadata {
+    pub name: String,
+    pub uid: String,
+    pub resource_version: String,
+    pub generation: u64,
+    pub creation_timestamp: String,
+    pub deletion_timestamp: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    pub annotations: BTreeMap<String, String>,
+    pub finalizers: Vec<String>,
+    pub owner_references: Vec<Owner>,
+}
+
+impl Metadata {
+    pub fn is_owned_by(&self, kind: &str) -> bool {
+        self.owner_references.iter().any(|owner| owner.kind == kind)
+    }
+
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.labels.get(key).map(String::as_str)
+    }
+
+    pub fn annotation(&self, key: &str) -> Option<&str> {
+        self.annotations.get(key).map(String::as_str)
+    }
+}
+
+/// An object whose deletion makes Kubernetes delete the object that refers to it.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default)]
+pub struct Owner {
+    pub kind: String,
+}
+
+pub fn labels_with_value<'a>(labels: &'a BTreeMap<String, String>, value: &str) -> Vec<&'a str> {
+    labels.iter().filter(|(_, actual)| *actual == value).map(|(key, _)| key.as_str()).collect()
+}
+
+/// Parses an object or a part of it. Charts render empty fields as `null`, which counts as absent,
+/// as it does for the API server.
+///
+/// # Errors
+/// A field has another type than Kubernetes defines.
+pub fn parse<T: DeserializeOwned>(object: &Value) -> serde_json::Result<T> {
+    let mut object = object.clone();
+    normalize(&mut object);
+    T::deserialize(&object)
+}
+
+/// Parses a whole object.
+///
+/// # Errors
+/// A field has another type than Kubernetes defines. The error leaves out serde's message, which
+/// may quote a secret.
+pub fn read<T: DeserializeOwned>(object: &Value) -> Result<T, Failure> {
+    parse(object).map_err(|_| {
+        let text = format!(
+            "cannot read `{}/{}`: a field has an unexpected type",
+            kind(object),
+            name(object)
+        );
+        Failure::new(ErrorKind::Unreachable, text)
+    })
+}
+
+/// Parses all objects in the output of kubectl.
+///
+/// # Errors
+/// As `read`.
+pub fn read_all<T: DeserializeOwned>(reply: &CommandOutput) -> Result<Vec<T>, Failure> {
+    kubectl::items(reply).iter().map(read).collect()
+}
+
+/// Returns the kind of an unparsed object.
+pub fn kind(object: &Value) -> &str {
+    object["kind"].as_str().unwrap_or_default()
+}
+
+/// Returns the name of an unparsed object.
+pub fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+/// Returns an annotation of an unparsed object.
+pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][key].as_str()
+}
+
+/// Removes nulls, and rewrites the values that the types or the pages cannot take as they are.
+fn normalize(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            for (key, field) in fields {
+                keep_on_one_line(key, field);
+                normalize(field);
+            }
+        }
+        Value::Array(items) => {
+            items.retain(|item| !item.is_null());
+            items.iter_mut().for_each(normalize);
+        }
+        // Helm renders a large number, such as a user ID of OpenShift, as `1.00068e+09`, and sends
+        // it as an integer.
+        Value::Number(number) => {
+            if let Some(digits) = number.to_string().strip_suffix(".0")
+                && let Ok(integer) = digits.parse::<i64>()
+            {
+                *number = integer.into();
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Removes the line breaks from the fields that Kubernetes does not validate and that mqctl prints.
+/// Any user who may create an event or set an annotation could otherwise add lines to an error or a
+/// page.
+fn keep_on_one_line(key: &str, field: &mut Value) {
+    match (key, field) {
+        ("message" | "reason" | "holderIdentity" | "image", Value::String(text))
+            if text.contains('\n') =>
+        {
+            *text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        }
+        ("annotations", Value::Object(annotations)) => {
+            for (name, value) in annotations {
+                if name.starts_with("mqctl/") {
+                    keep_on_one_line("message", value);
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::yaml;
+
+    #[test]
+    fn reads_an_integer_that_helm_renders_with_an_exponent() {
+        let rendered =
+            yaml::parse_documents("kind: Pod\nspec: {securityContext: {runAsUser: 1.00068e+09}}");
+        let pod: pod::Pod = parse(&rendered[0]).unwrap();
+        assert_eq!(pod.spec.security_context.run_as_user, Some(1_000_680_000));
+    }
+}

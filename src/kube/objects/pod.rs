@@ -1,0 +1,162 @@
+//! A pod, or the pod template of a StatefulSet.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Metadata;
+use super::container::{Container, SecretSource, VolumeMount};
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Pod {
+    pub metadata: Metadata,
+    pub spec: PodSpec,
+    pub status: PodStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodSpec {
+    pub init_containers: Vec<Container>,
+    pub containers: Vec<Container>,
+    pub volumes: Vec<Volume>,
+    pub node_name: Option<String>,
+    pub service_account_name: Option<String>,
+    pub security_context: SecurityContext,
+    pub termination_grace_period_seconds: Option<u64>,
+}
+
+impl PodSpec {
+    pub fn container(&self, name: &str) -> Option<&Container> {
+        self.containers.iter().find(|container| container.name == name)
+    }
+
+    pub fn all_containers(&self) -> impl Iterator<Item = &Container> {
+        self.init_containers.iter().chain(&self.containers)
+    }
+
+    pub fn volume(&self, mount: &VolumeMount) -> Option<&Volume> {
+        self.volumes.iter().find(|volume| volume.name == mount.name)
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct SecurityContext {
+    pub run_as_user: Option<u64>,
+    pub fs_group: Option<u64>,
+}
+
+/// A volume, or one source of a projected volume.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Volume {
+    pub name: String,
+    pub secret: Option<SecretSource>,
+    pub config_map: Option<SecretSource>,
+    projected: Option<Projected>,
+    /// A source of another kind.
+    #[serde(flatten)]
+    pub(super) other: BTreeMap<String, Value>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct Projected {
+    sources: Vec<Volume>,
+}
+
+impl Volume {
+    /// Returns the volume itself and its projected sources.
+    pub fn sources(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.projected.iter().flat_map(|projected| &projected.sources))
+    }
+
+    /// Returns whether the content is lost with the pod. A volume without a source is an
+    /// `emptyDir`.
+    pub fn is_temporary(&self) -> bool {
+        self.other.keys().all(|kind| kind == "emptyDir" || kind == "downwardAPI")
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodStatus {
+    pub phase: String,
+    pub message: Option<String>,
+    pub conditions: Vec<PodCondition>,
+    pub init_container_statuses: Vec<ContainerStatus>,
+    pub container_statuses: Vec<ContainerStatus>,
+    #[serde(rename = "hostIP")]
+    pub host_ip: Option<String>,
+    #[serde(rename = "podIP")]
+    pub ip: Option<String>,
+    #[serde(rename = "podIPs")]
+    pub ips: Vec<PodAddress>,
+}
+
+impl PodStatus {
+    pub fn condition(&self, kind: &str, status: &str) -> Option<&PodCondition> {
+        self.conditions
+            .iter()
+            .find(|condition| condition.kind == kind && condition.status == status)
+    }
+
+    pub fn container(&self, name: &str) -> Option<&ContainerStatus> {
+        self.container_statuses.iter().find(|container| container.name == name)
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodAddress {
+    pub ip: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodCondition {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub status: String,
+    pub message: String,
+    pub last_transition_time: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ContainerStatus {
+    pub name: String,
+    pub ready: bool,
+    pub restart_count: u64,
+    pub state: ContainerState,
+    pub last_state: ContainerState,
+}
+
+impl ContainerStatus {
+    /// Returns how the previous container ended, or else how the current one did.
+    pub fn last_termination(&self) -> Option<&StateDetails> {
+        self.last_state.terminated.as_ref().or(self.state.terminated.as_ref())
+    }
+}
+
+/// Kubernetes sets one of these fields, or none.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ContainerState {
+    pub waiting: Option<StateDetails>,
+    pub running: Option<StateDetails>,
+    pub terminated: Option<StateDetails>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StateDetails {
+    pub reason: String,
+    pub message: String,
+    pub started_at: Option<String>,
+    pub finished_at: Option<String>,
+    pub exit_code: i64,
+}

@@ -1,0 +1,133 @@
+//! The places at which a pod uses Secrets: `env`, `envFrom` and volumes.
+
+use std::collections::BTreeSet;
+
+use super::container::{Container, SecretSource, VolumeMount};
+use super::pod::{PodSpec, Volume};
+
+/// One key of a Secret, or a whole Secret, that a pod gets as variables or files.
+#[derive(Clone, Copy, Debug)]
+pub struct SecretUse<'a> {
+    pub secret: &'a str,
+    /// `None` stands for all keys.
+    pub key: Option<&'a str>,
+    /// The name of the variable or the file. For a whole Secret, it is the prefix of the names.
+    pub name: &'a str,
+    pub is_optional: bool,
+}
+
+impl<'a> SecretUse<'a> {
+    fn new(source: &'a SecretSource, key: Option<&'a str>, name: &'a str) -> Self {
+        Self { secret: source.name(), key, name, is_optional: source.optional }
+    }
+
+    fn of_files(source: &'a SecretSource) -> Vec<Self> {
+        if source.items.is_empty() {
+            return vec![Self::new(source, None, "")];
+        }
+        source.items.iter().map(|item| Self::new(source, Some(&item.key), &item.path)).collect()
+    }
+
+    /// Returns the names of the variables or files that contain one of these keys.
+    pub fn names_of(&self, keys: &[&str]) -> Vec<String> {
+        match self.key {
+            Some(key) if keys.contains(&key) => vec![self.name.to_owned()],
+            Some(_) => Vec::new(),
+            None => keys.iter().map(|key| format!("{}{key}", self.name)).collect(),
+        }
+    }
+}
+
+impl Container {
+    pub fn secret_variables(&self) -> Vec<SecretUse<'_>> {
+        let mut uses = Vec::new();
+        for variable in &self.env {
+            if let Some(source) = &variable.value_from.secret_key_ref {
+                uses.push(SecretUse::new(source, Some(&source.key), &variable.name));
+            }
+        }
+        for from in &self.env_from {
+            if let Some(source) = &from.secret_ref {
+                uses.push(SecretUse::new(source, None, &from.prefix));
+            }
+        }
+
+        uses.retain(|used| !used.secret.is_empty());
+        uses
+    }
+}
+
+impl Volume {
+    fn secret_files(&self) -> Vec<SecretUse<'_>> {
+        let sources = self.sources().filter_map(|volume| volume.secret.as_ref());
+        let mut uses: Vec<_> = sources.flat_map(SecretUse::of_files).collect();
+        uses.retain(|used| !used.secret.is_empty());
+        uses
+    }
+
+    /// Returns the Secret with which the storage driver logs in, such as `rbd.secretRef`.
+    fn driver_secret(&self) -> Option<SecretUse<'_>> {
+        let secret = self.other.values().find_map(|driver| driver["secretRef"]["name"].as_str())?;
+        Some(SecretUse { secret, key: None, name: "", is_optional: false })
+    }
+}
+
+impl PodSpec {
+    pub fn secret_files(&self, mount: &VolumeMount) -> Vec<SecretUse<'_>> {
+        self.volume(mount).map(Volume::secret_files).unwrap_or_default()
+    }
+
+    /// Returns the uses by all containers and volumes, including optional ones.
+    pub fn secret_uses(&self) -> Vec<SecretUse<'_>> {
+        let mut uses: Vec<_> =
+            self.all_containers().flat_map(Container::secret_variables).collect();
+        for volume in &self.volumes {
+            uses.extend(volume.secret_files());
+            uses.extend(volume.driver_secret());
+        }
+        uses
+    }
+
+    /// Returns the uses of ConfigMaps. `secret` is then the name of the ConfigMap.
+    pub fn config_map_uses(&self) -> Vec<SecretUse<'_>> {
+        let mut uses = Vec::new();
+        for container in self.all_containers() {
+            for variable in &container.env {
+                if let Some(source) = &variable.value_from.config_map_key_ref {
+                    uses.push(SecretUse::new(source, Some(&source.key), &variable.name));
+                }
+            }
+            for from in &container.env_from {
+                if let Some(source) = &from.config_map_ref {
+                    uses.push(SecretUse::new(source, None, &from.prefix));
+                }
+            }
+        }
+
+        for volume in self.volumes.iter().flat_map(Volume::sources) {
+            if let Some(source) = &volume.config_map {
+                uses.extend(SecretUse::of_files(source));
+            }
+        }
+        uses
+    }
+
+    pub fn secret_names(&self) -> BTreeSet<&str> {
+        self.secret_uses().iter().map(|used| used.secret).collect()
+    }
+
+    pub fn uses_secret(&self, secret: &str) -> bool {
+        self.secret_names().contains(secret)
+    }
+
+    /// Returns the keys of this Secret that the pod needs; `None` if it starts without the Secret.
+    /// A use of the whole Secret adds no keys.
+    pub fn required_keys(&self, secret: &str) -> Option<Vec<&str>> {
+        let mut uses = self.secret_uses();
+        uses.retain(|used| used.secret == secret && !used.is_optional);
+        if uses.is_empty() {
+            return None;
+        }
+        Some(uses.iter().filter_map(|used| used.key).collect())
+    }
+}

@@ -1,0 +1,98 @@
+//! A Service.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Metadata;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Service {
+    pub metadata: Metadata,
+    pub spec: ServiceSpec,
+    status: Status,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ServiceSpec {
+    r#type: Option<String>,
+    #[serde(rename = "clusterIP")]
+    cluster_ip: String,
+    #[serde(rename = "loadBalancerIP")]
+    pub load_balancer_ip: Option<String>,
+    pub load_balancer_source_ranges: Vec<String>,
+    pub ports: Vec<ServicePort>,
+    pub selector: BTreeMap<String, String>,
+    pub publish_not_ready_addresses: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ServicePort {
+    pub name: String,
+    pub port: u16,
+    /// A number, or the name of a container's port.
+    pub target_port: Value,
+    pub node_port: Option<u16>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Status {
+    load_balancer: LoadBalancer,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct LoadBalancer {
+    ingress: Vec<Ingress>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Ingress {
+    ip: Option<String>,
+    hostname: Option<String>,
+}
+
+impl Service {
+    pub fn service_type(&self) -> &str {
+        self.spec.r#type.as_deref().unwrap_or("ClusterIP")
+    }
+
+    pub fn is_managed_by_mqctl(&self) -> bool {
+        self.metadata.label("app.kubernetes.io/managed-by") == Some("mqctl")
+    }
+
+    pub fn is_headless(&self) -> bool {
+        self.spec.cluster_ip == "None"
+    }
+
+    /// Returns whether the Service is headless and gives DNS names only to pods that are ready.
+    pub fn hides_not_ready_pods(&self) -> bool {
+        self.is_headless() && !self.spec.publish_not_ready_addresses
+    }
+
+    /// Returns the address that the Service requests, unless the load balancer has assigned it.
+    pub fn unassigned_ip(&self) -> Option<&str> {
+        if self.service_type() != "LoadBalancer" {
+            return None;
+        }
+        let requested = self.spec.load_balancer_ip.as_deref()?;
+
+        // An IPv6 address has several spellings.
+        let address: IpAddr = requested.parse().ok()?;
+        let is_assigned =
+            self.load_balancer_addresses().iter().any(|assigned| assigned.parse() == Ok(address));
+        (!is_assigned).then_some(requested)
+    }
+
+    /// Returns the addresses of the load balancer. On some clouds these are host names.
+    pub fn load_balancer_addresses(&self) -> Vec<String> {
+        let ingress = self.status.load_balancer.ingress.iter().cloned();
+        ingress.filter_map(|ingress| ingress.ip.or(ingress.hostname)).collect()
+    }
+}

@@ -1,0 +1,113 @@
+//! A StatefulSet, from the cluster or as a chart renders it.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::container::{Container, Resources};
+use super::pod::Pod;
+use super::{Metadata, read};
+use crate::error::Failure;
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StatefulSet {
+    pub metadata: Metadata,
+    pub spec: StatefulSetSpec,
+    pub status: StatefulSetStatus,
+}
+
+impl StatefulSet {
+    /// Returns the container that runs RabbitMQ, by its name or its image.
+    pub fn broker_container(&self) -> Option<&Container> {
+        let pod = &self.spec.template.spec;
+        let is_broker = |container: &&Container| {
+            container.image.iter().chain([&container.name]).any(|text| text.contains("rabbitmq"))
+        };
+        pod.container("rabbitmq").or_else(|| pod.containers.iter().find(is_broker))
+    }
+
+    /// Parses the StatefulSet with this name, if it is among the objects.
+    pub fn find(objects: &[Value], name: &str) -> Result<Option<Self>, Failure> {
+        objects
+            .iter()
+            .find(|object| super::kind(object) == "StatefulSet" && super::name(object) == name)
+            .map(read)
+            .transpose()
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StatefulSetSpec {
+    pub replicas: Option<u32>,
+    pub ordinals: Option<Ordinals>,
+    pub service_name: Option<String>,
+    pub pod_management_policy: Option<String>,
+    pub update_strategy: UpdateStrategy,
+    pub selector: LabelSelector,
+    pub template: Pod,
+    pub volume_claim_templates: Vec<ClaimTemplate>,
+    persistent_volume_claim_retention_policy: BTreeMap<String, String>,
+}
+
+impl StatefulSetSpec {
+    pub fn is_parallel(&self) -> bool {
+        self.pod_management_policy.as_deref() == Some("Parallel")
+    }
+
+    /// Returns whether Kubernetes deletes the volume claims at this event: `whenDeleted` or
+    /// `whenScaled`.
+    pub fn deletes_claims(&self, event: &str) -> bool {
+        self.persistent_volume_claim_retention_policy
+            .get(event)
+            .is_some_and(|policy| policy == "Delete")
+    }
+
+    pub fn claim_names(&self) -> Vec<&str> {
+        self.volume_claim_templates.iter().map(|claim| claim.metadata.name.as_str()).collect()
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Ordinals {
+    pub start: usize,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct UpdateStrategy {
+    #[serde(rename = "type")]
+    pub kind: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LabelSelector {
+    pub match_labels: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClaimTemplate {
+    pub metadata: Metadata,
+    pub spec: ClaimTemplateSpec,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClaimTemplateSpec {
+    pub storage_class_name: Option<String>,
+    pub resources: Resources,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct StatefulSetStatus {
+    pub observed_generation: u64,
+    pub ready_replicas: u32,
+    pub updated_replicas: u32,
+    pub update_revision: Option<String>,
+}

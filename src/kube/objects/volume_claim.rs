@@ -1,0 +1,68 @@
+//! A `PersistentVolumeClaim`.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::Metadata;
+use super::container::Resources;
+use crate::system::units::{parse_bytes, readable_size};
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeClaim {
+    pub metadata: Metadata,
+    pub spec: VolumeClaimSpec,
+    pub status: VolumeClaimStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeClaimSpec {
+    pub storage_class_name: String,
+    /// Empty if no volume was ever bound.
+    pub volume_name: String,
+    access_modes: Vec<String>,
+    resources: Resources,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeClaimStatus {
+    pub phase: String,
+    capacity: BTreeMap<String, String>,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    r#type: String,
+}
+
+impl VolumeClaim {
+    /// Returns the requested size, such as `8Gi`.
+    pub fn size(&self) -> String {
+        readable_size(self.spec.resources.request("storage").unwrap_or_default())
+    }
+
+    pub fn requested_bytes(&self) -> Option<u64> {
+        parse_bytes(self.spec.resources.request("storage")?)
+    }
+
+    /// Returns the present size of the volume, if it has not grown to the requested one yet.
+    pub fn smaller_capacity(&self) -> Option<String> {
+        let capacity = self.status.capacity.get("storage")?;
+        (parse_bytes(capacity)? < self.requested_bytes()?).then(|| readable_size(capacity))
+    }
+
+    /// Returns whether the disk has grown and its file system has not. Some drivers do that only
+    /// when a pod starts.
+    pub fn awaits_file_system_resize(&self) -> bool {
+        self.status.conditions.iter().any(|condition| condition.r#type == "FileSystemResizePending")
+    }
+
+    pub fn has_access_mode(&self, mode: &str) -> bool {
+        self.spec.access_modes.iter().any(|listed| listed == mode)
+    }
+}

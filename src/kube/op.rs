@@ -1,0 +1,121 @@
+//! An operation: a command that a plan may run, with the permissions that it needs and its effect
+//! on the release.
+
+use std::time::Duration;
+
+use super::objects::Kind;
+use super::permissions::Permission;
+use crate::system::process::CommandSpec;
+
+/// A command for a step of a plan. A step takes nothing else, so no command gets into a plan until
+/// its permissions and its effect are stated. The functions that build commands state them: see
+/// [`crate::kube::kubectl`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct Op {
+    command: CommandSpec,
+    needs: Needs,
+    effect: Effect,
+}
+
+/// The permissions of an operation in the namespace of the release. Reading an object by its name
+/// is not listed, because mqctl has read the objects of the release before it plans.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Needs {
+    Permissions(Vec<Permission>),
+    /// Helm may create, change or delete any object of the chart.
+    AllObjectsOfChart,
+}
+
+/// What an operation does that needs further steps: the operator must not undo it, and Helm runs
+/// hooks around it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Neither the operator nor a Helm hook reacts to the operation.
+    Isolated,
+    ChangesStatefulSet,
+    StopsLastBroker,
+    /// Deletes a volume claim that the StatefulSet creates again.
+    RecreatesClaim,
+    /// Installs or upgrades a Helm release. The standard input of the command contains the values.
+    Deploys {
+        release: String,
+        /// A path or a chart reference.
+        chart: String,
+        version: Option<String>,
+    },
+    RollsBack {
+        release: String,
+    },
+    Uninstalls {
+        release: String,
+    },
+}
+
+impl Op {
+    pub fn new(command: CommandSpec, needs: Needs, effect: Effect) -> Self {
+        Self { command, needs, effect }
+    }
+
+    /// An operation that uses each of these verbs on objects of each of these kinds. It changes the
+    /// StatefulSet if that is among the kinds.
+    pub(crate) fn on_objects(command: CommandSpec, verbs: &[&'static str], kinds: &[Kind]) -> Self {
+        let permissions =
+            kinds.iter().flat_map(|kind| verbs.iter().map(|verb| kind.permission(verb)));
+        let effect = if kinds.contains(&Kind::StatefulSet) {
+            Effect::ChangesStatefulSet
+        } else {
+            Effect::Isolated
+        };
+
+        Self::new(command, Needs::Permissions(permissions.collect()), effect)
+    }
+
+    /// An operation whose command is `kubectl exec`.
+    pub(crate) fn in_pod(command: CommandSpec) -> Self {
+        let permissions = vec![Kind::Pod.permission("get"), ("create", "", "pods/exec")];
+        Self::new(command, Needs::Permissions(permissions), Effect::Isolated)
+    }
+
+    /// An operation whose permissions are not checked with those of the plan, such as permissions
+    /// in the whole cluster.
+    pub(crate) fn unchecked(command: CommandSpec) -> Self {
+        Self::new(command, Needs::Permissions(Vec::new()), Effect::Isolated)
+    }
+
+    #[must_use]
+    pub(crate) fn with_timeout(self, limit: Duration) -> Self {
+        Self { command: self.command.with_timeout(limit), ..self }
+    }
+
+    #[must_use]
+    pub(crate) fn with_effect(self, effect: Effect) -> Self {
+        Self { effect, ..self }
+    }
+
+    pub fn command(&self) -> &CommandSpec {
+        &self.command
+    }
+
+    pub fn needs(&self) -> &Needs {
+        &self.needs
+    }
+
+    pub fn effect(&self) -> &Effect {
+        &self.effect
+    }
+}
+
+impl Effect {
+    /// The release that Helm changes. A migration changes another one than that of its plan.
+    pub(crate) fn helm_release(&self) -> Option<&str> {
+        match self {
+            Self::Deploys { release, .. }
+            | Self::RollsBack { release }
+            | Self::Uninstalls { release } => Some(release),
+            Self::Isolated
+            | Self::ChangesStatefulSet
+            | Self::StopsLastBroker
+            | Self::RecreatesClaim => None,
+        }
+    }
+}

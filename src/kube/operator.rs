@@ -1,0 +1,100 @@
+//! Kubectl commands for the RabbitMQ Cluster Operator and for the RabbitmqCluster of a release.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::kubectl::{call, call_without_namespace, patch_claims, patching};
+use super::objects::Kind;
+use super::objects::rabbitmq_cluster::PAUSE_LABEL;
+use super::op::Op;
+use super::target::Target;
+use crate::system::process::{CommandSpec, StdinPart};
+
+/// The resource, as kubectl takes it.
+pub const RESOURCE: &str = "rabbitmqclusters.rabbitmq.com";
+
+/// The manifest that installs the version of the operator that mqctl is tested with.
+pub const MANIFEST: &str =
+    "https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml";
+
+/// The label of the operator's Deployment.
+pub const SELECTOR: &str = "app.kubernetes.io/name=rabbitmq-cluster-operator";
+
+/// The field manager under which the operator writes a RabbitmqCluster back in its own notation.
+pub const FIELD_MANAGER: &str = "manager";
+
+/// Returns the release's RabbitmqCluster as `RESOURCE/NAME`.
+pub fn object(target: &Target) -> String {
+    format!("{RESOURCE}/{}", target.release)
+}
+
+/// Returns whether kubectl failed because the cluster lacks the operator's
+/// `CustomResourceDefinition`.
+pub fn is_missing(stderr: &str) -> bool {
+    stderr.contains("doesn't have a resource type \"rabbitmqclusters")
+}
+
+/// Prints the objects of a manifest from a file or a URL. It changes nothing.
+pub fn read_manifest(target: &Target, manifest: &str) -> CommandSpec {
+    let mut args = vec!["create", "--dry-run=client", "--validate=false"];
+    args.extend(["--filename", manifest, "--output", "json"]);
+    call_without_namespace(target, &args).with_timeout(Duration::from_secs(120))
+}
+
+/// Creates these objects, each in its own namespace. That needs permissions in the whole cluster.
+pub fn install(target: &Target, objects: &[Value]) -> Op {
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+
+    let mut args = vec!["apply", "--server-side", "--field-manager", "mqctl"];
+    args.extend(["--filename", "-", "--output", "name"]);
+    let apply = call_without_namespace(target, &args)
+        .with_stdin(vec![StdinPart::Text(list.to_string())])
+        .with_timeout(Duration::from_secs(120));
+    Op::unchecked(apply)
+}
+
+/// Waits until the operator runs. That needs permissions in the whole cluster.
+pub fn wait_until_available(target: &Target, limit: Duration) -> Op {
+    let timeout = format!("--timeout={}s", limit.as_secs());
+    let mut args = vec!["wait", "deployment", "--all-namespaces", "--selector", SELECTOR];
+    args.extend(["--for=condition=Available", &timeout]);
+
+    Op::unchecked(call_without_namespace(target, &args))
+        .with_timeout(limit + Duration::from_secs(10))
+}
+
+/// Reads the operator's Deployments in all namespaces.
+pub fn list_deployments(target: &Target) -> CommandSpec {
+    let args =
+        ["get", "deployments", "--all-namespaces", "--selector", SELECTOR, "--output", "json"];
+    call(target, &args)
+}
+
+/// Tells the operator to leave the release's objects alone.
+pub fn pause(target: &Target) -> Op {
+    let args = ["label", &object(target), "--overwrite", &format!("{PAUSE_LABEL}=true")];
+    patching(Kind::RabbitmqCluster, call(target, &args))
+}
+
+/// Waits up to 10 seconds until the operator has seen [`pause`]. A reconciliation that began
+/// earlier has ended by then.
+pub fn wait_until_paused(target: &Target) -> Op {
+    let reason = r#".status.conditions[?(@.type=="NoWarnings")].reason"#;
+    let condition = format!("--for=jsonpath={{{reason}}}=reconciliation paused");
+
+    let args = ["wait", &object(target), &condition, "--timeout", "10s"];
+    Op::on_objects(call(target, &args), &["list", "watch"], &[Kind::RabbitmqCluster])
+}
+
+pub fn resume(target: &Target) -> Op {
+    let args = ["label", &object(target), &format!("{PAUSE_LABEL}-")];
+    patching(Kind::RabbitmqCluster, call(target, &args))
+}
+
+/// Removes all owners from these volume claims, so that Kubernetes deletes them with no other
+/// object.
+pub fn disown_claims(target: &Target, claims: &[&str]) -> Op {
+    let patch = r#"{"metadata":{"ownerReferences":null}}"#;
+    patch_claims(target, claims, &["--type", "merge", "--patch", patch])
+}

@@ -1,0 +1,243 @@
+//! Kubectl commands of a recovery. They hold pods back, recreate the StatefulSet while its pods
+//! keep running, and let brokers start that wait for others.
+
+use serde_json::{Value, json};
+
+use super::annotations::RECOVERY_ANNOTATION;
+use super::kubectl::{self, annotate_stateful_set, call, exec, patching};
+use super::objects::Kind;
+use super::op::{Effect, Op};
+use super::target::{INSTANCE, Target};
+use crate::system::process::StdinPart;
+
+/// For brokers that would use up the whole grace period of their pods.
+const SHORT_GRACE: [&str; 2] = ["--grace-period", "10"];
+
+/// Applies an object with a field manager for recoveries. The ConfigMap of the evidence contains
+/// data of several field managers, and each of them changes only its own.
+pub fn apply_note(target: &Target, object: &Value) -> Op {
+    apply_as("mqctl-recovery", target, object)
+}
+
+/// Records a strategy that did not help. Like `apply_note`, it has its own field manager.
+pub fn note_tried(target: &Target, object: &Value) -> Op {
+    apply_as("mqctl-tried", target, object)
+}
+
+/// Saves the StatefulSet that an upgrade recreates, or removes the saved copy. Like `apply_note`,
+/// it has its own field manager.
+pub fn apply_saved_statefulset(target: &Target, object: &Value) -> Op {
+    apply_as("mqctl-upgrade", target, object)
+}
+
+fn apply_as(manager: &str, target: &Target, object: &Value) -> Op {
+    let apply = kubectl::apply_as(manager, target, vec![StdinPart::Text(object.to_string())]);
+    Op::on_objects(apply, &["create", "patch"], Kind::of(object).as_slice())
+}
+
+/// Returns the ConfigMap that makes the start gate of the built-in chart hold these pods back.
+pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {
+            "name": name,
+            "labels": {INSTANCE: target.release, "app.kubernetes.io/managed-by": "mqctl"},
+        },
+        "data": {"pods": pods.join("\n") + "\n"},
+    })
+}
+
+/// Opens the start gate of one pod, which otherwise notices a change of the ConfigMap only after a
+/// minute.
+pub fn open_start_gate(target: &Target, pod: &str) -> Op {
+    Op::in_pod(call(target, &["exec", pod, "--container", "start-gate", "--", "touch", "/tmp/go"]))
+}
+
+/// Deletes the StatefulSet, but keeps its pods running.
+pub fn delete_statefulset_keep_pods(target: &Target, set: &str) -> Op {
+    let args = ["delete", "statefulset", set, "--cascade=orphan", "--ignore-not-found"];
+    Op::on_objects(call(target, &args), &["delete"], &[Kind::StatefulSet])
+}
+
+/// Records on the StatefulSet that a recovery is in progress, or removes that record if `strategy`
+/// is `None`.
+pub fn annotate_recovery(target: &Target, strategy: Option<&str>) -> Op {
+    annotate_stateful_set(target, RECOVERY_ANNOTATION, strategy)
+}
+
+/// Checks that the StatefulSet starts at this ordinal. API servers before Kubernetes 1.27 drop the
+/// field; then the command fails, and no pod may start.
+pub fn require_ordinals(target: &Target, set: &str, start: usize) -> Op {
+    let condition = format!("--for=jsonpath={{.spec.ordinals.start}}={start}");
+    let args = ["wait", &format!("statefulset/{set}"), &condition, "--timeout", "5s"];
+    Op::on_objects(call(target, &args), &["list", "watch"], &[Kind::StatefulSet])
+        .with_effect(Effect::Isolated)
+}
+
+/// Sets the update strategy `OnDelete`. An apply cannot do that while another program owns a field
+/// of `rollingUpdate`.
+pub fn update_on_delete(target: &Target, set: &str) -> Op {
+    let patch = r#"{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}"#;
+    let args = ["patch", "statefulset", set, "--type", "merge", "--patch", patch];
+    patching(Kind::StatefulSet, call(target, &args))
+}
+
+/// Creates the file that makes the broker load its own copy of the metadata at its next start.
+/// Fails if the volume has no data of this broker.
+pub fn create_force_load_file(target: &Target, pod: &str, base: &str, broker: &str) -> Op {
+    run_script(target, pod, force_load_script(base, broker))
+}
+
+/// Removes the file that `create_force_load_file` created, in case no start has used it up.
+pub fn remove_force_load(target: &Target, pod: &str, base: &str, broker: &str) -> Op {
+    run_script(target, pod, in_data_folder(base, broker, "rm -f \"$dir/force_load\""))
+}
+
+/// Makes the headless Service resolve the names of pods that are not ready. Otherwise, brokers that
+/// wait for each other cannot find each other.
+pub fn publish_not_ready_addresses(target: &Target, headless: &str) -> Op {
+    kubectl::patch_service(target, headless, &json!({"spec": {"publishNotReadyAddresses": true}}))
+}
+
+/// Sets the first ordinal in a field that mqctl manages. The chart does not set this field, so Helm
+/// would remove it if only Helm managed it.
+pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
+    let object = json!({
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": set},
+        "spec": {"ordinals": {"start": start}},
+    });
+    apply_note(target, &object)
+}
+
+/// Ends the first process of the container, so that the kubelet restarts the container in the same
+/// pod.
+pub fn restart_container(target: &Target, pod: &str) -> Op {
+    run_script(target, pod, "kill -TERM 1\n".to_owned())
+}
+
+fn run_script(target: &Target, pod: &str, script: String) -> Op {
+    Op::in_pod(kubectl::exec_script(target, pod, &target.container, vec![StdinPart::Text(script)]))
+}
+
+/// Makes a Khepri broker that waits for a majority continue alone.
+pub fn boot_standalone(target: &Target, pod: &str) -> Op {
+    exec(target, pod, &["rabbitmqctl", "force_standalone_khepri_boot"])
+}
+
+/// Asks the broker in `pod` to remove another member from the cluster. The exit code proves
+/// nothing: 69 may mean that the member is removed.
+pub fn forget(target: &Target, pod: &str, broker: &str) -> Op {
+    exec(target, pod, &["rabbitmqctl", "forget_cluster_node", broker])
+}
+
+/// Makes a broker that has joined again a member of every quorum queue.
+pub fn grow_queues(target: &Target, pod: &str, broker: &str) -> Op {
+    exec(target, pod, &["rabbitmq-queues", "grow", broker, "all"])
+}
+
+/// Deletes a `PersistentVolumeClaim` without waiting. It disappears together with its pod, and the
+/// StatefulSet recreates both.
+pub fn delete_claim(target: &Target, claim: &str) -> Op {
+    let args = ["delete", "persistentvolumeclaim", claim, "--ignore-not-found", "--wait=false"];
+    Op::on_objects(call(target, &args), &["delete"], &[Kind::PersistentVolumeClaim])
+        .with_effect(Effect::RecreatesClaim)
+}
+
+/// Deletes pods with a short grace period, because their brokers would use up the whole one. Scale
+/// the StatefulSet down first, or it recreates the pods.
+pub fn delete_pods_with_short_grace(target: &Target, pods: &[String]) -> Op {
+    kubectl::delete_pods(target, pods, &[&SHORT_GRACE[..], &["--wait=false"]].concat())
+}
+
+/// Deletes pods whose brokers serve no clients, and waits until they are gone. The grace period is
+/// short: a container that has just started does not react to SIGTERM, and would use up the whole
+/// one. If the StatefulSet controller has already begun to delete a pod, the pod's own grace period
+/// counts.
+pub fn delete_pods_and_wait(target: &Target, pods: &[String]) -> Op {
+    kubectl::delete_pods_and_wait(target, pods, &SHORT_GRACE)
+}
+
+// Shell scripts
+
+/// Returns a script that does the same as `rabbitmqctl force_boot` on a stopped broker. It starts
+/// no Erlang VM, which would look for other brokers.
+pub fn force_load_script(base: &str, broker: &str) -> String {
+    in_data_folder(base, broker, "[ -e \"$dir/schema.DAT\" ] && touch \"$dir/force_load\"")
+}
+
+/// Returns a script that runs `command` with the broker's data folder in `$dir`. The container's
+/// variables take precedence over `base`, the chart's usual folder, and `broker`, the broker's name
+/// in the evidence. `broker` is needed because some charts do not set the broker's name with a
+/// variable.
+fn in_data_folder(base: &str, broker: &str, command: &str) -> String {
+    format!(
+        "dir=$RABBITMQ_MNESIA_DIR\n\
+         if [ -z \"$dir\" ]; then \
+         dir=${{RABBITMQ_MNESIA_BASE:-{base}}}/${{RABBITMQ_NODENAME:-{broker}}}; fi\n\
+         {command}\n"
+    )
+}
+
+/// Returns a script that copies a broker's data folder next to the original. It fails if there is
+/// not enough space. Older copies stay, because they may contain what an earlier force boot
+/// deleted.
+pub fn copy_folder(base: &str, broker: &str) -> String {
+    format!(
+        "set -eu\n\
+         folder={base}/{broker} copy={base}/mqctl-copy-of-{broker} n=1\n\
+         rm -rf \"$copy.new\"\n\
+         while [ -e \"$copy.$n\" ]; do n=$((n + 1)); done\n\
+         needs=$(du -sk \"$folder\" | cut -f 1)\n\
+         set -- $(df -Pk \"$folder\" | tail -n 1)\n\
+         has=$4\n\
+         if [ \"$needs\" -ge \"$has\" ]; then \
+         echo \"a copy of $folder needs $needs KiB, and $has are free\"; exit 1; fi\n\
+         cp -a \"$folder\" \"$copy.new\"\n\
+         mv \"$copy.new\" \"$copy.$n\"\n"
+    )
+}
+
+/// Returns a script that writes the list of a broker's feature flags, either completely or not at
+/// all. It first keeps a copy of the old file, and fails if there is no old file.
+pub fn write_feature_flags_script(base: &str, broker: &str, list: &str) -> String {
+    format!(
+        "set -eu\n\
+         file=${{RABBITMQ_MNESIA_BASE:-{base}}}/{broker}-feature_flags\n\
+         if ! [ -e \"$file.mqctl\" ]; then \
+         cp \"$file\" \"$file.copy\"; mv \"$file.copy\" \"$file.mqctl\"; fi\n\
+         cat >\"$file.new\" <<'FLAGS'\n\
+         {list}\n\
+         FLAGS\n\
+         mv \"$file.new\" \"$file\"\n"
+    )
+}
+
+/// Returns a script that lets a broker of RabbitMQ 3 start again after an interrupted schema
+/// upgrade. At first, it only removes the lock file, so that the upgrade continues or starts again.
+/// If that upgrade fails too, the script restores the copy that RabbitMQ made before the upgrade,
+/// and keeps the failed folder. The file `mqctl-unlocked-NODE` next to the folder records that the
+/// lock file was already removed since the broker last booted. Source: RabbitMQ 3.x,
+/// `rabbit_upgrade.erl`: the copy is complete before the lock file exists.
+pub fn remove_upgrade_lock(base: &str, broker: &str) -> String {
+    format!(
+        "set -eu\n\
+         folder={base}/{broker} tried={base}/mqctl-unlocked-{broker} \
+         copy={base}/mqctl-copy-of-{broker} n=1\n\
+         lock=$folder/schema_upgrade_lock backup=$folder-upgrade-backup\n\
+         if ! [ -e \"$lock\" ]; then exit 0; fi\n\
+         if ! [ -e \"$tried\" ] || [ \"$folder/rabbit_serial\" -nt \"$tried\" ]; then \
+         touch \"$tried\"; rm \"$lock\"; exit 0; fi\n\
+         if ! [ -d \"$backup\" ]; then \
+         echo \"the upgrade of $folder failed again, and RabbitMQ made no copy\"; exit 1; fi\n\
+         rm -rf \"$copy.new\"\n\
+         cp -a \"$backup\" \"$copy.new\"\n\
+         rm -f \"$copy.new/schema_upgrade_lock\"\n\
+         while [ -e \"$copy.$n\" ]; do n=$((n + 1)); done\n\
+         mv \"$folder\" \"$copy.$n\"\n\
+         mv \"$copy.new\" \"$folder\"\n\
+         rm \"$tried\"\n"
+    )
+}

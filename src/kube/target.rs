@@ -1,0 +1,145 @@
+//! The target of a run: the cluster, the namespace and the release.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::text::Command;
+
+/// The label of the objects that mqctl creates itself. Its value is the release name.
+pub const INSTANCE: &str = "app.kubernetes.io/instance";
+
+/// The cluster, the namespace and the release that a run works on. They are determined at the start
+/// and passed to every child process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Target {
+    #[serde(skip)]
+    pub kubeconfig: Option<PathBuf>,
+    /// The kube context; `None` inside a pod, where kubectl uses its service account.
+    pub context: Option<String>,
+    pub namespace: String,
+    pub release: String,
+    /// The name of the StatefulSet. It depends on the chart.
+    #[serde(skip)]
+    pub stateful_set: String,
+    /// The key of the label that the chart gives all its objects. The value of the label is the
+    /// release name.
+    #[serde(skip)]
+    pub label: String,
+    /// The label selector for the broker pods. It may select other pods of the release if the pod
+    /// labels of the chart are unknown.
+    #[serde(skip)]
+    pub broker_selector: String,
+    /// The name of the broker container. It depends on the chart.
+    #[serde(skip)]
+    pub container: String,
+    /// Whether the RabbitMQ Cluster Operator creates the StatefulSet, from a RabbitmqCluster with
+    /// the release's name.
+    #[serde(skip)]
+    pub has_operator: bool,
+}
+
+impl Target {
+    pub fn context_name(&self) -> &str {
+        self.context.as_deref().unwrap_or("in-cluster")
+    }
+
+    /// A kubectl command for the user to paste. The command names the cluster and the
+    /// namespace of this run, so that it works even if the current context changes. kubectl ignores
+    /// the namespace for cluster-wide objects.
+    ///
+    /// Each argument is one word, and is quoted if necessary.
+    pub fn kubectl(&self, arguments: &[&str]) -> Command {
+        self.command_line("kubectl", "--context", arguments)
+    }
+
+    /// A Helm command for the user to paste, for the same cluster and namespace as
+    /// `kubectl`.
+    pub fn helm(&self, arguments: &[&str]) -> Command {
+        self.command_line("helm", "--kube-context", arguments)
+    }
+
+    /// Returns the kubectl command that runs a program in the broker's container, for the user to
+    /// paste.
+    pub fn exec(&self, pod: &str, command: &[&str]) -> Command {
+        self.kubectl(&["exec", pod, "--container", &self.container, "--"]).args(command)
+    }
+
+    /// Returns the command of `exec` for a program that asks the user a question.
+    pub fn exec_interactive(&self, pod: &str, command: &[&str]) -> Command {
+        self.kubectl(&["exec", "-it", pod, "--container", &self.container, "--"]).args(command)
+    }
+
+    fn command_line(&self, program: &str, context_flag: &str, arguments: &[&str]) -> Command {
+        let mut command = Command::new([program]);
+        if let Some(file) = &self.kubeconfig {
+            command = command.args(["--kubeconfig", &file.to_string_lossy()]);
+        }
+        if let Some(context) = &self.context {
+            command = command.args([context_flag, context]);
+        }
+        command.args(["--namespace", &self.namespace]).args(arguments)
+    }
+
+    /// Returns the first line of a report: the kube context, the namespace and the release.
+    pub fn headline(&self) -> String {
+        format!("{} / {} / {}", self.context_name(), self.namespace, self.release)
+    }
+
+    pub(crate) fn first_pod(&self) -> String {
+        format!("{}-0", self.stateful_set)
+    }
+
+    /// Returns the label selector for all objects of the chart.
+    pub fn selector(&self) -> String {
+        format!("{}={}", self.label, self.release)
+    }
+
+    /// Returns whether the broker pods have the release label. The pods of an external chart may
+    /// have other labels.
+    pub(crate) fn labels_pods(&self) -> bool {
+        self.broker_selector.split(',').any(|label| label == self.selector())
+    }
+
+    /// Returns the label selector for kubectl commands that change the broker pods.
+    pub(crate) fn pod_selector(&self) -> String {
+        if self.labels_pods() { self.selector() } else { self.broker_selector.clone() }
+    }
+
+    /// Returns the labels for objects that mqctl creates itself. They include the release label, so
+    /// that `selector` finds these objects together with those of the chart.
+    pub fn own_labels(&self) -> Value {
+        let mut labels = json!({INSTANCE: self.release, "app.kubernetes.io/managed-by": "mqctl"});
+        labels[&self.label] = self.release.as_str().into();
+        labels
+    }
+
+    /// Returns the target as `CONTEXT/NAMESPACE/RELEASE`, for logs and scripts.
+    pub fn path(&self) -> String {
+        format!("{}/{}/{}", self.context_name(), self.namespace, self.release)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_cluster_and_namespace_to_commands() {
+        let mut target = Target { namespace: "mq".to_owned(), ..Target::default() };
+        assert_eq!(target.kubectl(&["get", "pods"]).to_string(), "kubectl --namespace mq get pods");
+
+        target.context = Some("me@prod eu".to_owned());
+        target.kubeconfig = Some("/etc/k".into());
+        assert_eq!(
+            [target.kubectl(&["get", "pods"]), target.helm(&["history", "q"])]
+                .map(|command| command.to_string()),
+            [
+                "kubectl --kubeconfig /etc/k --context 'me@prod eu' --namespace mq get pods",
+                "helm --kubeconfig /etc/k --kube-context 'me@prod eu' --namespace mq history q"
+            ]
+        );
+    }
+}

@@ -1,0 +1,30 @@
+//! Reads the versions of kubectl and of the cluster.
+
+use serde::Deserialize;
+
+use super::kubectl::call;
+use super::target::Target;
+use crate::system::process::{CommandSpec, Program};
+
+pub fn version() -> CommandSpec {
+    CommandSpec::new(Program::Kubectl, ["version", "--client", "--output", "json"])
+}
+
+/// Reads the versions of kubectl and, if the API server answers, of the cluster.
+pub fn versions(target: &Target) -> CommandSpec {
+    call(target, &["version", "--output", "json"])
+}
+
+/// The output of `version` and `versions`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Versions {
+    pub client_version: Option<VersionInfo>,
+    pub server_version: Option<VersionInfo>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VersionInfo {
+    pub git_version: String,
+}

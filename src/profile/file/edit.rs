@@ -1,0 +1,135 @@
+//! Changes one field in the text of a profile, and keeps its comments and its layout.
+
+use std::ops::Range;
+
+use serde_json::Value;
+
+use crate::profile::shortcuts::is_version;
+use crate::system::yaml::{self, Document};
+
+pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
+    with_field(text, &["replicas"], replicas.into())
+}
+
+/// Sets `image.tag` if the profile has that field, and otherwise `version`.
+pub(crate) fn with_tag(text: &str, tag: &str) -> Option<String> {
+    if yaml::read(text).ok()?.place(&["image", "tag"]).is_some() {
+        return with_field(text, &["image", "tag"], tag.into());
+    }
+
+    let version = tag.strip_suffix("-management").filter(|version| is_version(version))?;
+    with_field(text, &["version"], version.into())
+}
+
+/// Returns `None` if the text is not a profile, or if the change would affect another field. Only a
+/// field at the top level can be added.
+fn with_field(text: &str, path: &[&str], value: Value) -> Option<String> {
+    let document = yaml::read(text).ok()?;
+    let key = path.last()?;
+    let is_json = text.trim_start().starts_with('{');
+    let written = match &value {
+        Value::String(string) if !is_json => yaml::scalar(string),
+        other => other.to_string(),
+    };
+
+    let mut changed = text.to_owned();
+    if document.place(path).is_some() {
+        changed.replace_range(value_range(text, &document, path)?, &written);
+    } else if let Some(range) = commented_default(text, key) {
+        changed.replace_range(range, &format!("\n{key}: {written}  "));
+    } else {
+        let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        let field = if is_json {
+            format!("\"{key}\": {written}, ")
+        } else {
+            format!("{key}: {written}{line_end}")
+        };
+        changed.insert_str(offset(text, document.key_place(&["namespace"])?)?, &field);
+    }
+
+    // The edit works on text, so mqctl reads the result and checks that nothing else has changed.
+    let mut expected = document.value;
+    *path.iter().fold(&mut expected, |parent, key| &mut parent[*key]) = value;
+    (yaml::read(&changed).ok()?.value == expected).then_some(changed)
+}
+
+/// Returns the bytes of a scalar, including its quotes.
+fn value_range(text: &str, document: &Document, path: &[&str]) -> Option<Range<usize>> {
+    let start = offset(text, document.place(path)?)?;
+    if let Some(plain) = document.plain(path) {
+        return Some(start..start + plain.len());
+    }
+
+    let quote = text[start..].chars().next().filter(|first| matches!(first, '"' | '\''))?;
+    let length = text[start + 1..].find(quote)? + 2;
+    Some(start..start + length)
+}
+
+/// Returns the bytes of a default that `mqctl init` writes as a comment, such as `# replicas: 3`.
+fn commented_default(text: &str, key: &str) -> Option<Range<usize>> {
+    let prefix = format!("\n# {key}: ");
+    let start = text.find(&prefix)?;
+    let (number, rest) =
+        text[start + prefix.len()..].split_once(|c: char| !c.is_ascii_digit() && c != '.')?;
+
+    if number.is_empty() || !rest.trim_start().starts_with('#') {
+        return None;
+    }
+    Some(start..start + prefix.len() + number.len())
+}
+
+/// Returns the byte offset of a line and a column, which both count from 1.
+fn offset(text: &str, (line, column): yaml::Position) -> Option<usize> {
+    let start: usize = text.split_inclusive('\n').take(line.checked_sub(1)?).map(str::len).sum();
+    let (in_line, _) = text[start..].char_indices().nth(column.checked_sub(1)?)?;
+    Some(start + in_line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_only_the_number_of_brokers() {
+        for (text, expected) in [
+            ("namespace: q # é\nreplicas: 3 # odd\n", "namespace: q # é\nreplicas: 5 # odd\n"),
+            ("namespace: q\n# replicas: 3   # odd\n", "namespace: q\nreplicas: 5     # odd\n"),
+            ("format: 1\r\nnamespace: q\r\n", "format: 1\r\nreplicas: 5\r\nnamespace: q\r\n"),
+            (
+                "namespace: q\nvalues: {replicas: 3}",
+                "replicas: 5\nnamespace: q\nvalues: {replicas: 3}",
+            ),
+            (
+                r#"{"a":"é","replicas":3,"namespace":"q"}"#,
+                r#"{"a":"é","replicas":5,"namespace":"q"}"#,
+            ),
+            (r#"{"namespace":"q"}"#, r#"{"replicas": 5, "namespace":"q"}"#),
+        ] {
+            assert_eq!(with_replicas(text, 5).as_deref(), Some(expected));
+        }
+        assert_eq!(with_replicas("  namespace: q\n", 5), None);
+    }
+
+    #[test]
+    fn changes_the_field_that_sets_the_image_tag() {
+        for (text, expected) in [
+            ("namespace: q\nversion: '3.10.8' # old\n", "namespace: q\nversion: 4.2.5 # old\n"),
+            (
+                "namespace: q\n# version: 4.3.6   # default\n",
+                "namespace: q\nversion: 4.2.5     # default\n",
+            ),
+            (
+                "# version: 2 of it\nnamespace: q\n",
+                "# version: 2 of it\nversion: 4.2.5\nnamespace: q\n",
+            ),
+            (
+                "image: {tag: \"3.10\", repository: r}\n",
+                "image: {tag: 4.2.5-management, repository: r}\n",
+            ),
+            (r#"{"image":{"tag":"3.10.8"}}"#, r#"{"image":{"tag":"4.2.5-management"}}"#),
+        ] {
+            assert_eq!(with_tag(text, "4.2.5-management").as_deref(), Some(expected));
+        }
+        assert_eq!(with_tag("namespace: q\nversion: 4.0.5\n", "4.2.5-alpine"), None);
+    }
+}

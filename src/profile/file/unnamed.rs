@@ -1,0 +1,71 @@
+//! Chooses the profile for a command that the user has run without a name.
+
+use std::path::PathBuf;
+use std::sync::Once;
+
+use super::search::{SearchPath, list};
+use crate::error::{ErrorKind, Failure};
+use crate::text::{Command, mqctl};
+use crate::ui::output;
+
+/// The commands that use the only profile. All others need its name, because they can delete data
+/// or lock clients out: an empty variable in `mqctl delete $NAME --yes` must not select a cluster.
+const NAME_IS_OPTIONAL: &[&str] = &[
+    "check",
+    "connect",
+    "credentials show",
+    "credentials verify",
+    "definitions export",
+    "doctor",
+    "inspect",
+    "install",
+    "logs",
+    "plan",
+    "profile check",
+    "start",
+    "status",
+    "upgrade",
+];
+
+/// Returns the path of the only profile, and tells the user about it.
+///
+/// # Errors
+/// No profile exists, several exist, or the command needs the name.
+pub(crate) fn only_profile(search_path: &SearchPath, command: &str) -> Result<PathBuf, Failure> {
+    // Some commands load their profile twice.
+    static NOTICE: Once = Once::new();
+
+    match list(search_path).as_slice() {
+        [] => {
+            let hint = mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml");
+            Err(missing_name("no profile exists").hint(hint))
+        }
+        [only] if NAME_IS_OPTIONAL.contains(&command) => {
+            NOTICE.call_once(|| {
+                output::print_status(format!("using the only profile, {}", only.path.display()));
+            });
+            Ok(only.path.clone())
+        }
+        [only] => {
+            let hint = with_name(command, &only.name).comment("with the same flags");
+            Err(missing_name(&format!("`{command}` always needs one")).hint(hint))
+        }
+        several => {
+            let names: Vec<&str> = several.iter().map(|entry| entry.name.as_str()).collect();
+            let reason = format!("several exist: {}", names.join(", "));
+            Err(missing_name(&reason).hint(with_name(command, "NAME")))
+        }
+    }
+}
+
+fn missing_name(reason: &str) -> Failure {
+    Failure::new(ErrorKind::Usage, format!("no profile name given, and {reason}"))
+}
+
+/// `command` may have several words, such as `credentials show`.
+fn with_name(command: &str, name: &str) -> Command {
+    let needs_no_cluster =
+        matches!(command.split(' ').next(), Some("chart" | "inspect" | "profile"));
+    let command = Command::mqctl(command.split(' ')).args([name]);
+    if needs_no_cluster { command.offline() } else { command }
+}

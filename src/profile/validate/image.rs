@@ -1,0 +1,84 @@
+//! The section `image` of a profile.
+
+use schemars::JsonSchema;
+
+use super::raw::RawProfile;
+use super::section::{Expected, Section};
+use crate::profile::Image;
+use crate::profile::errors::Diagnostics;
+use crate::system::units::is_name_char;
+use crate::system::yaml::sanitize;
+
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+pub(super) struct RawImage<'a> {
+    /// Image without its tag. The built-in chart needs the layout of the official image.
+    #[schemars(pattern("^([A-Za-z0-9][A-Za-z0-9._:-]*/)*[a-z0-9][a-z0-9._-]*$"))]
+    #[schemars(extend("default" = Image::REPOSITORY))]
+    #[schemars(extend("examples" = ["registry.example/mq/rabbitmq"]))]
+    pub(super) repository: Option<&'a str>,
+
+    /// Tag of the image, RabbitMQ 3.10 to 4.3. May end in a digest, @sha256:….
+    #[schemars(pattern("^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$"))]
+    #[schemars(extend("default" = Image::TAG, "examples" = ["4.0.5-management"]))]
+    pub(super) tag: Option<&'a str>,
+}
+
+impl<'a> RawImage<'a> {
+    pub(super) fn read(top: &Section<'a>, errors: &mut Diagnostics) -> Self {
+        let section = top.section::<Self>("image", errors);
+        Self {
+            repository: section.text("repository", Expected::Text, errors),
+            tag: section.text("tag", Expected::Text, errors),
+        }
+    }
+}
+
+/// The image that `image` and `version` name, with defaults for missing keys.
+pub(super) fn check(file: &RawProfile, errors: &mut Diagnostics) -> Image {
+    let repository = file.image.repository.unwrap_or(Image::REPOSITORY);
+    if let Err(advice) = check_repository(repository) {
+        let text = format!("{advice}, found `{}`", sanitize(repository));
+        errors.at_value(&["image", "repository"], text);
+    }
+
+    let tag = file.image.tag.or(file.version_tag.as_deref()).unwrap_or(Image::TAG);
+    if !is_valid_tag(tag) {
+        let text = format!("expected a tag such as {}, found `{}`", Image::TAG, sanitize(tag));
+        errors.at_value(&["image", "tag"], text);
+    }
+
+    Image { repository: repository.to_owned(), tag: tag.to_owned() }
+}
+
+/// Checks the name of an image: lower-case path components, with an optional host and port before
+/// them. This follows the grammar of the OCI distribution project's `reference` package.
+fn check_repository(repository: &str) -> Result<(), &'static str> {
+    let (host, path) = repository.rsplit_once('/').unwrap_or(("", repository));
+    if path.contains([':', '@']) {
+        return Err("expected no tag or digest; write it into `image.tag`");
+    }
+
+    let is_valid = host.chars().all(|c| is_name_char(c) || matches!(c, '/' | ':'))
+        && path.chars().all(|c| is_name_char(c) && !c.is_ascii_uppercase())
+        && repository.split('/').all(|part| part.starts_with(|c: char| c.is_ascii_alphanumeric()));
+    if !is_valid {
+        return Err("expected an image such as rabbitmq or registry.example/mq/rabbitmq");
+    }
+    Ok(())
+}
+
+fn is_valid_tag(text: &str) -> bool {
+    let tag = match text.split_once("@sha256:") {
+        Some((tag, digest)) if is_digest(digest) => tag,
+        Some(_) => return false,
+        None => text,
+    };
+    tag.len() <= 128
+        && tag.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+        && tag.chars().all(is_name_char)
+}
+
+fn is_digest(text: &str) -> bool {
+    text.len() == 64 && text.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'))
+}

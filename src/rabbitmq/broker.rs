@@ -1,0 +1,353 @@
+//! The one way to ask a broker or to change it: a call of a function in `erlang/`, with JSON in and
+//! out.
+//!
+//! mqctl sends the source of the modules with each call, and the broker interprets it. So the same
+//! text runs on every version of Erlang, and nothing stays in the broker. `call.sh` is the part
+//! that runs in the container.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use include_dir::{Dir, File, include_dir};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use strum::{EnumIter, IntoStaticStr};
+use zeroize::Zeroizing;
+
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec, Stdin, StdinPart, StdinSource, compress};
+
+static MODULES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/src/rabbitmq/erlang");
+
+/// Defines the shell function `call_broker`.
+pub(crate) const SCRIPT: &str = include_str!("call.sh");
+
+// The exit codes of `call.sh`.
+const UNREACHABLE: i32 = 69;
+const FUNCTION_FAILED: i32 = 70;
+const TIMED_OUT: i32 = 124;
+
+/// A function that mqctl calls in a broker. The Erlang module describes its input and its result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+pub enum Function {
+    #[strum(serialize = "mqctl_status:read")]
+    ReadStatus,
+    #[strum(serialize = "mqctl_queues:list")]
+    ListQueues,
+    #[strum(serialize = "mqctl_clients:list")]
+    ListClients,
+
+    #[strum(serialize = "mqctl_credentials:disclose")]
+    DiscloseCredentials,
+    #[strum(serialize = "mqctl_credentials:change_password")]
+    ChangePassword,
+    #[strum(serialize = "mqctl_credentials:open_users")]
+    ListOpenUsers,
+    #[strum(serialize = "mqctl_tls:log_in")]
+    LogInOverTls,
+
+    #[strum(serialize = "mqctl_users:read")]
+    ReadUsers,
+    #[strum(serialize = "mqctl_users:write")]
+    WriteUsers,
+    #[strum(serialize = "mqctl_users:delete")]
+    DeleteUsers,
+
+    #[strum(serialize = "mqctl_definitions:export")]
+    ExportDefinitions,
+    #[strum(serialize = "mqctl_definitions:import")]
+    ImportDefinitions,
+    #[strum(serialize = "mqctl_definitions:find_refused")]
+    FindRefusedDefinition,
+    #[strum(serialize = "mqctl_definitions:delete")]
+    DeleteDefinitions,
+
+    #[strum(serialize = "mqctl_migration:inventory")]
+    ReadInventory,
+    #[strum(serialize = "mqctl_migration:create_user")]
+    CreateMigrationUser,
+    #[strum(serialize = "mqctl_migration:delete_user")]
+    DeleteMigrationUser,
+    #[strum(serialize = "mqctl_migration:create_shovels")]
+    CreateShovels,
+    #[strum(serialize = "mqctl_migration:delete_shovels")]
+    DeleteShovels,
+
+    #[strum(serialize = "mqctl_members:place")]
+    PlaceMembers,
+    #[strum(serialize = "mqctl_members:leave")]
+    LeaveCluster,
+    #[strum(serialize = "mqctl_streams:shrink")]
+    ShrinkStreams,
+    #[strum(serialize = "mqctl_streams:verify")]
+    VerifyStreams,
+    #[strum(serialize = "mqctl_repair:repair")]
+    RepairQueues,
+
+    #[strum(serialize = "mqctl_cluster:evidence")]
+    ReadEvidence,
+    #[strum(serialize = "mqctl_cluster:await_dispensable")]
+    AwaitDispensable,
+    #[strum(serialize = "mqctl_cluster:force_load")]
+    ForceLoad,
+    #[strum(serialize = "mqctl_cluster:shrink_quorum_queues")]
+    ShrinkQuorumQueues,
+    #[strum(serialize = "mqctl_cluster:require_forgotten")]
+    RequireForgotten,
+}
+
+impl Function {
+    /// `MODULE:FUNCTION`.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// `input` must be a JSON object. The call has a time limit of 25 seconds.
+    pub fn with(self, input: Value) -> Call {
+        Call { function: self, input, hidden: Vec::new(), limit: Duration::from_secs(25) }
+    }
+
+    pub fn without_input(self) -> Call {
+        self.with(json!({}))
+    }
+}
+
+/// A function with its input.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Call {
+    function: Function,
+    input: Value,
+    /// Fields of the input that are read only when the command starts.
+    hidden: Vec<(&'static str, StdinPart)>,
+    limit: Duration,
+}
+
+impl Call {
+    /// Adds a field that no plan and no trace shows, such as a password. `json` must yield a JSON
+    /// value.
+    #[must_use]
+    pub fn hiding(mut self, field: &'static str, json: StdinPart) -> Self {
+        self.hidden.push((field, json));
+        self
+    }
+
+    /// After this time mqctl stops waiting. The function goes on in the broker.
+    #[must_use]
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.limit = limit;
+        self
+    }
+
+    /// The command fails if the function does. [`read`] parses its output.
+    pub fn on(&self, target: &Target, pod: &str) -> CommandSpec {
+        // The script ignores its argument, which tells the reader of a plan what the command does.
+        let shell = ["sh", "-s", self.function.name()];
+        let stdin =
+            [vec![StdinPart::hidden("script", SCRIPT.to_owned())], self.shell_line()].concat();
+
+        // The script first waits up to 8 seconds for a sign of life.
+        kubectl::exec_with_input(target, pod, &shell, stdin)
+            .with_timeout(self.limit + Duration::from_secs(15))
+    }
+
+    /// The call as an operation for a step of a plan.
+    pub fn op(&self, target: &Target, pod: &str) -> Op {
+        Op::in_pod(self.on(target, pod))
+    }
+
+    /// A line for a script that begins with [`SCRIPT`].
+    pub(crate) fn shell_line(&self) -> Vec<StdinPart> {
+        let name = self.function.name();
+        vec![
+            StdinPart::Text(format!("call_broker {} '", self.limit.as_secs())),
+            StdinPart::Source(Arc::new(Interpreter {
+                functions: vec!["mqctl_request:answer", name],
+            })),
+            StdinPart::Text(within_single_quotes(&format!(
+                ", Call('mqctl_request:answer', [Call, '{name}', <<"
+            ))),
+            StdinPart::Compressed(self.json()),
+            StdinPart::Text(">>]).'\n".to_owned()),
+        ]
+    }
+
+    fn json(&self) -> Stdin {
+        let visible = self.input.to_string();
+        let mut parts =
+            vec![StdinPart::Text(visible.strip_suffix('}').unwrap_or(&visible).to_owned())];
+
+        let mut separator = if self.input == json!({}) { "" } else { "," };
+        for (field, value) in &self.hidden {
+            parts.extend([StdinPart::Text(format!("{separator}\"{field}\":")), value.clone()]);
+            separator = ",";
+        }
+
+        parts.push(StdinPart::Text("}".to_owned()));
+        Stdin(parts)
+    }
+}
+
+/// An Erlang expression in one line that binds `Call`, which calls these functions. It stands in
+/// single quotes of a shell.
+#[derive(Debug)]
+pub(crate) struct Interpreter {
+    pub(crate) functions: Vec<&'static str>,
+}
+
+impl Interpreter {
+    pub(crate) fn expression(&self) -> String {
+        // The last function of this module becomes an anonymous one.
+        let module = MODULES.get_file("mqctl_interpreter.erl").and_then(File::contents_utf8);
+        let (_, load) = module.unwrap_or_default().split_once("\nload(").unwrap_or_default();
+        let function = code_lines(load).collect::<Vec<_>>().join(" ");
+
+        let source = compress(self.source().as_bytes());
+        within_single_quotes(&format!(
+            "Call = (fun({} end)(zlib:gunzip(<<{}>>))",
+            function.trim_end_matches('.'),
+            *source
+        ))
+    }
+
+    /// The modules of the functions, and all that these call.
+    fn source(&self) -> String {
+        let mut unsent: Vec<_> = MODULES.files().collect();
+        let mut references = self.functions.join("\n");
+        let mut source = String::new();
+
+        let call_prefix = |file: &File<'_>| file.path().display().to_string().replace(".erl", ":");
+        while let Some(needed) =
+            unsent.iter().position(|file| references.contains(&call_prefix(file)))
+        {
+            let text = unsent.swap_remove(needed).contents_utf8().unwrap_or_default();
+            let code = code_lines(text).collect::<Vec<_>>().join("\n") + "\n";
+            references += &code;
+            source += &code;
+        }
+        source
+    }
+}
+
+impl StdinSource for Interpreter {
+    fn read(&self) -> anyhow::Result<Zeroizing<String>> {
+        Ok(self.expression().into())
+    }
+}
+
+impl fmt::Display for Interpreter {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Erlang modules")
+    }
+}
+
+fn code_lines(erlang: &str) -> impl Iterator<Item = &str> {
+    erlang.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('%'))
+}
+
+fn within_single_quotes(text: &str) -> String {
+    text.replace('\'', r"'\''")
+}
+
+/// The JSON that a function has returned, as text.
+pub(crate) fn answer(reply: &CommandOutput) -> Option<&str> {
+    reply.stdout.lines().find_map(|line| line.strip_prefix("mqctl "))
+}
+
+/// Parses the result of a function.
+///
+/// # Errors
+/// One line that says why there is no result.
+pub fn read<T: DeserializeOwned>(reply: &CommandOutput) -> Result<T, String> {
+    if let Some(json) = answer(reply) {
+        return serde_json::from_str(json)
+            .map_err(|error| format!("the broker's answer is not JSON: {error}"));
+    }
+    if reply.timed_out || reply.code == Some(TIMED_OUT) {
+        return Err("the broker did not answer in time".to_owned());
+    }
+
+    let line = reply.stderr.lines().map(str::trim).find(|line| !matches!(*line, "" | "Error:"));
+    let reason = line.unwrap_or("the broker did not answer").trim_start_matches("Error: ");
+    Err(reason.to_owned())
+}
+
+/// The reason with which a function has failed. `None` if it has succeeded, or has not come to an
+/// end.
+pub(crate) fn refusal(reply: &CommandOutput) -> Option<&str> {
+    if reply.code != Some(FUNCTION_FAILED) {
+        return None;
+    }
+    kubectl::container_error(&reply.stderr)
+}
+
+/// The error for a failed call. Its kind is transient if a later call may succeed.
+pub(crate) fn failure(operation: &str, reply: &CommandOutput) -> Failure {
+    /// How kubectl and `mqctl_definitions` report that a broker is starting or being replaced.
+    const RESTARTING: [&str; 5] = [
+        "container not found",
+        "Error from server (NotFound): pods",
+        "does not have a host assigned",
+        "(ServiceUnavailable)",
+        "the broker is not running",
+    ];
+
+    // A signal ends the shell when its container stops.
+    let was_cut_off = matches!(reply.code, Some(UNREACHABLE | TIMED_OUT | 137 | 143));
+    let failure = kubectl::from_output(operation, reply);
+    if was_cut_off || RESTARTING.iter().any(|text| reply.stderr.contains(text)) {
+        return Failure { kind: ErrorKind::Unreachable, ..failure };
+    }
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::IntoEnumIterator as _;
+
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+    use crate::system::secret::SecretKind;
+
+    #[test]
+    fn sends_the_modules_that_a_function_needs_and_no_others() {
+        let source = Interpreter { functions: vec![Function::LogInOverTls.name()] }.source();
+        let modules: Vec<&str> =
+            source.lines().filter_map(|line| line.strip_prefix("-module(mqctl_")).collect();
+        assert!(modules.contains(&"tls).") && modules.contains(&"credentials)."), "{modules:?}");
+        assert!(!modules.contains(&"queues)."), "{modules:?}");
+    }
+
+    #[test]
+    fn each_function_exists() {
+        for function in Function::iter() {
+            let (_, name) = function.name().split_once(':').unwrap();
+            let source = Interpreter { functions: vec![function.name()] }.source();
+            assert!(source.contains(&format!("-spec {name}(map()) ->")), "{function:?}");
+        }
+    }
+
+    #[test]
+    fn hidden_fields_complete_the_input() {
+        let password = || StdinPart::JsonSecret(SecretKind::Password);
+        let call =
+            Function::ChangePassword.with(json!({"username": "a"})).hiding("password", password());
+        assert_eq!(call.json().to_string(), r#"{"username":"a","password":(password)}"#);
+
+        let call = Function::ChangePassword
+            .without_input()
+            .hiding("one", password())
+            .hiding("two", password());
+        assert_eq!(call.json().to_string(), r#"{"one":(password),"two":(password)}"#);
+    }
+
+    #[test]
+    fn says_why_there_is_no_answer() {
+        let reason = |code, stderr| read::<Value>(&reply(code, "", stderr)).unwrap_err();
+        assert_eq!(reason(69, "Error: unable to connect\ncommand terminated"), "unable to connect");
+        assert_eq!(reason(124, ""), "the broker did not answer in time");
+    }
+}

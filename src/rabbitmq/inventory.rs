@@ -1,0 +1,191 @@
+//! The queues, messages and clients of a cluster, before and after its messages are migrated.
+
+use std::collections::HashSet;
+
+use serde::Deserialize;
+use serde_json::json;
+
+use super::broker::{self, Function};
+use super::queues::{COUNT_LIMIT, Queue};
+use super::shovels::{PREFIX, Shovel, USER};
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::text::printable;
+
+/// A client connection of any protocol, to any broker. The shovels of a migration are no clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct ClientConnection {
+    host: String,
+    port: Option<u16>,
+    user: String,
+}
+
+/// All queues and clients of a cluster, as one broker reports them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClusterInventory {
+    pub version: String,
+    /// The durable queues, with their counts. Those whose names begin with `amq.` are left out,
+    /// because no broker accepts such a name from a shovel or an import.
+    pub queues: Vec<Queue>,
+    /// Messages in queues that do not outlive a restart or their client.
+    pub transient_messages: u64,
+    /// `None` if a broker did not report its clients.
+    pub clients: Option<Vec<ClientConnection>>,
+    pub plugins: Vec<String>,
+    /// Whether the user exists with which the shovels of a migration log in.
+    pub has_migration_user: bool,
+    /// The shovels of a migration.
+    pub shovels: Vec<Shovel>,
+    /// The number of all other shovels and of the federation upstreams.
+    pub other_links: u64,
+}
+
+/// Asks one broker for the inventory of its cluster.
+pub fn query(target: &Target, pod: &str) -> CommandSpec {
+    Function::ReadInventory
+        .with(json!({"user": USER, "prefix": PREFIX}))
+        .within(COUNT_LIMIT)
+        .on(target, pod)
+}
+
+/// `None` if the broker did not answer.
+pub fn read(reply: &CommandOutput) -> Option<ClusterInventory> {
+    broker::read(reply).ok()
+}
+
+impl ClientConnection {
+    /// Describes the connection for people, such as `10.1.2.3:4711 (user shop)`.
+    pub fn shown(&self) -> String {
+        let port = self.port.map_or_else(String::new, |port| format!(":{port}"));
+        printable::one_line(&format!("{}{port} (user {})", self.host, self.user))
+    }
+}
+
+impl ClusterInventory {
+    /// Returns the queues that a shovel can empty.
+    pub fn transferable_queues(&self) -> impl Iterator<Item = &Queue> {
+        self.queues.iter().filter(|queue| !queue.is_stream())
+    }
+
+    /// Returns the names of the streams. A shovel cannot empty a stream, because reading removes no
+    /// messages from it.
+    pub fn streams(&self) -> Vec<String> {
+        self.queues.iter().filter(|queue| queue.is_stream()).map(Queue::title).collect()
+    }
+
+    /// Returns the queues whose leader did not report their messages.
+    pub fn unresponsive_queues(&self) -> Vec<String> {
+        self.transferable_queues()
+            .filter(|queue| queue.counts.is_none())
+            .map(Queue::title)
+            .collect()
+    }
+
+    /// Returns the queues that contain messages, or may contain some.
+    pub fn non_empty_queues(&self) -> Vec<String> {
+        self.transferable_queues()
+            .filter(|queue| queue.messages() != Some(0))
+            .map(Queue::title)
+            .collect()
+    }
+
+    /// Returns the number of ready and unacknowledged messages in all queues that a shovel can
+    /// empty.
+    pub fn messages(&self) -> u64 {
+        self.transferable_queues().filter_map(Queue::messages).sum()
+    }
+
+    /// Returns the number of ready messages. Unacknowledged messages are not included, because some
+    /// of them may already be in the other cluster.
+    pub fn ready(&self) -> u64 {
+        self.transferable_queues().filter_map(|queue| queue.counts).map(|counts| counts.ready).sum()
+    }
+
+    /// Returns whether all queues are empty and no client is connected. If a broker did not report
+    /// either, the cluster counts as used.
+    pub fn is_unused(&self) -> bool {
+        self.non_empty_queues().is_empty() && self.clients.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    pub fn lacking_in(&self, other: &Self) -> Vec<String> {
+        let existing: HashSet<[String; 2]> = other.queues.iter().map(Queue::names).collect();
+        let missing = self.queues.iter().filter(|queue| !existing.contains(&queue.names()));
+        missing.map(Queue::title).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    fn inventory(queues: &Value, clients: &Value) -> ClusterInventory {
+        let text = json!({"version": "4.0.5", "queues": queues, "clients": clients});
+        read(&reply(0, &format!("deprecated\nmqctl {text}\nok\n"), "")).unwrap()
+    }
+
+    /// Returns a queue in the virtual host `/`. `counts` are its ready and its unacknowledged
+    /// messages.
+    fn queue(name: &str, kind: &str, counts: &Value) -> Value {
+        let counts = counts[0]
+            .is_u64()
+            .then(|| json!({"ready": counts[0], "unacked": counts[1], "consumers": 0}));
+        json!({
+            "vhost": "/", "name": name, "type": kind,
+            "members": [], "online": [], "joining": [], "counts": counts,
+        })
+    }
+
+    #[test]
+    fn counts_messages_and_unresponsive_queues() {
+        let queues = json!([
+            queue("a", "quorum", &json!([3, 2])),
+            queue("b", "classic", &json!([null, null])),
+            queue("log", "stream", &json!([0, 0])),
+        ]);
+        let inventory = inventory(&queues, &json!([]));
+        assert_eq!((inventory.messages(), inventory.ready()), (5, 3));
+        assert_eq!(
+            (inventory.non_empty_queues(), inventory.unresponsive_queues()),
+            (vec!["/ a".to_owned(), "/ b".to_owned()], vec!["/ b".to_owned()])
+        );
+        assert_eq!(inventory.streams(), ["/ log"]);
+        assert!(!inventory.is_unused());
+    }
+
+    #[test]
+    fn unused_requires_an_answer_from_each_broker() {
+        let queues = json!([queue("a", "quorum", &json!([0, 0]))]);
+        assert!(inventory(&queues, &json!([])).is_unused());
+        assert!(
+            !inventory(&queues, &Value::Null).is_unused(),
+            "a node did not say who is connected"
+        );
+
+        let client = json!({"host": "10.1.2.3", "port": 4711, "user": "shop"});
+        let connected = inventory(&queues, &json!([client]));
+        assert!(!connected.is_unused());
+        assert_eq!(connected.clients.unwrap()[0].shown(), "10.1.2.3:4711 (user shop)");
+        assert_eq!(read(&reply(69, "", "Error")), None);
+    }
+
+    #[test]
+    fn compares_queues_by_virtual_host_and_name() {
+        let here = inventory(
+            &json!([queue("a", "quorum", &json!([0, 0])), queue("b", "quorum", &json!([0, 0]))]),
+            &json!([]),
+        );
+        let existing = inventory(&json!([queue("b", "quorum", &json!([0, 0]))]), &json!([]));
+        assert_eq!(here.lacking_in(&existing), ["/ a"]);
+
+        let elsewhere = Queue { vhost: "shop".to_owned(), ..existing.queues[0].clone() };
+        assert_eq!(
+            existing.lacking_in(&ClusterInventory { queues: vec![elsewhere], ..here }),
+            ["/ b"]
+        );
+    }
+}

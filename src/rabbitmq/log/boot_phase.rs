@@ -1,0 +1,143 @@
+//! Reads from the log of a broker how far it has started.
+
+use std::fmt;
+
+/// Texts of the log, each with the phase that it shows.
+const MARKS: [(&str, BootPhase); 10] = [
+    ("configured log handlers are now ACTIVE", BootPhase::Starting),
+    ("starting Ra system: coordination", BootPhase::MetadataStore),
+    ("RabbitMQ metadata store: candidate -> leader", BootPhase::Starting),
+    ("RabbitMQ metadata store: detected a new leader", BootPhase::Starting),
+    ("Peer discovery: configured backend", BootPhase::Discovery),
+    ("uccessfully synced tables from a peer", BootPhase::Starting),
+    ("Recovering ", BootPhase::RecoveringQueues),
+    ("rebuilding indices from scratch", BootPhase::RecoveringQueues),
+    ("Server startup complete", BootPhase::StartupComplete),
+    ("BOOT FAILED", BootPhase::BootFailed),
+];
+
+/// How far a broker has started, according to its log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BootPhase {
+    Starting,
+    /// Khepri logs nothing while it waits; the last line is the start of its Ra system.
+    MetadataStore,
+    Discovery,
+    /// The broker joins the cluster of the broker in this pod.
+    Joining(String),
+    /// Mnesia waits for its tables, which means for the brokers that stopped later.
+    WaitingForTables {
+        retries_left: u32,
+    },
+    RecoveringQueues,
+    StartupComplete,
+    BootFailed,
+}
+
+impl BootPhase {
+    pub fn progress_tenths(&self) -> u64 {
+        match self {
+            Self::Starting | Self::BootFailed => 4,
+            Self::MetadataStore => 5,
+            Self::Discovery => 6,
+            Self::WaitingForTables { .. } | Self::Joining(_) => 7,
+            Self::RecoveringQueues => 8,
+            Self::StartupComplete => 9,
+        }
+    }
+}
+
+impl fmt::Display for BootPhase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Starting => f.write_str("starting"),
+            Self::MetadataStore => f.write_str("starting the metadata store"),
+            Self::Discovery => f.write_str("peer discovery"),
+            Self::Joining(peer) => write!(f, "joining the cluster of {peer}"),
+            Self::WaitingForTables { retries_left } => {
+                write!(f, "waiting for tables of its peers ({retries_left} tries left)")
+            }
+            Self::RecoveringQueues => f.write_str("recovering queues"),
+            Self::StartupComplete => f.write_str("startup complete"),
+            Self::BootFailed => f.write_str("boot failed"),
+        }
+    }
+}
+
+/// Returns the phase that the last matching line shows, in the result of `trusted::trusted`. The
+/// texts may be anywhere in a line, because the console mixes the banner with the log.
+///
+/// The broker that all others join logs that it selected itself. This does not count as joining.
+pub fn phase(log: &str, pod: &str) -> BootPhase {
+    log.lines().rev().find_map(|line| phase_at(line, pod)).unwrap_or(BootPhase::Starting)
+}
+
+/// Returns the phase that a line of the log shows, if it shows one.
+pub fn phase_at(line: &str, pod: &str) -> Option<BootPhase> {
+    match phase_of_line(line)? {
+        BootPhase::Joining(peer) if peer == pod => Some(BootPhase::Discovery),
+        phase => Some(phase),
+    }
+}
+
+fn phase_of_line(line: &str) -> Option<BootPhase> {
+    if let Some((_, rest)) = line.split_once("Waiting for Mnesia tables for ") {
+        return Some(BootPhase::WaitingForTables { retries_left: retries_left(rest).unwrap_or(0) });
+    }
+    if line.contains("selected for auto-clustering") {
+        return Some(BootPhase::Joining(quoted_pod(line).unwrap_or("a peer").to_owned()));
+    }
+    MARKS.iter().find(|(mark, _)| line.contains(mark)).map(|(_, phase)| phase.clone())
+}
+
+/// Reads the number from a text such as `30000 ms, 7 retries left`.
+fn retries_left(text: &str) -> Option<u32> {
+    let (_, rest) = text.split_once("ms, ")?;
+    rest.split(' ').next()?.parse().ok()
+}
+
+/// Returns the pod of the quoted broker in a line, such as `q-0` for `'rabbit@q-0.q-headless…'`.
+fn quoted_pod(line: &str) -> Option<&str> {
+    let broker = line.split('\'').nth(1)?;
+    broker.split('@').nth(1)?.split('.').next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_matching_line_decides() {
+        let cases = [
+            ("", "starting"),
+            ("… starting Ra system: coordination in directory: /x", "starting the metadata store"),
+            (
+                "x\nPeer discovery: configured backend: rabbit_peer_discovery_classic_config\ny",
+                "peer discovery",
+            ),
+            (
+                "Node 'rabbit@q-0.q-headless.n.svc.cluster.local' selected for auto-clustering",
+                "joining the cluster of q-0",
+            ),
+            (
+                "Waiting for Mnesia tables for 30000 ms, 7 retries left",
+                "waiting for tables of its peers (7 tries left)",
+            ),
+            (
+                "Waiting for Mnesia tables for 30000 ms, 9 retries left\n\
+                 Successfully synced tables from a peer",
+                "starting",
+            ),
+            ("Recovering 3 queues of type rabbit_classic_queue took 12ms", "recovering queues"),
+            ("Server startup complete; 5 plugins started.", "startup complete"),
+            ("BOOT FAILED", "boot failed"),
+        ];
+        for (log, words) in cases {
+            assert_eq!(phase(log, "q-1").to_string(), words, "{log}");
+        }
+        assert_eq!(
+            phase("Node 'rabbit@q-0.q' selected for auto-clustering", "q-0"),
+            BootPhase::Discovery
+        );
+    }
+}

@@ -1,0 +1,215 @@
+//! Builds the commands that ask brokers, and reads their answers and logs. Nothing here runs a
+//! command.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::secret::{SecretKind, SecretStore};
+use broker::{Call, Function};
+use settings::BrokerSettings;
+
+pub use definitions::import;
+pub use log::boot_phase::{BootPhase, phase, phase_at};
+pub use login::{change_password, not_tested, read_secrets};
+
+pub mod alarm;
+pub mod broker;
+pub(crate) mod connections;
+pub mod definitions;
+pub mod inventory;
+pub mod log;
+pub(crate) mod login;
+pub(crate) mod membership;
+pub(crate) mod open_users;
+pub mod queue_repair;
+pub mod queue_report;
+pub mod queues;
+pub mod settings;
+pub mod shovels;
+pub(crate) mod tls_login;
+pub mod users;
+pub mod versions;
+pub(crate) mod well_known_passwords;
+
+/// A part of the status that a broker reports only on request, and only while it serves clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Detail {
+    Defined,
+    Transient,
+    Applications,
+    DifferingSettings,
+    Largest,
+    QueueReport,
+    /// The queues that lack a leader or a member, from each broker that is asked.
+    Impaired,
+}
+
+/// What a broker is asked besides its usual status.
+#[derive(Clone, Debug, Default)]
+pub struct StatusQuery {
+    details: BTreeSet<Detail>,
+    settings: BrokerSettings,
+}
+
+impl StatusQuery {
+    #[must_use]
+    pub fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
+        self.details.extend(details);
+        self
+    }
+
+    /// Asks which plugins the broker runs, and which of these settings it does not run with.
+    #[must_use]
+    pub fn comparing(mut self, settings: BrokerSettings) -> Self {
+        self.details.insert(Detail::Applications);
+        if settings.has_settings() {
+            self.details.insert(Detail::DifferingSettings);
+        }
+        self.settings = settings;
+        self
+    }
+
+    /// The call also tests the password if `secrets` has it.
+    pub fn call(&self, username: &str, secrets: &SecretStore) -> Call {
+        let mut input = json!({"username": username, "details": self.details});
+        if self.details.contains(&Detail::Largest) {
+            input["largest"] = queue_report::LARGEST.into();
+        }
+
+        let mut call = Function::ReadStatus.with(input);
+        if self.details.contains(&Detail::DifferingSettings) {
+            // Settings can contain secrets.
+            let conf = json!(self.settings.conf());
+            let advanced = json!(self.settings.advanced.as_deref().unwrap_or_default());
+            call = call
+                .hiding("conf", StdinPart::hidden("rabbitmq.conf", conf.to_string()))
+                .hiding("advanced", StdinPart::hidden("advanced.config", advanced.to_string()));
+        }
+        if secrets.get(SecretKind::Password).is_some() {
+            call = call.hiding("password", StdinPart::JsonSecret(SecretKind::Password));
+        }
+        call
+    }
+
+    /// One command for each pod. [`read`] parses their output.
+    pub fn commands<'a>(
+        &self,
+        target: &Target,
+        pods: impl IntoIterator<Item = &'a str>,
+        username: &str,
+        secrets: &SecretStore,
+    ) -> Vec<CommandSpec> {
+        let call = self.call(username, secrets);
+        pods.into_iter().map(|pod| call.on(target, pod)).collect()
+    }
+}
+
+/// The status that one broker reports. A field is `None` if the broker could not report it.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BrokerStatus {
+    pub node: String,
+    pub running: Option<bool>,
+    pub version: Option<String>,
+    pub khepri: Option<bool>,
+    pub members: Option<Vec<String>>,
+    pub up: Option<Vec<String>>,
+    pub alarms: Option<Vec<String>>,
+    /// Bytes.
+    pub memory: Option<u64>,
+    /// The memory that the broker believes it may use in total, in bytes.
+    pub memory_limit: Option<u64>,
+    /// Bytes.
+    pub disk_free: Option<u64>,
+    /// Seconds.
+    pub uptime: Option<u64>,
+    /// Queues of the whole cluster.
+    pub queues: Option<u64>,
+    /// Queues whose leader is on this broker.
+    pub leaders: Option<u64>,
+    /// Ready messages in the queues whose leader is on this broker.
+    pub ready: Option<u64>,
+    pub unacked: Option<u64>,
+    /// Queues whose leader is on this broker and that have reported their message counts.
+    #[serde(skip_serializing)]
+    pub counted: Option<u64>,
+    /// Queues of the whole cluster that report their message counts.
+    #[serde(skip_serializing)]
+    pub countable: Option<u64>,
+    /// Stable feature flags that are not enabled.
+    pub flags_off: Option<Vec<String>>,
+    /// SHA-256 of the Erlang cookie that the broker runs with, in hexadecimal. It is never printed
+    /// completely.
+    #[serde(skip_serializing)]
+    pub cookie: Option<String>,
+    /// SHA-256 of the cookie in the file that the broker would read at its next start. Absent if
+    /// the variable `RABBITMQ_ERLANG_COOKIE` overrides that file.
+    #[serde(skip_serializing)]
+    pub cookie_file: Option<String>,
+    /// Whether the internal authentication backend accepts the password; `None` if this was not
+    /// tested.
+    pub login: Option<bool>,
+    /// The authentication backends, such as `rabbit_auth_backend_ldap`.
+    pub auth_backends: Option<Vec<String>>,
+    /// The profile's administrator and `guest`, if they exist, and the users that mqctl has
+    /// created.
+    #[serde(skip_serializing)]
+    pub users: Option<Vec<BrokerUser>>,
+    /// The definitions of the cluster in the format of an export; only with [`Detail::Defined`].
+    #[serde(skip_serializing)]
+    pub defined: Option<Value>,
+    /// The queues that are neither durable nor exclusive, as `VHOST NAME`; only with
+    /// [`Detail::Transient`].
+    #[serde(skip_serializing)]
+    pub transient: Option<Vec<String>>,
+    /// The Erlang applications that run, among them the plugins; only with
+    /// [`StatusQuery::comparing`].
+    #[serde(skip_serializing)]
+    pub applications: Option<Vec<String>>,
+    /// The settings of that query that the broker does not run with.
+    #[serde(skip_serializing)]
+    pub differing_settings: Option<Vec<settings::DifferingSetting>>,
+    /// The largest queues whose leader is on this broker; only with [`Detail::Largest`].
+    #[serde(skip_serializing)]
+    pub largest: Option<Vec<queue_report::QueueSize>>,
+    #[serde(skip_serializing)]
+    pub queue_report: Option<queue_report::QueueReport>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct BrokerUser {
+    pub name: String,
+    pub tags: Vec<String>,
+}
+
+impl BrokerStatus {
+    /// Returns whether the answer contains everything that a healthy broker must report.
+    pub fn is_whole(&self) -> bool {
+        self.running == Some(false)
+            || (self.running.is_some() && self.up.is_some() && self.alarms.is_some())
+    }
+
+    pub fn store(&self) -> &'static str {
+        if self.khepri == Some(true) { "Khepri" } else { "Mnesia" }
+    }
+}
+
+/// Parses the answer to a [`StatusQuery`].
+///
+/// # Errors
+/// The reason why the broker gave none.
+pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
+    broker::read(reply)
+}
+
+/// Returns the pod of a broker, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.
+pub(crate) fn pod_of(broker: &str) -> String {
+    let host = broker.split_once('@').map_or(broker, |(_, host)| host);
+    host.split('.').next().unwrap_or(host).to_owned()
+}

@@ -1,0 +1,222 @@
+//! The queues of a cluster: type, state, leader, members and messages.
+
+use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::broker::{self, Function};
+use super::pod_of;
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::text::printable;
+
+/// Ten thousand quorum queues take a minute to tell their counts.
+pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum QueueType {
+    Classic,
+    Quorum,
+    Stream,
+}
+
+/// Whether clients can use a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum QueueState {
+    Running,
+    /// Half of the members or more do not run.
+    Minority,
+    /// A majority of the members runs, but has elected no leader.
+    Leaderless,
+    /// The process of a classic queue does not run.
+    Down,
+}
+
+/// A queue and its members. Brokers are given by their full names, such as
+/// `rabbit@q-0.q-headless.n.svc…`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Queue {
+    pub vhost: String,
+    /// Bytes that are not UTF-8 appear as private characters, which the broker turns back.
+    pub name: String,
+    #[serde(rename = "type")]
+    pub kind: QueueType,
+    /// The broker on which the leader runs now. A leader that has lost its majority may not have
+    /// noticed that yet.
+    pub leader: Option<String>,
+    /// The brokers that should have a member. A classic queue has one.
+    pub members: Vec<String>,
+    /// The brokers whose member runs and counts for the majority.
+    pub online: Vec<String>,
+    /// The brokers whose member is new, and has no vote until it has copied the messages.
+    pub joining: Vec<String>,
+    /// The number of members that the queue was declared with, or the default.
+    #[serde(default)]
+    pub size: usize,
+    #[serde(default, skip_serializing)]
+    pub durable: bool,
+    #[serde(default, skip_serializing, rename = "autoDelete")]
+    pub auto_delete: bool,
+    /// `None` unless the counts were asked for, and the queue has answered.
+    #[serde(default, skip_serializing)]
+    pub counts: Option<QueueCounts>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct QueueCounts {
+    /// Messages that are ready for delivery. For a stream, all messages as of some seconds ago.
+    pub ready: u64,
+    /// Messages that are delivered, but not acknowledged yet.
+    pub unacked: u64,
+    pub consumers: usize,
+}
+
+impl Queue {
+    /// `VHOST NAME`, safe to print.
+    pub fn title(&self) -> String {
+        printable::one_line(&format!("{} {}", self.vhost, self.name))
+    }
+
+    /// The virtual host and the name, which identify the queue.
+    pub fn names(&self) -> [String; 2] {
+        [self.vhost.clone(), self.name.clone()]
+    }
+
+    pub fn is_stream(&self) -> bool {
+        self.kind == QueueType::Stream
+    }
+
+    /// Ready and unacknowledged messages. `None` without counts, and for a stream, whose count is
+    /// not current.
+    pub fn messages(&self) -> Option<u64> {
+        self.counts.filter(|_| !self.is_stream()).map(|counts| counts.ready + counts.unacked)
+    }
+
+    pub fn state(&self) -> QueueState {
+        match self.kind {
+            QueueType::Classic if self.online.is_empty() => QueueState::Down,
+            _ if !self.is_majority(self.online.len()) => QueueState::Minority,
+            _ if self.leader.is_none() => QueueState::Leaderless,
+            _ => QueueState::Running,
+        }
+    }
+
+    /// Returns whether a majority of the members still runs if the broker in this pod stops.
+    pub fn has_majority_without(&self, pod: &str) -> bool {
+        self.is_majority(self.online.iter().filter(|broker| pod_of(broker) != pod).count())
+    }
+
+    pub fn is_majority(&self, members: usize) -> bool {
+        members * 2 > self.voters()
+    }
+
+    /// Returns the number of members that count for the majority, even if they do not run.
+    pub fn voters(&self) -> usize {
+        self.members.len().saturating_sub(self.joining.len())
+    }
+}
+
+impl Display for Queue {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let name = printable::one_line(&self.name);
+        if self.vhost == "/" {
+            f.write_str(&name)
+        } else {
+            write!(f, "{name} in {}", printable::one_line(&self.vhost))
+        }
+    }
+}
+
+/// What a recovery compares before and after.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueOverview {
+    /// The queues that outlive their clients and a restart, as `VHOST NAME`.
+    pub queues: Vec<String>,
+    /// The queues that clients cannot use, as `VHOST NAME`.
+    pub leaderless: Vec<String>,
+    /// The number of ready messages in all queues that answered.
+    pub messages: u64,
+}
+
+impl From<ClusterQueues> for QueueOverview {
+    fn from(ClusterQueues { queues, .. }: ClusterQueues) -> Self {
+        let lasting = queues.iter().filter(|queue| queue.durable && !queue.auto_delete);
+        let leaderless = queues.iter().filter(|queue| queue.state() != QueueState::Running);
+        let counts = queues.iter().filter_map(|queue| queue.counts);
+
+        Self {
+            queues: lasting.map(Queue::title).collect(),
+            leaderless: leaderless.map(Queue::title).collect(),
+            messages: counts.map(|counts| counts.ready).sum(),
+        }
+    }
+}
+
+/// A virtual host that does not run on a broker that serves clients.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct StoppedVhost {
+    pub vhost: String,
+    pub broker: String,
+}
+
+/// The queues of a cluster, as one broker reports them after it has asked all others.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterQueues {
+    /// The members of the cluster.
+    pub brokers: Vec<String>,
+    /// The brokers that serve clients and have answered.
+    pub running: Vec<String>,
+    /// The brokers that seem to run, but did not answer. Their members are not counted as online.
+    pub silent: Vec<String>,
+    /// The running brokers whose Raft system has stopped. No quorum queue can have a member on
+    /// them.
+    #[serde(default)]
+    pub raft_stopped: Vec<String>,
+    pub stopped_vhosts: Vec<StoppedVhost>,
+    /// The classic queues, quorum queues and streams, without exclusive queues.
+    pub queues: Vec<Queue>,
+    /// Only in the answer to [`list`] and [`list_with_counts`].
+    #[serde(default, skip_serializing)]
+    pub vhosts_with_exclusive_queues: Vec<String>,
+}
+
+impl ClusterQueues {
+    /// Returns the queues if the brokers in all these pods have answered.
+    ///
+    /// # Errors
+    /// The first broker that has not.
+    pub fn require_answers_of(self, pods: &[String]) -> Result<Self, String> {
+        let running: Vec<String> = self.running.iter().map(|broker| pod_of(broker)).collect();
+        let silent = self.silent.iter().map(|broker| pod_of(broker));
+        let missing = pods.iter().filter(|pod| !running.contains(pod)).cloned();
+
+        let unanswered = silent.chain(missing).next();
+        match unanswered {
+            Some(pod) => Err(format!("`{pod}` did not answer the other brokers")),
+            None => Ok(self),
+        }
+    }
+}
+
+/// Asks the broker in this pod for all queues of its cluster.
+pub fn list(target: &Target, pod: &str) -> CommandSpec {
+    Function::ListQueues.with(json!({"withCounts": false})).on(target, pod)
+}
+
+/// Also asks each queue for its counts.
+pub fn list_with_counts(target: &Target, pod: &str) -> CommandSpec {
+    Function::ListQueues.with(json!({"withCounts": true})).within(COUNT_LIMIT).on(target, pod)
+}
+
+/// Parses the answer to [`list`] or [`list_with_counts`].
+///
+/// # Errors
+/// The reason why the broker did not report them.
+pub fn read(reply: &CommandOutput) -> Result<ClusterQueues, String> {
+    broker::read(reply)
+}

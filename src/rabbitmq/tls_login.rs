@@ -1,0 +1,29 @@
+//! A login over AMQP with TLS. It runs in the broker, because this computer may have no route to
+//! the pods.
+
+use serde::Deserialize;
+use serde_json::json;
+
+use super::broker::{self, Function};
+use crate::kube::target::Target;
+use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::secret::SecretKind;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TlsLogin {
+    /// The broker has shown the certificate with this fingerprint.
+    Accepted(String),
+    /// This setting of rabbitmq.conf rules the test out.
+    Untested(String),
+    Failed(String),
+}
+
+pub(crate) fn command(target: &Target, pod: &str, username: &str) -> CommandSpec {
+    let call = Function::LogInOverTls.with(json!({"username": username}));
+    call.hiding("password", StdinPart::JsonSecret(SecretKind::Password)).on(target, pod)
+}
+
+pub(crate) fn parse(reply: &CommandOutput) -> TlsLogin {
+    broker::read(reply).unwrap_or_else(TlsLogin::Failed)
+}

@@ -1,0 +1,323 @@
+//! Which versions of RabbitMQ can be upgraded to which.
+//!
+//! Source: RabbitMQ documentation, "Upgrading RabbitMQ", table "RabbitMQ version upgradability",
+//! and "Feature Flags": every stable flag must be enabled before the next step. RabbitMQ 4.3 has no
+//! Mnesia.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// The upgrade steps that RabbitMQ supports, as pairs of old and new series. The longest step comes
+/// first.
+const STEPS: [(Series, Series); 12] = [
+    (Series(3, 8), Series(3, 9)),
+    (Series(3, 9), Series(3, 10)),
+    (Series(3, 10), Series(3, 11)),
+    (Series(3, 11), Series(3, 12)),
+    (Series(3, 12), Series(3, 13)),
+    (Series(3, 13), Series(4, 2)),
+    (Series(3, 13), Series(4, 1)),
+    (Series(3, 13), Series(4, 0)),
+    (Series(4, 0), Series(4, 2)),
+    (Series(4, 0), Series(4, 1)),
+    (Series(4, 1), Series(4, 2)),
+    (Series(4, 2), Series(4, 3)),
+];
+
+/// The newest series that mqctl was tested with.
+pub const NEWEST: Series = Series(4, 3);
+
+/// The last series that can store its metadata in Mnesia.
+pub const LAST_WITH_MNESIA: Series = Series(4, 2);
+
+/// The only series whose early releases cannot be upgraded to the next one, and its first patch
+/// release that can.
+pub const MINIMUM_PATCH: (Series, u64) = (Series(3, 11), 18);
+
+/// A release series, such as `4.0` for version 4.0.5. Releases of the same series can replace each
+/// other freely.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Series(pub u64, pub u64);
+
+impl fmt::Display for Series {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.0, self.1)
+    }
+}
+
+impl Series {
+    /// Returns the series of a version, a tag or a series, such as `4.0.5`, `4.0.5-management` or
+    /// `4.0`. Returns `None` for `latest` and for a digest.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut numbers = text.split(['-', '@']).next()?.split('.');
+        let series = Self(numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?);
+        numbers.all(|number| number.parse::<u64>().is_ok()).then_some(series)
+    }
+}
+
+/// Returns the version that an upgrade uses if the user names none for this series: the last
+/// community release up to 4.1, and from 4.2 on the release that the end-to-end tests run.
+pub fn default_version(series: Series) -> Option<&'static str> {
+    ["3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.0.9", "4.1.8", "4.2.5", "4.3.6"]
+        .into_iter()
+        .find(|version| Series::parse(version) == Some(series))
+}
+
+/// Returns whether this version or tag is older than [`MINIMUM_PATCH`] in the same series.
+pub fn is_below_minimum_patch(version: &str) -> bool {
+    let (series, minimum) = MINIMUM_PATCH;
+    let numbers = version.split(['-', '@']).next().unwrap_or_default();
+    let patch = numbers.split('.').nth(2).and_then(|patch| patch.parse::<u64>().ok());
+
+    Series::parse(version) == Some(series) && patch.is_some_and(|patch| patch < minimum)
+}
+
+/// What one broker reports before an upgrade step. After an interrupted step, the brokers may
+/// differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BrokerVersion<'a> {
+    pub series: Series,
+    /// The broker stores its metadata in Khepri.
+    pub khepri: bool,
+    /// Stable feature flags that are not enabled.
+    pub disabled: &'a [String],
+}
+
+impl BrokerVersion<'_> {
+    /// Returns what the broker reports after all stable feature flags of its series are enabled.
+    #[must_use]
+    pub fn with_all_flags(self) -> Self {
+        Self { khepri: self.khepri || self.series == LAST_WITH_MNESIA, disabled: &[], ..self }
+    }
+}
+
+/// Why an upgrade step is not possible.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpgradeError {
+    Downgrade,
+    /// The series to upgrade through, including the last one. The list is empty if no path exists.
+    NotInOneStep(Vec<Series>),
+    /// RabbitMQ 4.3 moves the metadata of a cluster out of Mnesia before it fails, and every pod
+    /// stays Ready.
+    MnesiaToKhepri,
+    /// RabbitMQ 3.13 had an experimental Khepri, whose data RabbitMQ 4.x cannot read.
+    ExperimentalKhepri,
+    FlagsDisabled(Vec<String>),
+}
+
+impl fmt::Display for UpgradeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Downgrade => {
+                f.write_str("RabbitMQ does not support downgrades to an older series")
+            }
+            Self::NotInOneStep(path) if path.is_empty() => {
+                f.write_str("RabbitMQ has no upgrade path between these versions")
+            }
+            Self::NotInOneStep(path) => {
+                let path: Vec<String> = path.iter().map(ToString::to_string).collect();
+                write!(f, "this needs several steps: {}", path.join(", then "))
+            }
+            Self::MnesiaToKhepri => f.write_str(
+                "this cluster stores its metadata in Mnesia, and 4.3 would lose it while \
+                 every pod stays Ready",
+            ),
+            Self::ExperimentalKhepri => f.write_str(
+                "this cluster uses the experimental Khepri of 3.13, whose data no later \
+                 series can read",
+            ),
+            Self::FlagsDisabled(flags) => {
+                write!(f, "stable feature flags are not enabled: {}", flags.join(", "))
+            }
+        }
+    }
+}
+
+/// Checks whether the brokers can be upgraded to a series in one step. The step begins at the
+/// oldest series that a broker runs, and no broker may be downgraded. If a single broker uses
+/// Mnesia, the whole cluster does.
+pub fn check_upgrade(brokers: &[BrokerVersion<'_>], to: Series) -> Result<(), UpgradeError> {
+    let from = brokers.iter().map(|broker| broker.series).min().unwrap_or(to);
+    let highest = brokers.iter().map(|broker| broker.series).max().unwrap_or(to);
+    if highest > to {
+        return Err(UpgradeError::Downgrade);
+    }
+    if from == to {
+        return Ok(());
+    }
+
+    if to > LAST_WITH_MNESIA && brokers.iter().any(|broker| !broker.khepri) {
+        return Err(UpgradeError::MnesiaToKhepri);
+    }
+    if !STEPS.contains(&(from, to)) {
+        return Err(UpgradeError::NotInOneStep(upgrade_path(from, to)));
+    }
+    if from == Series(3, 13) && brokers.iter().any(|broker| broker.series == from && broker.khepri)
+    {
+        return Err(UpgradeError::ExperimentalKhepri);
+    }
+
+    // If a broker already runs the new series, the enabled flags were sufficient. The new flags of
+    // that series are enabled last.
+    if highest == to {
+        return Ok(());
+    }
+
+    let disabled = disabled_flags(brokers, from);
+    if disabled.is_empty() { Ok(()) } else { Err(UpgradeError::FlagsDisabled(disabled)) }
+}
+
+/// Returns the disabled flags that the brokers of one series report. Brokers of a later series also
+/// report flags that only they support.
+fn disabled_flags(brokers: &[BrokerVersion<'_>], series: Series) -> Vec<String> {
+    let of_series = brokers.iter().filter(|broker| broker.series == series);
+    let flags: BTreeSet<&String> = of_series.flat_map(|broker| broker.disabled).collect();
+    flags.into_iter().cloned().collect()
+}
+
+/// Returns the series to upgrade through, including the last one. The list is empty if no path
+/// exists.
+pub fn upgrade_path(from: Series, to: Series) -> Vec<Series> {
+    let mut path = Vec::new();
+    let mut current = from;
+    while current != to {
+        let steps = STEPS.into_iter().filter(|&(old, new)| old == current && new <= to);
+        let Some(next) = steps.map(|(_, new)| new).max() else { return Vec::new() };
+        path.push(next);
+        current = next;
+    }
+    path
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn series(text: &str) -> Series {
+        Series::parse(text).unwrap()
+    }
+
+    #[test]
+    fn reads_the_series_of_a_tag() {
+        assert_eq!(series("4.0.5-management"), Series(4, 0));
+        assert_eq!([series("3.10"), series("4.3.6@sha256:00")], [Series(3, 10), Series(4, 3)]);
+        assert_eq!(
+            [
+                Series::parse("latest"),
+                Series::parse("management"),
+                Series::parse("4"),
+                Series::parse("4.x.1")
+            ],
+            [None; 4]
+        );
+    }
+
+    #[test]
+    fn matches_the_published_upgrade_table() {
+        let steps = [
+            ("3.8", "3.9"),
+            ("3.9", "3.10"),
+            ("3.10", "3.11"),
+            ("3.11", "3.12"),
+            ("3.12", "3.13"),
+            ("3.13", "4.0"),
+            ("3.13", "4.1"),
+            ("3.13", "4.2"),
+            ("4.0", "4.1"),
+            ("4.0", "4.2"),
+            ("4.1", "4.2"),
+        ];
+        let all = ["3.8", "3.9", "3.10", "3.11", "3.12", "3.13", "4.0", "4.1", "4.2"];
+        for from in all {
+            for to in all.into_iter().filter(|to| series(to) > series(from)) {
+                let before = BrokerVersion { series: series(from), khepri: false, disabled: &[] };
+                assert_eq!(
+                    check_upgrade(&[before], series(to)).is_ok(),
+                    steps.contains(&(from, to)),
+                    "{from} to {to}"
+                );
+            }
+        }
+    }
+
+    fn broker(of: &str, khepri: bool) -> BrokerVersion<'static> {
+        BrokerVersion { series: series(of), khepri, disabled: &[] }
+    }
+
+    #[test]
+    fn explains_impossible_upgrades() {
+        let step = |from, khepri, to| check_upgrade(&[broker(from, khepri)], series(to));
+        assert_eq!(step("4.2", true, "4.3"), Ok(()));
+        for from in ["4.0", "4.2", "3.10"] {
+            assert_eq!(step(from, false, "4.3"), Err(UpgradeError::MnesiaToKhepri), "{from}");
+        }
+        assert_eq!(step("4.3", true, "4.2"), Err(UpgradeError::Downgrade));
+        assert_eq!(step("3.13", true, "4.2"), Err(UpgradeError::ExperimentalKhepri));
+        let path = vec![series("4.2"), series("4.3")];
+        assert_eq!(step("4.0", true, "4.3"), Err(UpgradeError::NotInOneStep(path)));
+    }
+
+    #[test]
+    fn checks_the_oldest_and_the_newest_broker() {
+        let step = |brokers: [(&str, bool); 3], to| {
+            check_upgrade(&brokers.map(|(of, khepri)| broker(of, khepri)), series(to))
+        };
+        let mixed = [("4.0", false), ("4.0", false), ("4.1", false)];
+        assert_eq!(step(mixed, "4.1"), Ok(()), "an interrupted step is finished");
+        assert_eq!(step(mixed, "4.2"), Ok(()), "a series that both may go to");
+        assert_eq!(step(mixed, "4.0"), Err(UpgradeError::Downgrade));
+        assert_eq!(step([("4.2", true), ("4.2", true), ("4.3", true)], "4.3"), Ok(()));
+        let far = step([("3.12", false), ("3.13", false), ("3.13", false)], "4.0");
+        assert_eq!(far, Err(UpgradeError::NotInOneStep(vec![series("3.13"), series("4.0")])));
+        for mnesia in 0..3 {
+            let brokers = [0, 1, 2].map(|index| ("4.2", index != mnesia));
+            assert_eq!(step(brokers, "4.3"), Err(UpgradeError::MnesiaToKhepri), "node {mnesia}");
+        }
+    }
+
+    #[test]
+    fn checks_feature_flags_of_the_oldest_series() {
+        let old = ["stream_filtering".to_owned()];
+        let new = ["rabbitmq_4.1.0".to_owned()];
+        let before = BrokerVersion { series: series("4.0"), khepri: true, disabled: &old };
+        let after = BrokerVersion { series: series("4.1"), khepri: true, disabled: &new };
+        assert_eq!(
+            check_upgrade(&[before, before], series("4.2")),
+            Err(UpgradeError::FlagsDisabled(old.to_vec())),
+            "named once"
+        );
+        assert_eq!(
+            check_upgrade(&[before], series("4.0")),
+            Ok(()),
+            "within a series nothing is asked"
+        );
+        assert_eq!(
+            check_upgrade(&[before, after], series("4.2")),
+            Err(UpgradeError::FlagsDisabled(old.to_vec()))
+        );
+        assert_eq!(
+            check_upgrade(&[BrokerVersion { disabled: &[], ..before }, after], series("4.2")),
+            Ok(()),
+            "4.0 cannot enable those"
+        );
+        assert_eq!(
+            check_upgrade(&[before, after], series("4.1")),
+            Ok(()),
+            "a node of 4.1 has booted"
+        );
+    }
+
+    #[test]
+    fn finds_the_shortest_upgrade_path() {
+        let words = |from, to| {
+            upgrade_path(series(from), series(to))
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(words("3.10", "4.3"), ["3.11", "3.12", "3.13", "4.2", "4.3"]);
+        assert_eq!(words("4.0", "4.3"), ["4.2", "4.3"]);
+        assert_eq!(words("4.3", "4.2"), [""; 0]);
+        assert_eq!(words("3.7", "3.9"), [""; 0], "before 3.8 nothing is known");
+    }
+}

@@ -1,0 +1,61 @@
+//! Checks that a StatefulSet has the names that the profile's chart gives it.
+//!
+//! With a wrong name mqctl would not find an object that exists. It would, for example, report a
+//! volume as lost.
+
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::labels_with_value;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::profile::Release;
+
+/// Refuses a StatefulSet that differs from what the profile says.
+///
+/// `live` is the StatefulSet in the cluster, and `rendered` the one of the next revision. Either
+/// may be missing. Fields that the next revision can change are compared with `rendered`, all
+/// others with `live`.
+///
+/// # Errors
+/// The first name that differs, with its field.
+pub(crate) fn require_match(
+    release: &Release,
+    live: Option<&StatefulSetSpec>,
+    rendered: Option<&StatefulSetSpec>,
+) -> Result<(), Failure> {
+    let Release { profile, names, .. } = release;
+    let (Some(set), Some(next)) = (live.or(rendered), rendered.or(live)) else { return Ok(()) };
+
+    // mqctl finds all objects of the release by this label. Pods get it from the pod template,
+    // volume claims from the selector or from the volume claim template.
+    let label = profile.release_label();
+    let release = profile.release.as_str();
+    let mut claim_labels = labels_with_value(&set.selector.match_labels, release);
+    if let Some(claim) = set.volume_claim_templates.first() {
+        claim_labels.extend(labels_with_value(&claim.metadata.labels, release));
+    }
+
+    let containers = next.template.spec.containers.iter().map(|container| container.name.as_str());
+    let fields = [
+        ("container", names.container.as_str(), containers.collect()),
+        ("headlessService", names.headless_service(), Vec::from_iter(set.service_name.as_deref())),
+        ("claimTemplate", names.claim_template(), set.claim_names()),
+        ("releaseLabel", &label, labels_with_value(&set.template.metadata.labels, release)),
+        ("releaseLabel", &label, claim_labels),
+    ];
+
+    for (field, expected, actual) in fields {
+        if actual.is_empty() || actual.contains(&expected) {
+            continue;
+        }
+
+        let text = format!(
+            "{}: this chart has `{expected}` as {field}, but StatefulSet `{}` has {}",
+            profile.path.display(),
+            names.stateful_set,
+            actual.join(" or ")
+        );
+        let hint =
+            "name the chart and the version that created it: `chart.ref` and `chart.version`";
+        return Err(Failure::before_changes(ErrorKind::InvalidProfile, text).hint(hint));
+    }
+    Ok(())
+}

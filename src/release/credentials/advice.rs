@@ -1,0 +1,96 @@
+//! Chooses the commands that help if the secrets of the profile and of the brokers differ. Each
+//! hint fits the present state: `adopt` alone cannot help if the brokers accept no stored password.
+
+use super::{CredentialOrigin, ResolvedCredentials, adopt_command, rotate_command};
+use crate::error::Failure;
+use crate::kube::target::Target;
+use crate::profile::Profile;
+use crate::rabbitmq::BrokerStatus;
+use crate::system::secret::{Fingerprint, Secret, SecretKind};
+use crate::text::text;
+
+/// The secrets of the profile, and what the brokers answered about them.
+pub(super) struct AdviceInput<'a> {
+    pub(super) credentials: &'a ResolvedCredentials,
+    pub(super) profile: &'a Profile,
+    pub(super) target: &'a Target,
+    pub(super) answers: Vec<(&'a str, &'a BrokerStatus)>,
+}
+
+impl AdviceInput<'_> {
+    /// Adds the commands after which the profile and the brokers have the same secrets. `wrong`
+    /// lists those that differ.
+    pub(super) fn advise(&self, failure: Failure, wrong: &[SecretKind]) -> Failure {
+        match wrong {
+            [SecretKind::Password] => self.password_hints(failure),
+            [_] => self.cookie_hints(failure),
+            _ => self.hints_for_both(failure),
+        }
+    }
+
+    fn password_hints(&self, mut failure: Failure) -> Failure {
+        let source = self.source_of_password();
+
+        // A chart that takes the password as a value keeps it in its own objects, which a rotation
+        // does not change.
+        if self.profile.chart.plain_secrets().is_empty() {
+            let rotate = rotate_command(self.profile, &[SecretKind::Password]);
+            failure = failure.hint(match source {
+                Some(source) => text!["write a new password to ", source, ", then: ", rotate],
+                None => text!["set a new password: ", rotate],
+            });
+        }
+
+        let place = match source {
+            Some(source) => source.to_owned(),
+            None => format!("{} (key password)", self.credentials.file_title),
+        };
+        let adopt = adopt_command(self.profile);
+        failure.hint(text!["or write the brokers' password to ", place, ", then: ", adopt])
+    }
+
+    fn cookie_hints(&self, mut failure: Failure) -> Failure {
+        let own = self.credentials.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+
+        let mut has_agreeing_broker = false;
+        let mut differing_pod = None;
+        for (pod, answer) in &self.answers {
+            let cookie = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
+            if cookie == own {
+                has_agreeing_broker = true;
+            } else if cookie.is_some() {
+                differing_pod.get_or_insert(*pod);
+            }
+        }
+
+        // If no broker differs, only the cookie file of a pod does, which `adopt` does not read.
+        if let Some(pod) = differing_pod {
+            failure = failure.hint(if has_agreeing_broker {
+                let restart = self.target.kubectl(&["delete", "pod", pod]);
+                text!["restart the broker that differs: ", restart]
+            } else {
+                text!["use the cookie of the brokers: ", adopt_command(self.profile)]
+            });
+        }
+
+        let rotate = rotate_command(self.profile, &[SecretKind::ErlangCookie]);
+        failure.hint(text!["change the cookie of all brokers: ", rotate])
+    }
+
+    fn hints_for_both(&self, failure: Failure) -> Failure {
+        let command = adopt_command(self.profile).args(["--new-password"]);
+        let adopt = text!["adopt the cookie and set a new password: ", command];
+
+        if self.source_of_password().is_none() {
+            return failure.hint(adopt);
+        }
+        failure.hint("remove `credentials.password` from the profile").hint(text!["then ", adopt])
+    }
+
+    fn source_of_password(&self) -> Option<&str> {
+        match self.credentials.origin(SecretKind::Password) {
+            CredentialOrigin::Profile(source) => Some(source),
+            _ => None,
+        }
+    }
+}

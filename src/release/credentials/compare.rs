@@ -1,0 +1,195 @@
+//! Compares the secrets of the profile, mqctl's Secret and the brokers by their fingerprints.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use super::{CredentialOrigin, ResolvedCredentials};
+use crate::profile::Profile;
+use crate::rabbitmq::BrokerStatus;
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+
+/// What one place reports about the secrets: the profile, mqctl's Secret or a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CredentialView {
+    /// The place, such as `broker prodmq-0`.
+    pub who: String,
+    pub cookie: Option<Fingerprint>,
+    pub password: PasswordView,
+}
+
+/// What is known about the password. A broker stores only a hash, so that it can only accept or
+/// refuse a password.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PasswordView {
+    Unknown,
+    Is(Fingerprint),
+    Accepted,
+    Refused,
+}
+
+impl fmt::Display for PasswordView {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown => formatter.pad("-"),
+            Self::Is(fingerprint) => formatter.pad(&fingerprint.short()),
+            Self::Accepted => formatter.pad("accepted"),
+            Self::Refused => formatter.pad("refused"),
+        }
+    }
+}
+
+impl CredentialView {
+    fn new(who: String, secrets: &SecretStore) -> Self {
+        let cookie = secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+        let password = match secrets.get(SecretKind::Password) {
+            Some(password) => PasswordView::Is(password.fingerprint()),
+            None => PasswordView::Unknown,
+        };
+        Self { who, cookie, password }
+    }
+
+    /// A secret that either side does not report is no difference.
+    fn differs(&self, other: &Self, kind: SecretKind) -> bool {
+        if kind == SecretKind::ErlangCookie {
+            return self.cookie.is_some() && other.cookie.is_some() && self.cookie != other.cookie;
+        }
+
+        match (&self.password, &other.password) {
+            (PasswordView::Is(own), PasswordView::Is(other)) => own != other,
+            (_, PasswordView::Refused) => true,
+            _ => false,
+        }
+    }
+
+    fn to_json(&self) -> Value {
+        let cookie = self.cookie.as_ref().map(|cookie| json!({"fingerprint": cookie.long()}));
+        let password = match &self.password {
+            PasswordView::Unknown => Value::Null,
+            PasswordView::Is(fingerprint) => json!({"fingerprint": fingerprint.long()}),
+            PasswordView::Accepted => json!({"accepted": true}),
+            PasswordView::Refused => json!({"accepted": false}),
+        };
+        json!({"who": self.who, "erlangCookie": cookie, "password": password})
+    }
+}
+
+/// The secrets from the profile's sources or the secrets file.
+pub fn local(credentials: &ResolvedCredentials, profile: &Profile) -> CredentialView {
+    let from_file = credentials.origins.iter().any(|(_, origin)| *origin == CredentialOrigin::File);
+    let who = if from_file { credentials.file_name() } else { format!("{}.yaml", profile.name) };
+    let mut view = CredentialView::new(who, &credentials.secrets);
+
+    // If the chart leaves the cookie to the brokers, theirs does not have to match.
+    if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+        view.cookie = None;
+    }
+    view
+}
+
+/// The secrets in mqctl's own Secret.
+pub fn cluster(secret: &SecretStore) -> CredentialView {
+    CredentialView::new("Secret in the cluster".to_owned(), secret)
+}
+
+/// The entry for another Secret that has kept an old password. `copy` is `SECRET/KEY`.
+pub fn outdated_copy(copy: &str) -> CredentialView {
+    CredentialView { who: format!("Secret {copy}"), cookie: None, password: PasswordView::Refused }
+}
+
+/// What one pod reports: its running broker, and its cookie file if that contains another cookie.
+/// The broker reads this file at its next start.
+pub fn pod(pod: &str, answer: &BrokerStatus) -> Vec<CredentialView> {
+    let Some(cookie) = answer.cookie.as_deref().and_then(Fingerprint::from_hex) else {
+        return Vec::new();
+    };
+    let in_file = answer.cookie_file.as_deref().and_then(Fingerprint::from_hex);
+    let other_in_file = in_file.filter(|in_file| *in_file != cookie);
+
+    let password = match answer.login {
+        Some(true) => PasswordView::Accepted,
+        // A broker that still boots cannot check the password.
+        Some(false) if answer.running == Some(true) => PasswordView::Refused,
+        _ => PasswordView::Unknown,
+    };
+
+    let mut views =
+        vec![CredentialView { who: format!("broker {pod}"), cookie: Some(cookie), password }];
+    if other_in_file.is_some() {
+        let who = format!("cookie file of {pod}");
+        views.push(CredentialView { who, cookie: other_in_file, password: PasswordView::Unknown });
+    }
+    views
+}
+
+/// An entry without secrets for a pod that did not answer, so that the table shows the pod.
+pub fn unreachable(pod: &str) -> CredentialView {
+    CredentialView { who: format!("broker {pod}"), cookie: None, password: PasswordView::Unknown }
+}
+
+/// The secrets that differ. All entries are compared with the first one.
+pub fn mismatches(views: &[CredentialView]) -> Vec<SecretKind> {
+    SecretKind::BOTH
+        .into_iter()
+        .filter(|&kind| views.iter().any(|view| views[0].differs(view, kind)))
+        .collect()
+}
+
+/// A table with one row for each entry. Rows that differ from the first one are marked. It is a
+/// string with fixed columns, because error messages contain it.
+pub fn table(views: &[CredentialView]) -> String {
+    let mut lines = vec![format!("  {:<28}  {:<10}  password", "", "cookie")];
+    for view in views {
+        let cookie = view.cookie.as_ref().map_or_else(|| "-".to_owned(), Fingerprint::short);
+        let differs = SecretKind::BOTH.into_iter().any(|kind| views[0].differs(view, kind));
+        let mark = if differs { "<- differs" } else { "" };
+        let line = format!("  {:<28}  {cookie:<10}  {:<10}  {mark}", view.who, view.password);
+        lines.push(line.trim_end().to_owned());
+    }
+    lines.join("\n")
+}
+
+pub fn to_json(views: &[CredentialView]) -> Value {
+    views.iter().map(CredentialView::to_json).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn view(cookie: Option<&str>, password: PasswordView) -> CredentialView {
+        let cookie = cookie.map(|text| Secret::new(text).unwrap().fingerprint());
+        CredentialView { who: "w".to_owned(), cookie, password }
+    }
+
+    fn is(text: &str) -> PasswordView {
+        PasswordView::Is(Secret::new(text).unwrap().fingerprint())
+    }
+
+    #[test]
+    fn finds_what_differs_from_the_first_entry() {
+        let differing = |other: CredentialView| mismatches(&[view(Some("c"), is("p")), other]);
+        assert_eq!(differing(view(Some("c"), is("p"))), []);
+        assert_eq!(differing(view(None, PasswordView::Unknown)), []);
+        assert_eq!(differing(view(Some("d"), PasswordView::Accepted)), [SecretKind::ErlangCookie]);
+        assert_eq!(differing(view(Some("c"), PasswordView::Refused)), [SecretKind::Password]);
+        assert_eq!(differing(view(Some("d"), is("q"))), SecretKind::BOTH);
+    }
+
+    #[test]
+    fn a_booting_broker_cannot_refuse_a_password() {
+        let cookie = Some("ab".repeat(32));
+        let answer = BrokerStatus {
+            running: Some(false),
+            login: Some(false),
+            cookie,
+            ..BrokerStatus::default()
+        };
+        assert_eq!(pod("q-0", &answer)[0].password, PasswordView::Unknown);
+        assert_eq!(
+            pod("q-0", &BrokerStatus { running: Some(true), ..answer })[0].password,
+            PasswordView::Refused
+        );
+        assert_eq!(pod("q-0", &BrokerStatus::default()), []);
+    }
+}

@@ -1,0 +1,141 @@
+//! The sources of secrets that a profile names: variables, files, commands and Secrets in the
+//! cluster.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+
+use super::commands;
+use crate::context::Context;
+use crate::error::{self, ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::profile::{Profile, SecretSource};
+use crate::system::process::{CommandSpec, Program};
+use crate::system::secret::{self, Secret, SecretKind, SecretStore, placeholder};
+
+/// The time limit of a source command: enough for a request to a remote vault, but not for a
+/// prompt.
+const SOURCE_LIMIT: Duration = Duration::from_secs(30);
+
+/// The result of testing one of the profile's secret sources.
+pub(crate) struct SourceCheck {
+    pub(crate) name: SecretKind,
+    /// The source, as text for messages.
+    pub(crate) source: String,
+    /// Whether the source has a usable secret, or why mqctl did not ask it.
+    pub(crate) usable: Result<Result<(), Failure>, &'static str>,
+}
+
+/// Tests each secret source that needs no cluster, and discards the secrets.
+pub(crate) fn try_sources(context: &Context, profile: &Profile) -> Vec<SourceCheck> {
+    let is_approved = commands::are_approved(context, profile);
+
+    let mut checks = Vec::new();
+    for kind in SecretKind::BOTH {
+        let Some(source) = source_of(profile, kind) else { continue };
+        let usable = match source {
+            SecretSource::Secret { .. } => Err("not checked, because it is in the cluster"),
+            SecretSource::Command(_) if !is_approved => Err("not run (--allow-commands runs it)"),
+            _ => Ok(resolve(context, profile, kind, source).map(drop)),
+        };
+        checks.push(SourceCheck { name: kind, source: source.to_string(), usable });
+    }
+    checks
+}
+
+pub(super) fn source_of(profile: &Profile, kind: SecretKind) -> Option<&SecretSource> {
+    match kind {
+        SecretKind::ErlangCookie | SecretKind::NextErlangCookie => {
+            profile.credentials.erlang_cookie.as_ref()
+        }
+        SecretKind::Password | SecretKind::NextPassword => profile.credentials.password.as_ref(),
+    }
+}
+
+/// Reads the secret from a source of the profile.
+///
+/// # Errors
+/// The source has no usable secret. That is a mistake in the profile, unless the error is more
+/// specific, such as an unreachable cluster.
+pub(super) fn resolve(
+    context: &Context,
+    profile: &Profile,
+    kind: SecretKind,
+    source: &SecretSource,
+) -> Result<Secret, Failure> {
+    read_usable(context, profile, kind, source).map_err(|error| {
+        let error_kind = match error::kind_of(&error) {
+            ErrorKind::Failed => ErrorKind::InvalidProfile,
+            other => other,
+        };
+        let failure = Failure::new(error_kind, format!("`credentials.{}`: {error:#}", kind.key()));
+        Failure { code: error::error_code_of(&error), ..failure }
+    })
+}
+
+fn read_usable(
+    context: &Context,
+    profile: &Profile,
+    kind: SecretKind,
+    source: &SecretSource,
+) -> Result<Secret> {
+    let secret = match source {
+        SecretSource::Env(name) => {
+            let secret = context.variable(name).as_deref().and_then(Secret::new);
+            secret.with_context(|| format!("`${name}` is not set"))?
+        }
+        SecretSource::File(path) => secret::from_file(path)?,
+        SecretSource::Command(words) => run_command(context, profile, words)?,
+        SecretSource::Secret { name, key } => fetch_key(context, profile, name, key)?,
+    };
+
+    if let Some(problem) = secret.validation_error(kind) {
+        bail!("{source} contains no usable value: {problem}");
+    }
+    if placeholder::source_instead(secret.reveal()).is_some() {
+        let problem = "it is a reference or a variable that was not replaced";
+        bail!("{source} contains no usable value: {problem}");
+    }
+    Ok(secret)
+}
+
+/// Runs a source command, which prints the secret.
+///
+/// # Errors
+/// The command failed or printed nothing. The error never contains its output.
+fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result<Secret> {
+    let (program, args) = words.split_first().context("the command is empty")?;
+    let call = CommandSpec {
+        folder: Some(commands::working_folder(profile)),
+        limit: context.timeout_or(SOURCE_LIMIT).min(SOURCE_LIMIT),
+        ..CommandSpec::new(Program::Named(program.clone()), args.iter().cloned())
+    };
+
+    let reply = context.tools.run(&call, &SecretStore::default())?;
+    if reply.timed_out {
+        let text = format!("source command `{program}` did not end in time");
+        return Err(Failure::new(ErrorKind::TimedOut, text).into());
+    }
+    if !reply.success() {
+        match reply.code {
+            Some(code) => bail!("source command `{program}` failed (exit {code})"),
+            None => bail!("source command `{program}` failed (by a signal)"),
+        }
+    }
+    Secret::new(&reply.stdout)
+        .with_context(|| format!("source command `{program}` printed nothing"))
+}
+
+fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Result<Secret> {
+    let get = kubectl::get(&context.target(profile)?, &[format!("secret/{name}")]);
+    let reply = context.tools.run(&get, &SecretStore::default())?;
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get secret", &reply).into());
+    }
+
+    let object: SecretObject = objects::read_all(&reply)?
+        .pop()
+        .with_context(|| format!("Secret `{name}` was not found"))?;
+    object.decode(key).with_context(|| format!("Secret `{name}` has no key `{key}`"))
+}

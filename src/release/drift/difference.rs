@@ -1,0 +1,213 @@
+//! One difference between the profile and the cluster.
+
+use std::fmt::{self, Display, Formatter};
+
+use serde::Serialize;
+
+use crate::profile::Profile;
+use crate::text::{Command, Text, mqctl, text};
+
+/// A difference between the profile and the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    pub kind: DriftKind,
+    /// Such as `StatefulSet/prodmq` or `user/guest`.
+    pub subject: String,
+    pub desired: Option<String>,
+    pub found: Option<String>,
+    /// One sentence.
+    pub message: String,
+    pub remedy: Remedy,
+}
+
+impl Difference {
+    pub(crate) fn new(
+        kind: DriftKind,
+        subject: impl Into<String>,
+        message: impl Into<String>,
+        remedy: Remedy,
+    ) -> Self {
+        Self {
+            kind,
+            subject: subject.into(),
+            desired: None,
+            found: None,
+            message: message.into(),
+            remedy,
+        }
+    }
+
+    /// A field that another field manager has changed. The next upgrade reverts the change.
+    pub(crate) fn reverted_by_upgrade(field: &str, manager: &str, profile: &Profile) -> Self {
+        let message = format!("{field} was changed outside Helm by {manager}");
+        Self::new(DriftKind::Field, field, message, Remedy::helm_upgrade(profile))
+    }
+
+    pub(crate) fn between(self, desired: impl Into<String>, actual: impl Into<String>) -> Self {
+        Self { desired: Some(desired.into()), found: Some(actual.into()), ..self }
+    }
+
+    /// Replaces the advice to upgrade, for a difference that the upgrade does not remove.
+    pub(crate) fn despite_upgrade(mut self, profile: &Profile) -> Self {
+        if matches!(self.kind, DriftKind::Setting | DriftKind::Plugin) {
+            let why = "if it was changed at runtime; otherwise the chart ignores or overrides it";
+            self.remedy = Remedy::Command(mqctl!["restart", profile.name].comment(why));
+        }
+        self
+    }
+
+    /// Whether a change of this field removes the difference.
+    pub(crate) fn covers_field(&self, field: &str) -> bool {
+        match self.kind {
+            DriftKind::Replicas => field.ends_with("spec.replicas"),
+            DriftKind::Image => field.rsplit('.').next() == Some("image"),
+            DriftKind::PublishedAddresses => field.ends_with("publishNotReadyAddresses"),
+            DriftKind::Service => false,
+            _ => true,
+        }
+    }
+
+    pub(crate) fn is_fixed_by_upgrade(&self) -> bool {
+        matches!(self.remedy, Remedy::Upgrade(_))
+    }
+
+    pub(crate) fn needs_profile_change(&self) -> bool {
+        matches!(self.remedy, Remedy::Profile(_))
+    }
+
+    /// Whether an installation or an upgrade has failed if this difference remains.
+    pub(crate) fn fails_upgrade(&self) -> bool {
+        match self.kind {
+            DriftKind::Versions
+            | DriftKind::Setting
+            | DriftKind::Plugin
+            | DriftKind::Capacity
+            | DriftKind::Exposure
+            | DriftKind::Address => true,
+            // A larger volume contains the size of the profile.
+            DriftKind::Storage => !self.needs_profile_change(),
+            _ => false,
+        }
+    }
+
+    /// Whether a controller of the cluster may still remove the difference.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.kind == DriftKind::Capacity
+            || (self.kind == DriftKind::Address && self.found.is_none())
+    }
+
+    /// The message and the remedy on one line.
+    pub(crate) fn text(&self) -> Text {
+        text![&self.message, ": ", self.remedy.text()]
+    }
+}
+
+impl Display for Difference {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        self.text().fmt(formatter)
+    }
+}
+
+/// The property that differs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DriftKind {
+    Values,
+    Replicas,
+    Image,
+    Storage,
+    /// A volume has not grown to the size of its claim yet.
+    Capacity,
+    StorageClass,
+    PodManagementPolicy,
+    PublishedAddresses,
+    Service,
+    Secret,
+    #[serde(rename = "expose")]
+    Exposure,
+    /// A load balancer has not assigned the requested address.
+    Address,
+    Username,
+    /// The operator is paused, or the RabbitmqCluster owns volumes.
+    Operator,
+    /// A field that was changed outside Helm.
+    Field,
+    Versions,
+    Setting,
+    Plugin,
+    /// An interrupted upgrade has not restarted all brokers for their new configuration.
+    Restart,
+    User,
+    Guest,
+    FeatureFlags,
+    Definitions,
+    /// An entry of `users` that mqctl has not created yet.
+    MissingUser,
+    /// A user that mqctl has created, and that `users` no longer lists. `found` is its name.
+    RemovedUser,
+}
+
+impl DriftKind {
+    /// What differs from the profile: the release, its objects or the brokers.
+    pub(crate) fn side(self) -> &'static str {
+        match self {
+            Self::Values | Self::Username => "release",
+            Self::Versions
+            | Self::Setting
+            | Self::Plugin
+            | Self::Restart
+            | Self::User
+            | Self::Guest
+            | Self::FeatureFlags
+            | Self::Definitions
+            | Self::MissingUser
+            | Self::RemovedUser => "broker",
+            _ => "objects",
+        }
+    }
+}
+
+/// How to remove a difference.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// The next upgrade. `mqctl plan` shows its steps.
+    Upgrade(Command),
+    /// Another command, which may end with a comment.
+    Command(Text),
+    /// A line to change in the profile.
+    Profile(String),
+}
+
+impl Remedy {
+    pub(super) fn helm_upgrade(profile: &Profile) -> Self {
+        Self::Upgrade(mqctl!["upgrade", profile.name])
+    }
+
+    /// `mqctl upgrade` for a difference that a step of its own removes. It is no
+    /// [`Remedy::Upgrade`], because Helm may have nothing to change.
+    pub(super) fn upgrade_command(profile: &Profile) -> Self {
+        Self::Command(mqctl!["upgrade", profile.name].into())
+    }
+
+    /// The remedy for a page or a hint. A line for the profile says where it belongs.
+    pub(crate) fn text(&self) -> Text {
+        match self {
+            Self::Profile(_) => self.to_paste().comment("in the profile"),
+            Self::Upgrade(_) | Self::Command(_) => self.to_paste(),
+        }
+    }
+
+    pub(super) fn to_paste(&self) -> Text {
+        match self {
+            Self::Upgrade(command) => command.clone().into(),
+            Self::Command(command) => command.clone(),
+            Self::Profile(line) => Text::setting(line),
+        }
+    }
+}
+
+impl Display for Remedy {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        self.text().fmt(formatter)
+    }
+}

@@ -1,0 +1,89 @@
+//! Finds the events that explain why an object makes no progress.
+
+use crate::kube::objects::Event;
+
+/// The reasons of events that explain nothing.
+const ROUTINE: [&str; 6] = ["Scheduled", "Created", "Started", "Killing", "Pulled", "Unhealthy"];
+
+/// The first line of an object's newest event, starting in lower case; `None` if that event is
+/// routine.
+pub(crate) fn newest_message(events: &[Event], uid: &str) -> Option<String> {
+    let of_object = events.iter().filter(|event| event.involved_object.uid.as_deref() == Some(uid));
+    let newest = of_object.max_by_key(|event| event.time())?;
+    if ROUTINE.contains(&newest.reason.as_str()) {
+        return None;
+    }
+
+    let mut chars = newest.message.lines().next()?.chars();
+    Some(chars.next()?.to_lowercase().chain(chars).collect())
+}
+
+/// Why the API server rejects a pod or its volume claim. The event belongs to the StatefulSet,
+/// because the pod does not exist. Only its message names the pod: `create Pod q-0 in StatefulSet q
+/// failed error: …` or `create Claim data-q-0 for Pod q-0 in …`.
+pub(crate) fn pod_rejection(events: &[Event], pod: &str) -> Option<String> {
+    let rejections = events.iter().filter(|event| {
+        let action = event.message.split(" StatefulSet ").next().unwrap_or_default();
+        event.reason == "FailedCreate"
+            && action.starts_with("create ")
+            && action.contains(&format!("Pod {pod} in"))
+    });
+    rejections.max_by_key(|event| event.time()).map(Event::one_line_message)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::kube::objects;
+
+    #[test]
+    fn explains_a_pod_by_its_newest_event() {
+        let event = |time: &str, reason: &str, message: &str| {
+            let pod = json!({"uid": "q-0"});
+            let event = json!({
+                "involvedObject": pod,
+                "lastTimestamp": time,
+                "reason": reason,
+                "message": message,
+            });
+            objects::read(&event).unwrap()
+        };
+        let events = [
+            event("2026-01-01T00:00:02Z", "Pulling", "Pulling image \"rabbitmq:4\""),
+            event("2026-01-01T00:00:01Z", "Scheduled", "Successfully assigned"),
+        ];
+        assert_eq!(newest_message(&events, "q-0").unwrap(), "pulling image \"rabbitmq:4\"");
+        assert_eq!(newest_message(&events[1..], "q-0"), None);
+        assert_eq!(newest_message(&events, "q-1"), None);
+    }
+
+    #[test]
+    fn explains_a_rejected_pod_by_the_event_of_its_statefulset() {
+        let message = "create Pod q-1 in StatefulSet q failed error: pods \"q-1\" is forbidden: \
+                       exceeded quota";
+        let event = |message: &str| {
+            let event = json!({
+                "reason": "FailedCreate",
+                "lastTimestamp": "2026-01-01T00:00:02Z",
+                "message": message,
+            });
+            [objects::read(&event).unwrap()]
+        };
+
+        let events = event(message);
+        assert_eq!(pod_rejection(&events, "q-1").unwrap(), message);
+
+        let lines = event(&format!("{message}:\n\nteam-label:\n  a label `team` is wanted\n"));
+        assert_eq!(
+            pod_rejection(&lines, "q-1").unwrap(),
+            format!("{message}: team-label: a label `team` is wanted")
+        );
+        assert_eq!(pod_rejection(&events, "q-10"), None);
+
+        let claim =
+            "create Claim data-q-1 for Pod q-1 in StatefulSet q failed error: exceeded quota";
+        assert_eq!(pod_rejection(&event(claim), "q-1").unwrap(), claim);
+    }
+}

@@ -1,0 +1,81 @@
+//! Finds the Secrets from which the broker takes the Erlang cookie and the password.
+
+use super::manifests::Workload;
+use crate::kube::objects::container::Container;
+use crate::kube::objects::secret_use::SecretUse;
+use crate::system::secret::{self, SecretKind};
+
+/// A Secret from which the broker takes one of its credentials, and which one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SecretReference<'a> {
+    pub(super) secret: &'a str,
+    pub(super) kind: SecretKind,
+}
+
+impl<'a> Workload<'a> {
+    /// The Secrets that the broker's container and the init containers use: by a variable, by a
+    /// file that a variable names, or as a whole. Sidecars are left out, because their passwords
+    /// may be for something else.
+    pub(super) fn secret_references(&self) -> Vec<SecretReference<'a>> {
+        let init_containers = self
+            .pod
+            .init_containers
+            .iter()
+            .filter(|container| container.restart_policy != "Always");
+
+        let mut references = Vec::new();
+        for container in init_containers.chain([self.broker]) {
+            for variable in container.secret_variables() {
+                references.extend(self.credentials_in(variable));
+            }
+            references.extend(self.files_named_by_variables(container));
+            for file in
+                container.volume_mounts.iter().flat_map(|mount| self.pod.secret_files(mount))
+            {
+                references.extend(self.credentials_in(file));
+            }
+        }
+        references
+    }
+
+    fn files_named_by_variables(&self, container: &Container) -> Vec<SecretReference<'a>> {
+        let paths = container.env.iter().filter_map(|variable| variable.value()?.rsplit_once('/'));
+
+        let mut references = Vec::new();
+        for (folder, file) in paths {
+            let Some(kind) = self.kind_of(file) else { continue };
+            for mount in container.volume_mounts.iter().filter(|mount| mount.path() == folder) {
+                for used in self.pod.secret_files(mount) {
+                    references.push(SecretReference { secret: used.secret, kind });
+                }
+            }
+        }
+        references
+    }
+
+    /// The credentials in one key or in a whole Secret. The keys of a Secret that the chart does
+    /// not render are unknown. Only mqctl's own Secret certainly has both credentials.
+    fn credentials_in(&self, used: SecretUse<'a>) -> Vec<SecretReference<'a>> {
+        let kinds = match used.key {
+            Some(key) => Vec::from_iter(self.kind_of(key)),
+            None if self.manifests.secret == Some(used.secret) => SecretKind::BOTH.to_vec(),
+            None => {
+                let secret = self.object("Secret", used.secret);
+                let parts = [secret["data"].as_object(), secret["stringData"].as_object()];
+                let entries = parts.into_iter().flatten().flatten();
+                entries.filter_map(|(key, _)| self.kind_of(key)).collect()
+            }
+        };
+        kinds.into_iter().map(|kind| SecretReference { secret: used.secret, kind }).collect()
+    }
+
+    /// Which credential the charts store under this key.
+    fn kind_of(&self, key: &str) -> Option<SecretKind> {
+        let chart_keys = self.manifests.secret_keys.iter();
+        chart_keys
+            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)))
+            .chain(secret::KEYS)
+            .find(|(known, _)| *known == key)
+            .map(|(_, kind)| kind)
+    }
+}

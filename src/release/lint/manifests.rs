@@ -1,0 +1,125 @@
+//! The objects that the lint rules check, and how to find a setting in them.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use crate::chart::SecretField;
+use crate::kube::objects::container::Container;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::target::Target;
+use crate::rabbitmq::versions::Series;
+
+/// The objects of a release, and the names that the lint rules need to find things in them.
+#[derive(Clone, Copy, Debug)]
+pub struct Manifests<'a> {
+    pub objects: &'a [Value],
+    /// The StatefulSet's name.
+    pub name: &'a str,
+    /// The name of the broker's container.
+    pub container: &'a str,
+    /// The folder in the broker's container that contains the broker's data folder.
+    pub base: &'a str,
+    /// The family of the chart. It decides which value fixes a warning.
+    pub family: &'a str,
+    /// mqctl's own Secret. With `None` the credentials are not checked, for example because the
+    /// chart takes them as values.
+    pub secret: Option<&'a str>,
+    /// The keys that the chart reads in mqctl's Secret, besides those of the known families.
+    pub secret_keys: &'a [(String, SecretField)],
+}
+
+/// The input of a lint rule: the objects, with their StatefulSet parsed.
+pub(super) struct Workload<'a> {
+    pub(super) manifests: Manifests<'a>,
+    pub(super) target: &'a Target,
+    pub(super) spec: &'a StatefulSetSpec,
+    pub(super) pod: &'a PodSpec,
+    pub(super) broker: &'a Container,
+}
+
+impl<'a> Workload<'a> {
+    pub(super) fn objects(&self, kind: &'static str) -> impl Iterator<Item = &'a Value> + use<'a> {
+        self.manifests.objects.iter().filter(move |object| object["kind"] == kind)
+    }
+
+    /// Null if the object is missing.
+    pub(super) fn object(&self, kind: &'static str, name: &str) -> &'a Value {
+        self.objects(kind).find(|object| object["metadata"]["name"] == name).unwrap_or(&Value::Null)
+    }
+
+    pub(super) fn stateful_set(&self) -> &'a Value {
+        self.object("StatefulSet", self.manifests.name)
+    }
+
+    /// The default of Kubernetes is 1.
+    pub(super) fn replicas(&self) -> u64 {
+        self.spec.replicas.unwrap_or(1).into()
+    }
+
+    /// Whether there is more than one broker. A single broker does not wait for peers.
+    pub(super) fn is_cluster(&self) -> bool {
+        self.replicas() > 1
+    }
+
+    /// The Service that gives the pods their DNS names, or null if it is not among the objects.
+    pub(super) fn headless_service(&self) -> &'a Value {
+        self.spec.service_name.as_ref().map_or(&Value::Null, |name| self.object("Service", name))
+    }
+
+    /// The first PodDisruptionBudget that selects the pods.
+    pub(super) fn disruption_budget(&self) -> Option<&'a Value> {
+        let pod = &self.spec.template.metadata;
+        self.objects("PodDisruptionBudget").find(|budget| {
+            let labels = budget["spec"]["selector"]["matchLabels"].as_object();
+            labels.into_iter().flatten().all(|(key, value)| pod.label(key) == value.as_str())
+        })
+    }
+
+    /// The label selector of the pods, as kubectl takes it.
+    pub(super) fn selector(&self) -> String {
+        let labels = self.spec.selector.match_labels.iter();
+        labels.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+    }
+
+    /// The first Service that opens one of these ports to clients outside the cluster.
+    pub(super) fn external_service(&self, ports: &[u64]) -> Option<&'a Value> {
+        self.objects("Service").find(|service| {
+            let spec = &service["spec"];
+            let entries = spec["ports"].as_array().into_iter().flatten();
+            let mut opened = entries.filter_map(|entry| entry["port"].as_u64());
+
+            matches!(spec["type"].as_str(), Some("LoadBalancer" | "NodePort"))
+                && opened.any(|port| ports.contains(&port))
+        })
+    }
+
+    /// The text of each `.conf` file of the broker that is among the objects.
+    pub(super) fn configuration(&self) -> Vec<String> {
+        let mut texts = Vec::new();
+        for object in self.objects("ConfigMap").chain(self.objects("Secret")) {
+            for part in ["data", "stringData"] {
+                let is_encoded = part == "data" && object["kind"] == "Secret";
+                let files = object[part].as_object().into_iter().flatten();
+
+                for (_, text) in files.filter(|(name, _)| name.rsplit('.').next() == Some("conf")) {
+                    let text = text.as_str().unwrap_or_default();
+                    texts.extend(if is_encoded { decode(text) } else { Some(text.to_owned()) });
+                }
+            }
+        }
+        texts
+    }
+
+    /// The RabbitMQ series, if the image's tag contains it.
+    pub(super) fn series(&self) -> Option<Series> {
+        let image = self.broker.image.as_ref()?.split('@').next()?;
+        let (_, tag) = image.rsplit_once(':')?;
+        Series::parse(tag)
+    }
+}
+
+fn decode(base64: &str) -> Option<String> {
+    String::from_utf8(STANDARD.decode(base64).ok()?).ok()
+}

@@ -1,0 +1,22 @@
+//! A release in the cluster: its state, its health, its credentials, and how it differs from its
+//! profile.
+
+pub(crate) mod chart_match;
+pub mod credentials;
+pub mod drift;
+pub(crate) mod events;
+pub mod external_service;
+pub(crate) mod health;
+pub(crate) mod helm_records;
+pub mod lint;
+pub(crate) mod observe;
+pub(crate) mod ownership;
+pub(crate) mod permissions;
+pub mod preview;
+pub(crate) mod queue_type;
+mod readable;
+pub(crate) mod render;
+pub mod state;
+pub mod tls_secret;
+pub mod users;
+pub mod verdict;

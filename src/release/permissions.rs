@@ -1,0 +1,180 @@
+//! The permissions that each command needs; mqctl asks the API server for all of them before it
+//! changes anything.
+
+use crate::kube::kubectl::Permission;
+use crate::profile::Profile;
+
+/// The permissions that an installation needs. Helm stores its release records in Secrets. While
+/// mqctl waits for the brokers, it reads pods and logs. It also reads events, but works without
+/// that permission.
+pub(crate) const INSTALL_PERMISSIONS: [Permission; 15] = [
+    ("get", "", "secrets"),
+    ("list", "", "secrets"),
+    ("create", "", "secrets"),
+    ("patch", "", "secrets"),
+    ("create", "", "configmaps"),
+    ("create", "", "services"),
+    ("create", "", "serviceaccounts"),
+    ("create", "apps", "statefulsets"),
+    ("patch", "apps", "statefulsets"),
+    ("list", "apps", "statefulsets"),
+    ("create", "policy", "poddisruptionbudgets"),
+    ("list", "", "pods"),
+    ("get", "", "pods/log"),
+    ("create", "", "pods/exec"),
+    ("get", "", "persistentvolumeclaims"),
+];
+
+/// The value of the built-in chart that enables an object, and the API group and the resource of
+/// that object.
+const OPTIONAL_OBJECTS: [(&str, &str, &str); 6] = [
+    ("networkPolicy", "networking.k8s.io", "networkpolicies"),
+    ("ingress", "networking.k8s.io", "ingresses"),
+    ("httpRoute", "gateway.networking.k8s.io", "httproutes"),
+    ("serviceMonitor", "monitoring.coreos.com", "servicemonitors"),
+    ("podMonitor", "monitoring.coreos.com", "podmonitors"),
+    ("prometheusRule", "monitoring.coreos.com", "prometheusrules"),
+];
+
+/// The permissions for an installation, with those for the optional objects of the built-in chart.
+pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
+    let mut permissions = INSTALL_PERMISSIONS.to_vec();
+    for (value, group, resource) in OPTIONAL_OBJECTS {
+        if profile.enables(value) {
+            permissions.push(("create", group, resource));
+        }
+    }
+    if profile.uses_operator() {
+        permissions.push(("create", "rabbitmq.com", "rabbitmqclusters"));
+    }
+    permissions
+}
+
+/// The additional permissions for a release with `chart: operator`, for each command that may
+/// change its StatefulSet.
+pub(crate) const OPERATOR_PERMISSIONS: [Permission; 3] = [
+    ("patch", "rabbitmq.com", "rabbitmqclusters"),
+    ("list", "", "persistentvolumeclaims"),
+    ("patch", "", "persistentvolumeclaims"),
+];
+
+/// The additional permissions that `init` needs to create a missing namespace.
+pub(crate) const INIT_PERMISSIONS: [Permission; 2] =
+    [("create", "", "namespaces"), ("patch", "", "namespaces")];
+
+/// The additional permissions for an upgrade that recreates the StatefulSet.
+pub(crate) const RECREATE_PERMISSIONS: [Permission; 4] = [
+    ("get", "", "configmaps"),
+    ("patch", "", "configmaps"),
+    ("delete", "apps", "statefulsets"),
+    ("patch", "", "persistentvolumeclaims"),
+];
+
+/// The additional permissions for a new secret if brokers have to restart for it.
+pub(crate) const RESTART_PERMISSIONS: [Permission; 4] = [
+    ("get", "", "pods"),
+    ("delete", "", "pods"),
+    ("patch", "", "services"),
+    ("patch", "apps", "statefulsets/scale"),
+];
+
+/// The permissions to renew a generated certificate.
+pub(crate) const CERTIFICATE_PERMISSIONS: [Permission; 3] =
+    [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
+
+/// The permissions that `stop`, `start` and `restart` may need. `scale` needs them besides those of
+/// an upgrade.
+pub(crate) const STOP_PERMISSIONS: [Permission; 7] = [
+    ("get", "", "pods"),
+    ("list", "", "pods"),
+    ("patch", "", "pods"),
+    ("delete", "", "pods"),
+    ("create", "", "pods/exec"),
+    ("patch", "apps", "statefulsets"),
+    ("patch", "apps", "statefulsets/scale"),
+];
+
+/// The permissions that `delete` needs.
+pub(crate) const DELETE_PERMISSIONS: [Permission; 8] = [
+    ("list", "", "pods"),
+    ("list", "coordination.k8s.io", "leases"),
+    ("patch", "", "pods"),
+    ("patch", "apps", "statefulsets/scale"),
+    ("delete", "apps", "statefulsets"),
+    ("delete", "", "services"),
+    ("delete", "", "secrets"),
+    ("delete", "", "configmaps"),
+];
+
+/// The additional permissions that `delete --purge` needs.
+pub(crate) const PURGE_PERMISSIONS: [Permission; 2] =
+    [("delete", "", "persistentvolumeclaims"), ("create", "", "pods/exec")];
+
+/// The permissions that `rebuild` needs besides those of an installation.
+pub(crate) const REBUILD_PERMISSIONS: [Permission; 6] = [
+    ("delete", "apps", "statefulsets"),
+    ("delete", "", "pods"),
+    ("delete", "", "services"),
+    ("delete", "", "secrets"),
+    ("delete", "", "configmaps"),
+    ("delete", "", "persistentvolumeclaims"),
+];
+
+/// The permission that `rebuild --abandon` needs besides reading the release.
+pub(crate) const REBUILD_NOTE_PERMISSIONS: [Permission; 1] = [("patch", "", "secrets")];
+
+/// The permissions to create the Service for clients outside the cluster. mqctl applies it
+/// server-side, which needs `patch`.
+pub(crate) const EXPOSE_PERMISSIONS: [Permission; 3] =
+    [("get", "", "services"), ("create", "", "services"), ("patch", "", "services")];
+
+/// The permissions that `unlock` needs to read the state of the Helm release.
+pub(crate) const UNLOCK_PERMISSIONS: [Permission; 2] =
+    [("get", "", "secrets"), ("list", "", "secrets")];
+
+/// The permissions to delete the Service for clients outside the cluster.
+pub(crate) const UNEXPOSE_PERMISSIONS: [Permission; 2] =
+    [("get", "", "services"), ("delete", "", "services")];
+
+/// The permissions for the Lease, which each command needs that changes a release.
+pub(crate) const LEASE_PERMISSIONS: [Permission; 5] = [
+    ("get", "coordination.k8s.io", "leases"),
+    ("create", "coordination.k8s.io", "leases"),
+    ("update", "coordination.k8s.io", "leases"),
+    ("patch", "coordination.k8s.io", "leases"),
+    ("delete", "coordination.k8s.io", "leases"),
+];
+
+/// The permissions that a recovery needs with every strategy.
+pub(crate) const RECOVER_PERMISSIONS: [Permission; 14] = [
+    ("get", "", "pods"),
+    ("list", "", "pods"),
+    ("create", "", "pods"),
+    ("patch", "", "pods"),
+    ("delete", "", "pods"),
+    ("get", "", "pods/log"),
+    ("create", "", "pods/exec"),
+    ("create", "", "configmaps"),
+    ("patch", "", "configmaps"),
+    ("delete", "", "configmaps"),
+    ("list", "apps", "statefulsets"),
+    ("create", "apps", "statefulsets"),
+    ("patch", "apps", "statefulsets"),
+    ("delete", "apps", "statefulsets"),
+];
+
+/// The permissions that only some recovery strategies need. They are checked together with the
+/// others, because one call can check all of them.
+pub(crate) const STRATEGY_PERMISSIONS: [Permission; 5] = [
+    ("patch", "", "services"),
+    ("delete", "", "secrets"),
+    ("delete", "", "persistentvolumeclaims"),
+    ("watch", "apps", "statefulsets"),
+    ("patch", "apps", "statefulsets/scale"),
+];
+
+/// The permission that `connect` needs besides reading the release.
+pub(crate) const CONNECT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/portforward")];
+
+/// The permission that `definitions import` needs besides reading the release.
+pub(crate) const IMPORT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];

@@ -1,0 +1,144 @@
+//! Reads from the error output of a dry run why the API server refuses an object.
+
+use super::FieldConflict;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::system::process::CommandOutput;
+
+/// A refusal such as `The StatefulSet "prodmq" is invalid: spec.template…: must be less than or
+/// equal to memory limit`. If there are several reasons, kubectl lists them below, and only the
+/// first one is returned.
+pub(crate) fn refused(reply: &CommandOutput) -> Option<String> {
+    first_refusal(reply.stderr.lines()).or_else(|| invalid_rabbitmq_cluster(&reply.stderr))
+}
+
+pub(super) fn first_refusal<'a>(mut lines: impl Iterator<Item = &'a str>) -> Option<String> {
+    const SIGNS: [&str; 3] = [" is invalid: ", "denied the request", "no matches for kind"];
+    let line = lines.find(|line| SIGNS.iter().any(|sign| line.contains(sign)))?.trim_end();
+
+    if line.ends_with(':')
+        && let Some(reason) = lines.next().and_then(|next| next.strip_prefix("* "))
+    {
+        return Some(format!("{line} {reason}"));
+    }
+    Some(line.to_owned())
+}
+
+/// A refusal such as `RabbitmqCluster.spec: unknown field "replica"`. Helm would drop the field
+/// silently. In other objects, such a field may come from an external chart, where the user cannot
+/// remove it.
+fn invalid_rabbitmq_cluster(stderr: &str) -> Option<String> {
+    let (_, error) = stderr.split_once("ValidationError(RabbitmqCluster")?;
+    let (path, rest) = error.split_once("): ")?;
+    let reason = rest.split([';', '\n']).next()?.split(" in com.rabbitmq").next()?;
+    Some(format!("RabbitmqCluster{path}: {reason}"))
+}
+
+/// A refusal such as `pods "rmq-0" is forbidden: failed quota: …`. A permission that the user lacks
+/// and a missing service account do not count.
+pub(super) fn forbidden(reply: &CommandOutput) -> Option<String> {
+    let line = reply.stderr.lines().find(|line| {
+        line.contains(" is forbidden: ")
+            && !line.contains(" cannot ")
+            && !line.contains("service account")
+    })?;
+    Some(line.trim_end().to_owned())
+}
+
+pub(super) fn rejected(reason: &str) -> Failure {
+    let text = format!("the API server rejects an object: {reason}");
+    let failure = Failure::before_changes(ErrorKind::InvalidProfile, text);
+
+    // A policy or a quota. Other objects are invalid in every cluster.
+    if reason.contains("denied") || reason.contains("is forbidden") {
+        failure.code(ErrorCode::Admission)
+    } else {
+        failure
+    }
+}
+
+/// Reads the fields that other field managers own, from `conflict with "kubectl-patch" using v1:
+/// .data.x` or from a list of fields below such a line.
+pub(super) fn parse_conflicts(stderr: &str) -> Vec<FieldConflict> {
+    let mut conflicts = Vec::new();
+    // The field manager whose list is being read. The fields of Helm itself are no conflict.
+    let mut manager = None;
+
+    for line in stderr.lines() {
+        let heading =
+            line.split_once("conflict with \"").or_else(|| line.split_once("conflicts with \""));
+        let field = if let Some((_, rest)) = heading {
+            let (name, rest) = rest.split_once('"').unwrap_or((rest, ""));
+            manager = (name != "helm").then_some(name);
+            rest.split_once(": ").map(|(_, field)| field)
+        } else if let Some(field) = line.strip_prefix("- ") {
+            Some(field)
+        } else {
+            manager = None;
+            None
+        };
+
+        if let (Some(manager), Some(field)) = (manager, field) {
+            conflicts.push(FieldConflict {
+                field: field.trim().to_owned(),
+                manager: manager.to_owned(),
+            });
+        }
+    }
+    conflicts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    /// As kubectl 1.34 printed it.
+    const CONFLICTS: &str = r#"error: Apply failed with 1 conflict: conflict with "kubectl-patch" using v1: .data.enabled_plugins
+Please review the fields above--they currently have other managers. Here
+are the ways you can resolve this warning:
+* If you intend to manage all of these fields, please re-run the apply
+Apply failed with 9 conflicts: conflicts with "helm" using apps/v1:
+- .metadata.labels.app.kubernetes.io/version
+conflicts with "kubectl" with subresource "scale" using apps/v1:
+- .spec.replicas
+conflicts with "kubectl-patch" using apps/v1:
+- .spec.template.spec.containers[name="rabbitmq"].resources.limits.memory
+Please review the fields above--they currently have other managers. Here
+"#;
+
+    #[test]
+    fn quotes_the_first_reason_of_a_rejection() {
+        let several = "The StatefulSet \"mq\" is invalid: \n\
+                       * spec.a: Invalid value: \"900Mi\"\n\
+                       * spec.b: Invalid value\n";
+        let reason = |stderr| refused(&reply(1, "", stderr));
+        assert_eq!(
+            reason(several).unwrap(),
+            "The StatefulSet \"mq\" is invalid: spec.a: Invalid value: \"900Mi\""
+        );
+        assert_eq!(
+            reason("The Service \"mq\" is invalid: spec.c: Required\n").unwrap(),
+            "The Service \"mq\" is invalid: spec.c: Required"
+        );
+        assert_eq!(reason(CONFLICTS), None);
+    }
+
+    #[test]
+    fn names_fields_and_their_managers() {
+        let conflicts: Vec<String> = parse_conflicts(CONFLICTS)
+            .into_iter()
+            .map(|conflict| format!("{} {}", conflict.manager, conflict.field))
+            .collect();
+        assert_eq!(
+            conflicts,
+            [
+                "kubectl-patch .data.enabled_plugins",
+                "kubectl .spec.replicas",
+                "kubectl-patch \
+                 .spec.template.spec.containers[name=\"rabbitmq\"].resources.limits.memory",
+            ]
+        );
+        assert_eq!(parse_conflicts(""), []);
+    }
+}

@@ -1,0 +1,271 @@
+//! The state of a release in the cluster at one moment. `observe` fetches it.
+
+use super::tls_secret::TlsSecret;
+use super::users::UserState;
+use crate::chart::ResourceNames;
+use crate::helm::HelmRelease;
+use crate::kube::annotations::Migration;
+use crate::kube::lease::Lease;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::objects::{ConfigMap, Event, Service, ServicePort};
+use crate::profile::Profile;
+use crate::rabbitmq::versions::Series;
+use crate::system::secret::SecretStore;
+use crate::system::secret::references::SecretValues;
+use recovery_note::RecoveryInProgress;
+
+pub use super::credentials::retired::RetiredSecrets;
+pub use super::helm_records::UnusableRecord;
+pub use crate::kube::objects::VolumeClaim;
+pub use baseline::Baseline;
+pub(crate) use from_objects::read_secret;
+pub use pod::{Pod, PodState};
+pub use scaled_to_zero::ScaledToZero;
+pub use secret_annotations::{
+    COPIES_ANNOTATION, IMAGE_TAG, OUTDATED_PODS_ANNOTATION, REPLACED_SECRETS_ANNOTATION,
+    ROTATING_ANNOTATION, SecretAnnotations,
+};
+pub use stateful_set::StatefulSet;
+
+mod baseline;
+mod from_objects;
+pub(crate) mod operator;
+pub(crate) mod pod;
+mod pod_template;
+mod rebuild;
+pub mod recovery_note;
+mod scaled_to_zero;
+mod secret_annotations;
+mod stateful_set;
+#[cfg(test)]
+mod tests;
+pub(crate) mod volume_claim;
+
+/// Everything that a command has fetched about one release.
+///
+/// No command fills all fields, and a field that was not read looks like an object that is absent.
+/// The fields are therefore grouped by the function that fills them. The queries are those of
+/// `observe`: *by name* (`fetch_state`), *for an outage* (`fetch_for_recovery`, `doctor`), which
+/// adds further names, and *by label* (`fetch_all_objects`).
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
+pub struct ClusterState {
+    // `from_objects` fills these after every query.
+    pub stateful_set: Option<StatefulSet>,
+    /// Only releases with `chart: operator` have one.
+    pub rabbitmq_cluster: Option<RabbitmqCluster>,
+    /// The pods of the brokers. Only the query by label finds those beyond the profile's
+    /// `replicas`.
+    pub pods: Vec<Pod>,
+    /// The addresses of the Kubernetes nodes that `pods` run on.
+    pub nodes: Vec<String>,
+    /// The volume claims of the brokers, with the same limit as `pods`.
+    pub claims: Vec<VolumeClaim>,
+    /// The names of the chart's Services.
+    pub services: Vec<String>,
+    /// One of the `services` that no RabbitmqCluster owns.
+    pub service_without_operator: Option<String>,
+    /// The ports of the Service for clients inside the cluster.
+    pub client_ports: Vec<ServicePort>,
+    /// Whether the headless Service publishes only ready pods.
+    pub hides_not_ready_pods: bool,
+    /// The chart's Services that clients outside the cluster can reach.
+    pub open_services: Vec<Service>,
+    /// The Service with the name of mqctl's external Service, even if another program created it.
+    pub external: Option<Service>,
+    /// The secrets in mqctl's own Secret. It is `None` if that does not exist, and after
+    /// `credentials::check_against_cluster` has taken them.
+    pub secret: Option<SecretStore>,
+    /// The metadata of mqctl's own Secret.
+    pub secret_annotations: SecretAnnotations,
+    /// The secret values of the chart. A query by name reads them only if the profile has some.
+    pub secret_values: SecretValues,
+    /// The secrets that the release had before its present ones.
+    pub retired: RetiredSecrets,
+    /// The certificates in all other Secrets that were read.
+    pub tls_secrets: Vec<TlsSecret>,
+    /// The Lease of the mqctl process that is changing the release. It is also `None` if the user
+    /// may not read it.
+    pub lease: Option<Lease>,
+    /// Whether the platform assigns the user ids of a namespace and refuses all others.
+    pub assigns_users: bool,
+
+    // `from_objects` fills these after a query by name or for an outage.
+    /// The query by label does not read the namespace, and leaves `Missing` here.
+    pub namespace: Existence,
+    /// What the deletion of the namespace waits for, as Kubernetes reports it; `None` if it is not
+    /// being deleted.
+    pub namespace_deletion: Option<String>,
+    /// It is `Unknown` unless the query names a StorageClass.
+    pub storage_class: Existence,
+
+    // `from_objects` fills these after a query for an outage.
+    /// mqctl's own ConfigMap with the saved evidence of an outage. `fetch_recovery_note` and
+    /// `fetch_interrupted_upgrade` read it too, if it can matter to them.
+    pub evidence: Option<ConfigMap>,
+    /// Whether the start gate holds pods back.
+    pub pods_held_back: bool,
+    /// Helper pods that read volumes for an earlier mqctl process. They remained because it was
+    /// killed.
+    pub leftover_readers: Vec<String>,
+
+    // `from_objects` fills this after a query by label.
+    /// The Secrets with copies of Helm's release records, which mqctl made before it repaired them.
+    pub copies: Vec<String>,
+
+    // `observe` fills these from the calls that run beside the query.
+    /// From `helm list`, which `fetch_for_recovery` does not run.
+    pub release: Option<HelmRelease>,
+    /// The permissions of the query that the user lacks, such as `create statefulsets`. It is also
+    /// empty if the API server did not answer.
+    pub denied: Vec<String>,
+    /// Tells later whether the release is still in this state. `status` and `doctor` record none.
+    pub baseline: Baseline,
+
+    // Each of these needs a call of its own.
+    /// The StorageClasses that exist. `fetch_state` lists them if the requested one is missing.
+    pub storage_classes: Option<Vec<String>>,
+    /// The claims that the release had with another chart. From `fetch_former_claims`, before a new
+    /// installation.
+    pub former_claims: Vec<String>,
+    /// Whether a rollback of an interrupted upgrade may change the number of brokers. From
+    /// `fetch_interrupted_upgrade`.
+    pub rollback_may_scale: bool,
+    /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
+    /// and `rebuild`.
+    pub users: Option<UserState>,
+    /// A release record that Helm cannot use. Only `doctor` looks for it.
+    pub unusable_record: Option<UnusableRecord>,
+    /// The events of the namespace. Only `doctor` fetches them, and only if a pod is not ready.
+    pub events: Vec<Event>,
+}
+
+/// Whether an object exists. `Unknown` if the user lacks the permission to read it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Existence {
+    Present,
+    Missing,
+    #[default]
+    Unknown,
+}
+
+impl ClusterState {
+    pub fn stateful_set_spec(&self) -> Option<&StatefulSetSpec> {
+        Some(&self.stateful_set.as_ref()?.spec)
+    }
+
+    pub fn pod_spec(&self) -> Option<&PodSpec> {
+        self.stateful_set.as_ref().map(StatefulSet::pod_spec)
+    }
+
+    /// Whether the release has a StatefulSet or volumes. Volumes count because they may contain
+    /// data of an earlier installation.
+    pub fn has_existing_data(&self) -> bool {
+        self.stateful_set.is_some() || !self.claims.is_empty()
+    }
+
+    /// The chart that installed the release, if it is not the profile's chart. A Helm record that
+    /// names no chart is ignored.
+    pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
+        let chart = self.release.as_ref()?.chart.as_str();
+        (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
+    }
+
+    /// The cluster to which the messages are being moved.
+    pub fn migration(&self) -> Option<&Migration> {
+        self.stateful_set.as_ref()?.migration.as_ref()
+    }
+
+    /// The strategy of an unfinished recovery: from the annotation of the StatefulSet, or else from
+    /// mqctl's ConfigMap, because a recovery may have deleted the StatefulSet.
+    pub fn recovery(&self) -> Option<String> {
+        if let Some(set) = &self.stateful_set
+            && let Some(strategy) = &set.recovery
+        {
+            return Some(strategy.clone());
+        }
+
+        let note = RecoveryInProgress::read(self.evidence.as_ref()?)?;
+        Some(note.strategy.word().to_owned())
+    }
+
+    /// The pods that the profile or the StatefulSet requests.
+    pub fn expected_pods(&self, names: &ResourceNames) -> Vec<String> {
+        let replicas = self.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let more =
+            (names.pods.len()..replicas).map(|ordinal| format!("{}-{ordinal}", names.stateful_set));
+        names.pods.iter().cloned().chain(more).collect()
+    }
+
+    /// The pods whose broker container runs, so that mqctl can ask the broker.
+    pub fn running(&self) -> impl Iterator<Item = &str> {
+        self.pods.iter().filter(|pod| pod.is_running()).map(|pod| pod.name.as_str())
+    }
+
+    /// The pods that serve clients.
+    pub(crate) fn ready(&self) -> impl Iterator<Item = &str> {
+        self.pods.iter().filter(|pod| pod.state == PodState::Ready).map(|pod| pod.name.as_str())
+    }
+
+    /// The names of the pods whose broker container has restarted more than once.
+    pub(crate) fn restarting_pods(&self) -> Vec<&str> {
+        self.pods.iter().filter(|pod| pod.restarts > 1).map(|pod| pod.name.as_str()).collect()
+    }
+
+    /// The tag of the image that the volumes belong to; `None` if no broker can have written to
+    /// them.
+    pub fn volume_image(&self) -> Option<&str> {
+        if let Some(booted) = &self.secret_annotations.booted {
+            return Some(booted);
+        }
+        if let Some(serving) = self.oldest_tag(|pod| pod.state == PodState::Ready) {
+            return Some(serving);
+        }
+        if let Some(intended) = &self.secret_annotations.tag
+            && !self.never_ran()
+        {
+            return Some(intended);
+        }
+
+        // Without mqctl's notes, only the pods tell.
+        self.oldest_tag(|pod| pod.is_running() || pod.restarts > 0)
+    }
+
+    /// During an upgrade the pods have two versions, and the older one counts.
+    fn oldest_tag(&self, has_run: fn(&Pod) -> bool) -> Option<&str> {
+        self.pods
+            .iter()
+            .filter(|pod| has_run(pod))
+            .filter_map(Pod::tag)
+            .min_by_key(|tag| Series::parse(tag))
+    }
+
+    /// Whether no broker can have run yet: it is the first revision, its volumes are new, and its
+    /// image was never pulled.
+    fn never_ran(&self) -> bool {
+        let Some(set) = &self.stateful_set else { return false };
+
+        let is_first_revision =
+            self.release.as_ref().is_some_and(|release| release.revision == "1");
+        let has_new_volumes =
+            self.claims.iter().all(|claim| claim.metadata.creation_timestamp >= set.created);
+        let lacks_image = self
+            .pods
+            .iter()
+            .all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
+
+        is_first_revision && has_new_volumes && !self.pods.is_empty() && lacks_image
+    }
+
+    /// Whether this image tag has another series of RabbitMQ than the volumes.
+    pub(crate) fn is_other_series(&self, tag: &str) -> bool {
+        self.volume_image().is_some_and(|existing| Series::parse(existing) != Series::parse(tag))
+    }
+
+    /// The image tag that mqctl's Secret contains, or else the tag of the pods.
+    pub fn image_tag(&self) -> Option<&str> {
+        self.secret_annotations.tag.as_deref().or_else(|| self.pods.iter().find_map(Pod::tag))
+    }
+}

@@ -1,0 +1,84 @@
+//! What the state of a release says about the RabbitMQ Cluster Operator.
+
+use super::{ClusterState, StatefulSet};
+use crate::chart::VALUES_DIGEST;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::rabbitmq_cluster::{self, RabbitmqCluster};
+use crate::kube::operator;
+use crate::kube::target::Target;
+use crate::profile::Profile;
+use crate::text::{Command, mqctl};
+
+impl StatefulSet {
+    /// Whether brokers are stopped or held back, which the operator would undo.
+    pub(crate) fn needs_paused_operator(&self) -> bool {
+        self.replicas == 0 || self.stopped.is_some() || self.recovery.is_some()
+    }
+}
+
+impl ClusterState {
+    /// Whether the RabbitmqCluster exists. A query by label misses one that Helm has not adopted
+    /// yet.
+    pub(crate) fn has_rabbitmq_cluster(&self) -> bool {
+        let owns_stateful_set = self.stateful_set.as_ref().is_some_and(|set| {
+            set.manifest["metadata"]["ownerReferences"][0]["kind"] == rabbitmq_cluster::KIND
+        });
+        self.rabbitmq_cluster.is_some() || owns_stateful_set
+    }
+
+    /// Whether the RabbitmqCluster exists without a Helm release.
+    pub(crate) fn needs_adoption(&self) -> bool {
+        self.has_rabbitmq_cluster() && self.release.is_none()
+    }
+
+    /// Whether the operator has stopped the brokers. It has then written a configuration with which
+    /// none boots.
+    pub(crate) fn is_stopped_by_operator(&self) -> bool {
+        self.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0)
+            && self.stateful_set.as_ref().is_some_and(|set| set.stopped.is_none())
+    }
+
+    /// The command that starts a release with zero replicas.
+    pub(crate) fn start_command(&self, profile: &Profile) -> Command {
+        let command = if self.is_stopped_by_operator() { "upgrade" } else { "start" };
+        mqctl![command, profile.name]
+    }
+
+    pub(crate) fn is_operator_paused(&self) -> bool {
+        self.rabbitmq_cluster.as_ref().is_some_and(RabbitmqCluster::is_paused)
+    }
+
+    /// Whether the StatefulSet has the replicas and the digest of the values that the
+    /// RabbitmqCluster has.
+    pub(crate) fn is_reconciled(&self) -> bool {
+        let (Some(cluster), Some(set)) = (&self.rabbitmq_cluster, &self.stateful_set) else {
+            return false;
+        };
+        cluster.replicas() == u64::from(set.replicas)
+            && cluster.stateful_set_annotation(VALUES_DIGEST) == set.values_digest.as_deref()
+    }
+
+    /// The volume claims that Kubernetes would delete together with the RabbitmqCluster.
+    pub(crate) fn owned_claims(&self) -> Vec<&str> {
+        self.claims
+            .iter()
+            .filter(|claim| claim.metadata.is_owned_by(rabbitmq_cluster::KIND))
+            .map(|claim| claim.metadata.name.as_str())
+            .collect()
+    }
+}
+
+/// The error for a cluster that does not know the kind RabbitmqCluster.
+pub(crate) fn not_installed(profile: &Profile) -> Failure {
+    let text = "the RabbitMQ Cluster Operator is not installed in this cluster";
+    let install = mqctl!["install", profile.name, "--install-operator"];
+    Failure::before_changes(ErrorKind::Mismatch, text)
+        .hint(install.comment("installs it for all namespaces"))
+        .code(ErrorCode::Operator)
+}
+
+/// The command that shows whether the operator runs.
+pub(crate) fn show_pods(target: &Target) -> Command {
+    target.kubectl(&["get", "pods", "--all-namespaces", "--selector", operator::SELECTOR])
+}

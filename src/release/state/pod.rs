@@ -1,0 +1,392 @@
+//! The state of one pod, as Kubernetes reports it.
+
+use std::fmt;
+
+use serde_json::Value;
+
+use crate::error::Failure;
+use crate::kube::objects;
+use crate::kube::objects::pod::{self, ContainerState, ContainerStatus, PodStatus, StateDetails};
+use crate::rabbitmq::BootPhase;
+
+/// The reasons for which a container waits if its image cannot be pulled.
+const IMAGE_ERRORS: [&str; 5] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "ErrImageNeverPull",
+    "ImageInspectError",
+];
+/// The reasons for which a container waits if the kubelet cannot create it.
+const CREATION_ERRORS: [&str; 2] = ["CreateContainerConfigError", "CreateContainerError"];
+
+/// The pod of a broker. [`pod::Pod`] is the plain object.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pod {
+    pub name: String,
+    /// The id that distinguishes this pod from an earlier one with the same name.
+    pub uid: String,
+    /// The revision of the pod template that it was created from.
+    pub revision: Option<String>,
+    /// The pod as Kubernetes returns it; empty if it does not exist.
+    pub object: pod::Pod,
+    /// All fields of the pod, for the comparison with a template.
+    pub manifest: Value,
+    pub state: PodState,
+    pub restarts: u64,
+    /// When the running broker container started, or else the last one; RFC 3339.
+    pub started: Option<String>,
+    /// Seconds from the start of the broker's container until the pod was ready; `None` if it is
+    /// not ready.
+    pub boot: Option<u32>,
+    /// Whether mqctl has announced a full shutdown to this pod. Its preStop hook then does not wait
+    /// for the other brokers.
+    pub full_stop_announced: bool,
+    /// The broker's image.
+    pub image: Option<String>,
+    /// The name of the Kubernetes node that the pod was scheduled to.
+    pub node: Option<String>,
+    /// The pod's address, if it has no IPv4 address.
+    pub ipv6_only: Option<String>,
+}
+
+/// How far the start of a pod has come, as Kubernetes reports it. `Booting` contains the phase that
+/// the broker reports.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum PodState {
+    /// Not created (yet).
+    #[default]
+    Missing,
+    /// Not created, because a quota or a policy of the cluster refuses it. Contains the API
+    /// server's message.
+    Rejected(String),
+    /// No Kubernetes node can run the pod. Contains the scheduler's message.
+    Unschedulable(String),
+    /// Waits in the start gate, with which mqctl can hold single pods back.
+    HeldBack,
+    /// The image cannot be pulled. Contains the kubelet's reason and message.
+    ImagePullFailed(String),
+    /// The broker's container does not run yet, because volumes, network or image are not ready.
+    /// Contains the message of the newest event.
+    Creating(String),
+    /// The kubelet cannot create a container, for example because a Secret or one of its keys is
+    /// missing. Contains the kubelet's message.
+    Unstartable(String),
+    Booting(BootPhase),
+    /// The container ended and waits for its next start.
+    Crashed(String),
+    Terminating,
+    Ready,
+}
+
+impl Pod {
+    /// Reads a pod. `container` is the name of the broker's container.
+    pub fn read(manifest: &Value, container: &str) -> Result<Self, Failure> {
+        let object: pod::Pod = objects::read(manifest)?;
+        let pod::Pod { metadata, spec, status } = &object;
+        let broker = status.container(container);
+        let started = broker.and_then(ContainerStatus::started);
+        let state = match metadata.deletion_timestamp {
+            Some(_) => PodState::Terminating,
+            None => status.state(broker),
+        };
+
+        Ok(Self {
+            name: metadata.name.clone(),
+            uid: metadata.uid.clone(),
+            revision: metadata.label("controller-revision-hash").map(str::to_owned),
+            manifest: manifest.clone(),
+            state,
+            restarts: broker.map_or(0, |broker| broker.restart_count),
+            boot: started.and_then(|started| status.boot_seconds(started)),
+            started: started.map(str::to_owned),
+            full_stop_announced: metadata.annotation("mqctl/stopping") == Some("true"),
+            image: spec.container(container).and_then(|broker| broker.image.clone()),
+            node: spec.node_name.clone(),
+            ipv6_only: status.ipv6_only(),
+            object,
+        })
+    }
+
+    /// A pod that should exist but does not.
+    pub fn missing(name: &str) -> Self {
+        Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    pub fn exists(&self) -> bool {
+        !matches!(self.state, PodState::Missing | PodState::Rejected(_))
+    }
+
+    /// Whether the broker cannot start in this pod, also because of an init container.
+    pub fn needs_recreation(&self) -> bool {
+        match self.state {
+            PodState::Creating(_) => {
+                self.object.status.init_container_statuses.iter().any(ContainerStatus::is_failing)
+            }
+            _ => self.state.needs_recreation(),
+        }
+    }
+
+    pub fn ordinal(&self) -> Option<usize> {
+        self.name.rsplit('-').next()?.parse().ok()
+    }
+
+    /// The tag of the broker's image, with its digest if it has one.
+    pub fn tag(&self) -> Option<&str> {
+        Some(image_parts(self.image.as_deref()?)?.1)
+    }
+
+    /// Whether the broker's container runs, so that mqctl can ask the broker and read its log.
+    pub fn is_running(&self) -> bool {
+        matches!(self.state, PodState::Booting(_) | PodState::Ready)
+    }
+}
+
+impl PodState {
+    /// Whether the pod does not run and will not start by itself, or only after a back-off. It may
+    /// start if it is recreated from another template.
+    fn needs_recreation(&self) -> bool {
+        matches!(
+            self,
+            Self::ImagePullFailed(_)
+                | Self::Unschedulable(_)
+                | Self::Crashed(_)
+                | Self::Unstartable(_)
+        )
+    }
+
+    /// How many tenths of the start are done, for the progress bar.
+    pub fn tenths(&self) -> u64 {
+        match self {
+            Self::Missing | Self::Rejected(_) | Self::Unschedulable(_) => 0,
+            Self::ImagePullFailed(_)
+            | Self::Creating(_)
+            | Self::Unstartable(_)
+            | Self::HeldBack => 2,
+            Self::Crashed(_) | Self::Terminating => 1,
+            Self::Booting(phase) => phase.progress_tenths(),
+            Self::Ready => 10,
+        }
+    }
+}
+
+impl fmt::Display for PodState {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Missing => formatter.write_str("not created yet"),
+            Self::Unschedulable(message) => write!(formatter, "cannot be scheduled: {message}"),
+            Self::HeldBack => formatter.write_str("at the start gate"),
+            Self::ImagePullFailed(message) => write!(formatter, "image: {message}"),
+            Self::Unstartable(message) => write!(formatter, "cannot start: {message}"),
+            Self::Creating(message) | Self::Rejected(message) => formatter.write_str(message),
+            Self::Booting(phase) => write!(formatter, "{phase}"),
+            Self::Crashed(message) => write!(formatter, "crashed: {message}"),
+            Self::Terminating => formatter.write_str("stopping"),
+            Self::Ready => formatter.write_str("ready"),
+        }
+    }
+}
+
+/// Splits an image into its name and its tag. The tag begins after the first colon that does not
+/// belong to the registry's port, and may end with a digest. Returns `None` if there is no tag.
+pub(crate) fn image_parts(image: &str) -> Option<(&str, &str)> {
+    let path = image.rfind('/').map_or(0, |at| at + 1);
+    let at = path + image[path..].find([':', '@'])?;
+    Some((&image[..at], image[at..].strip_prefix(':')?))
+}
+
+impl PodStatus {
+    fn state(&self, broker: Option<&ContainerStatus>) -> PodState {
+        if let Some(condition) = self.condition("PodScheduled", "False") {
+            let message =
+                if condition.message.is_empty() { "no reason given" } else { &condition.message };
+            return PodState::Unschedulable(message.to_owned());
+        }
+
+        // Init containers count, because the broker's container waits for them.
+        let containers = self.init_container_statuses.iter().chain(&self.container_statuses);
+        let unstartable = containers
+            .filter_map(|container| container.state.waiting.as_ref())
+            .find(|waiting| CREATION_ERRORS.contains(&waiting.reason.as_str()));
+        if let Some(waiting) = unstartable {
+            return PodState::Unstartable(waiting.message.clone());
+        }
+
+        let gate =
+            self.init_container_statuses.iter().find(|container| container.name == "start-gate");
+        let first_waiting =
+            gate.into_iter().chain(broker).find_map(|container| container.state.waiting.as_ref());
+        if let Some(error) = first_waiting.and_then(image_error) {
+            return PodState::ImagePullFailed(error);
+        }
+        if gate.is_some_and(|gate| gate.state.running.is_some()) {
+            return PodState::HeldBack;
+        }
+
+        match broker {
+            Some(broker) => broker.broker_state(),
+            None => PodState::Creating("scheduled".to_owned()),
+        }
+    }
+
+    /// The duration of the boot in seconds. The time of the `Ready` condition also changes when a
+    /// pod becomes ready again later, so that more than an hour does not count as a boot.
+    fn boot_seconds(&self, started: &str) -> Option<u32> {
+        const LONGEST: u32 = 3600;
+
+        let ready = self.condition("Ready", "True")?.last_transition_time.as_deref()?;
+        let ready: jiff::Timestamp = ready.parse().ok()?;
+        let started: jiff::Timestamp = started.parse().ok()?;
+
+        let seconds = u32::try_from(ready.as_second() - started.as_second()).ok()?;
+        (seconds <= LONGEST).then_some(seconds)
+    }
+
+    /// The pod's address if it has no IPv4 address.
+    fn ipv6_only(&self) -> Option<String> {
+        let mut addresses = self.ips.iter().map(|address| &address.ip).chain(&self.ip);
+        if addresses.clone().any(|address| !address.contains(':')) {
+            return None;
+        }
+        addresses.next().cloned()
+    }
+}
+
+impl ContainerStatus {
+    fn started(&self) -> Option<&str> {
+        let states = [&self.state.running, &self.state.terminated, &self.last_state.terminated];
+        states.into_iter().flatten().find_map(|details| details.started_at.as_deref())
+    }
+
+    fn is_failing(&self) -> bool {
+        let has_crashed = self.last_termination().is_some_and(|ended| ended.exit_code != 0);
+        let lacks_image = self.state.waiting.as_ref().and_then(image_error).is_some();
+        !self.ready && (has_crashed || lacks_image)
+    }
+
+    fn broker_state(&self) -> PodState {
+        match &self.state {
+            ContainerState { waiting: Some(details), .. }
+                if details.reason.contains("CrashLoopBackOff") =>
+            {
+                PodState::Crashed(self.crash().unwrap_or_else(|| details.message.clone()))
+            }
+            _ if self.ready => PodState::Ready,
+            ContainerState { running: Some(_), .. } => PodState::Booting(BootPhase::Starting),
+            ContainerState { terminated: Some(_), .. } => {
+                PodState::Crashed(self.crash().unwrap_or_default())
+            }
+            _ => PodState::Creating("creating the container".to_owned()),
+        }
+    }
+
+    fn crash(&self) -> Option<String> {
+        let ended = self.last_termination()?;
+        let reason = if ended.reason.is_empty() { "ended" } else { &ended.reason };
+        Some(format!("{reason}, exit code {}, restarts {}", ended.exit_code, self.restart_count))
+    }
+}
+
+/// The reason and the message if a container waits for an image that cannot be pulled.
+fn image_error(waiting: &StateDetails) -> Option<String> {
+    let StateDetails { reason, message, .. } = waiting;
+    if !IMAGE_ERRORS.contains(&reason.as_str()) {
+        return None;
+    }
+    Some(if message.is_empty() { reason.clone() } else { format!("{reason}: {message}") })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn waits(reason: &str, message: &str) -> Value {
+        json!({"name": "rabbitmq", "state": {"waiting": {"reason": reason, "message": message}}})
+    }
+
+    fn runs(is_ready: bool) -> Value {
+        json!({"name": "rabbitmq", "ready": is_ready, "state": {"running": {}}})
+    }
+
+    fn status(status: &Value) -> PodState {
+        Pod::read(&json!({"metadata": {"name": "q-0"}, "status": status}), "rabbitmq")
+            .unwrap()
+            .state
+    }
+
+    #[test]
+    fn reads_each_pod_state() {
+        let unscheduled = json!({
+            "type": "PodScheduled",
+            "status": "False",
+            "message": "0/3 nodes are available",
+        });
+        let lacks_secret = waits("CreateContainerConfigError", "secret \"q\" not found");
+        let cases = [
+            (json!({"conditions": [unscheduled]}), "cannot be scheduled: 0/3 nodes are available"),
+            (
+                json!({"containerStatuses": [waits("ErrImagePull", "not found\nmore")]}),
+                "image: ErrImagePull: not found more",
+            ),
+            (
+                json!({
+                    "initContainerStatuses": [{"name": "start-gate", "state": {"running": {}}}],
+                    "containerStatuses": [waits("PodInitializing", "")],
+                }),
+                "at the start gate",
+            ),
+            (
+                json!({"containerStatuses": [waits("ContainerCreating", "")]}),
+                "creating the container",
+            ),
+            (
+                json!({"initContainerStatuses": [lacks_secret]}),
+                "cannot start: secret \"q\" not found",
+            ),
+            (json!({"containerStatuses": [runs(false)]}), "starting"),
+            (json!({"containerStatuses": [runs(true)]}), "ready"),
+            (json!({}), "scheduled"),
+        ];
+
+        for (given, message) in cases {
+            assert_eq!(status(&given).to_string(), message);
+        }
+    }
+
+    #[test]
+    fn describes_a_crash_with_reason_exit_code_and_count() {
+        let broker = json!({
+            "name": "rabbitmq",
+            "restartCount": 4,
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+            "lastState": {"terminated": {"reason": "OOMKilled", "exitCode": 137}},
+        });
+        assert_eq!(
+            status(&json!({"containerStatuses": [broker]})).to_string(),
+            "crashed: OOMKilled, exit code 137, restarts 4"
+        );
+    }
+
+    #[test]
+    fn splits_an_image_into_name_and_tag() {
+        assert_eq!(image_parts("rabbitmq:4.0.5"), Some(("rabbitmq", "4.0.5")));
+        assert_eq!(
+            image_parts("hub.example:5000/mq:4.0.5@sha256:ab"),
+            Some(("hub.example:5000/mq", "4.0.5@sha256:ab"))
+        );
+        assert_eq!(image_parts("hub.example:5000/mq"), None);
+        assert_eq!(image_parts("mq@sha256:ab"), None);
+    }
+
+    #[test]
+    fn recognizes_an_announced_stop() {
+        let is_announced = |value: &str| {
+            Pod::read(&json!({"metadata": {"annotations": {"mqctl/stopping": value}}}), "rabbitmq")
+                .unwrap()
+                .full_stop_announced
+        };
+        assert!(is_announced("true") && !is_announced("false"));
+    }
+}

@@ -1,0 +1,96 @@
+//! The StatefulSet of a release, with the notes that mqctl keeps on it.
+
+use serde_json::Value;
+
+use crate::chart::VALUES_DIGEST;
+use crate::error::Failure;
+use crate::kube::annotations::{MIGRATION, Migration, RECOVERY_ANNOTATION};
+use crate::kube::objects;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::{self, StatefulSetSpec};
+use crate::kube::stop_note::{STOPPED, StopNote};
+
+const SET_BY_API_SERVER: [&str; 5] =
+    ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
+
+/// What the planners need of the StatefulSet. [`stateful_set::StatefulSet`] is the plain object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StatefulSet {
+    pub replicas: u32,
+    pub ready: u32,
+    /// When it was created, as RFC 3339 in UTC.
+    pub created: String,
+    /// Whether every pod runs the newest template. It is false until the controller has seen that
+    /// template.
+    pub settled: bool,
+    /// The digest of the chart and the values that mqctl installed last.
+    pub values_digest: Option<String>,
+    /// The revision of the newest pod template. Each pod has its revision as a label.
+    pub revision: Option<String>,
+    pub spec: StatefulSetSpec,
+    /// Whether all pods are created at once, and not one by one when the previous pod is ready.
+    pub parallel: bool,
+    /// The strategy of the recovery that is in progress.
+    pub recovery: Option<String>,
+    /// The cluster to which the messages are being moved, and how far that has come.
+    pub migration: Option<Migration>,
+    /// The stop by `mqctl stop`, also if it was interrupted. A start removes it.
+    pub stopped: Option<StopNote>,
+    /// The number that Kubernetes increases with each change of the `spec`.
+    pub generation: u64,
+    /// The manifest for recreating the StatefulSet, without the fields that the API server adds.
+    pub manifest: Value,
+}
+
+impl StatefulSet {
+    pub fn read(object: &Value) -> Result<Self, Failure> {
+        let stateful_set::StatefulSet { metadata, spec, status } = objects::read(object)?;
+        let replicas = spec.replicas.unwrap_or(0);
+
+        Ok(Self {
+            replicas,
+            ready: status.ready_replicas,
+            settled: status.observed_generation >= metadata.generation
+                && status.updated_replicas >= replicas,
+            values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
+            revision: status.update_revision,
+            parallel: spec.is_parallel(),
+            recovery: metadata.annotations.get(RECOVERY_ANNOTATION).cloned(),
+            migration: metadata.annotation(MIGRATION).map(Migration::read),
+            stopped: StopNote::read(object),
+            generation: metadata.generation,
+            created: metadata.creation_timestamp,
+            manifest: manifest(object),
+            spec,
+        })
+    }
+
+    pub fn pod_spec(&self) -> &PodSpec {
+        &self.spec.template.spec
+    }
+
+    /// Whether every replica runs the newest template and is ready.
+    pub fn all_ready(&self) -> bool {
+        self.settled && self.ready == self.replicas
+    }
+}
+
+fn manifest(object: &Value) -> Value {
+    let mut manifest = object.clone();
+    if let Some(fields) = manifest.as_object_mut() {
+        fields.remove("status");
+    }
+    if let Some(metadata) = manifest.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.retain(|key, _| !SET_BY_API_SERVER.contains(&key.as_str()));
+    }
+
+    // A recreated StatefulSet must have neither the configuration that kubectl applied last nor the
+    // note of a stop.
+    if let Some(annotations) =
+        manifest.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut)
+    {
+        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        annotations.remove(STOPPED);
+    }
+    manifest
+}

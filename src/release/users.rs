@@ -1,0 +1,142 @@
+//! The passwords of the profile's `users`, and what the brokers report about these users.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use super::state::{ClusterState, Existence};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::kube::target::Target;
+use crate::profile::Release;
+use crate::rabbitmq::users::{self, ApplicationUser, Passwords, UserReport};
+use crate::rabbitmq::{broker, well_known_passwords};
+use crate::system::process::CommandRunner;
+use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, SecretStore, placeholder};
+use crate::text::Command;
+
+#[derive(Debug)]
+pub struct UserState {
+    /// `None` if a Secret is not usable during an outage. The plan leaves the users as they are
+    /// then.
+    pub(crate) passwords: Option<Arc<Passwords>>,
+    /// The answer of a broker, or why no broker answered.
+    pub(crate) report: Result<UserReport, String>,
+}
+
+/// Reads all Secrets with one call, and asks one broker. Returns `None` without any call if the
+/// profile has no users.
+///
+/// # Errors
+/// A Secret cannot be read or has no usable password. That is no error during an outage, which the
+/// change may repair.
+pub(crate) fn fetch(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Option<UserState>> {
+    let desired = &release.profile.users;
+    if desired.is_empty() {
+        return Ok(None);
+    }
+
+    let is_outage = state.release.is_some() && state.ready().count() < state.pods.len().max(1);
+    let passwords = match fetch_passwords(tools, release, state.namespace) {
+        Ok(passwords) => Arc::new(passwords),
+        Err(error) if is_outage => {
+            let reason = error.downcast::<Failure>()?.message;
+            return Ok(Some(UserState { passwords: None, report: Err(reason) }));
+        }
+        Err(error) => return Err(error),
+    };
+
+    let report = match state.ready().next() {
+        Some(pod) => {
+            let reply =
+                tools.run(&users::query(pod, desired, &passwords), &SecretStore::default())?;
+            broker::read(&reply)
+        }
+        None if state.has_existing_data() => Err("no broker is ready".to_owned()),
+        // A new release starts without users, and with the default virtual host.
+        None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),
+    };
+    Ok(Some(UserState { passwords: Some(passwords), report }))
+}
+
+fn fetch_passwords(
+    tools: &CommandRunner,
+    release: &Release,
+    namespace: Existence,
+) -> Result<Passwords> {
+    let Release { profile, target, .. } = release;
+    let names: BTreeSet<String> =
+        profile.users.iter().map(|user| format!("secret/{}", user.secret)).collect();
+    let reply =
+        tools.run(&kubectl::get(target, &Vec::from_iter(names)), &SecretStore::default())?;
+    if !reply.success() || !kubectl::is_whole(&reply) {
+        return Err(kubectl::from_output("kubectl get secret", &reply).into());
+    }
+    let secrets: Vec<SecretObject> = objects::read_all(&reply)?;
+
+    let mut by_user = BTreeMap::new();
+    for user in &profile.users {
+        let Some(secret) = secrets.iter().find(|secret| secret.metadata.name == user.secret) else {
+            return Err(missing_secret(user, target, namespace).into());
+        };
+        let password = usable_password(user, secret).map_err(|problem| {
+            refusal(user, &problem).hint(target.kubectl(&["edit", "secret", &user.secret]))
+        })?;
+        by_user.insert(user.name.clone(), password);
+    }
+    Ok(Passwords { target: target.clone(), by_user })
+}
+
+fn refusal(user: &ApplicationUser, problem: &str) -> Failure {
+    let text = format!("`users`: Secret `{}` of user `{}` {problem}", user.secret, user.name);
+    Failure::before_changes(ErrorKind::Mismatch, text)
+}
+
+fn missing_secret(user: &ApplicationUser, target: &Target, namespace: Existence) -> Failure {
+    let mut failure = refusal(user, &format!("does not exist in namespace `{}`", target.namespace));
+    if namespace == Existence::Missing {
+        failure = failure.hint(target.kubectl(&["create", "namespace", &target.namespace]));
+    }
+
+    let from_stdin = format!("--from-file={}=/dev/stdin", user.key);
+    let create = target.kubectl(&["create", "secret", "generic", &user.secret, &from_stdin]);
+    let generate = Command::new(["openssl", "rand", "-hex", "16"]).unquoted(r"| tr -d '\n' |");
+    failure.hint(generate.unquoted(create))
+}
+
+/// # Errors
+/// The problem, as a text that follows the name of the Secret.
+fn usable_password(user: &ApplicationUser, secret: &SecretObject) -> Result<Secret, String> {
+    let key = &user.key;
+    let data = secret.data.get(key).ok_or_else(|| format!("has no key `{key}`"))?;
+    let unusable = |why: &str| Err(format!("has no usable password in `{key}`: {why}"));
+    let Some(password) = secret.decode(key) else { return unusable("it is empty or not UTF-8") };
+
+    // Decoding removes a final line break, but an application that reads the Secret would send it.
+    if *password.to_base64() != *data {
+        return unusable("it ends with a line break");
+    }
+    if let Some(why) = password.validation_error(SecretKind::Password) {
+        return unusable(why);
+    }
+    if placeholder::source_instead(password.reveal()).is_some() {
+        return unusable("it is a reference or a variable that was not replaced");
+    }
+
+    let mut guesses = well_known_passwords::DEFAULTS.into_iter().chain([user.name.as_str()]);
+    if guesses.any(|guess| guess.eq_ignore_ascii_case(password.reveal())) {
+        return unusable("it is the user name or a well-known default");
+    }
+    if password.is_short() && user.tags.iter().any(|tag| tag == "administrator") {
+        return unusable(&format!(
+            "an administrator needs at least {MIN_SECRET_LENGTH} characters"
+        ));
+    }
+    Ok(password)
+}

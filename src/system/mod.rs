@@ -1,0 +1,19 @@
+//! This computer: processes, time, files, secrets and the formats of text.
+
+pub(crate) mod atomic_file;
+pub(crate) mod certificate;
+pub(crate) mod character_codes;
+pub(crate) mod clock;
+pub(crate) mod digest;
+pub(crate) mod erlang;
+pub(crate) mod git;
+pub(crate) mod input_file;
+pub(crate) mod machine;
+pub(crate) mod network;
+pub(crate) mod pattern;
+pub mod process;
+pub mod secret;
+pub mod secrets_file;
+pub mod timestamp;
+pub mod units;
+pub mod yaml;

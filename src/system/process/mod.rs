@@ -1,0 +1,399 @@
+//! Starts child processes; no other module does. A `CommandSpec` is data and never contains a
+//! secret. `CommandRunner` runs it.
+
+use std::fmt;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow};
+use duct::Expression;
+use zeroize::Zeroizing;
+
+use super::atomic_file::TemporaryFile;
+use super::character_codes;
+use super::secret::SecretStore;
+use crate::error::{ErrorKind, Failure};
+use crate::ui::{output, spinner};
+
+pub(crate) use stdin::compress;
+pub use stdin::{Stdin, StdinPart, StdinSource};
+
+pub(crate) mod recording;
+mod stdin;
+mod stream;
+#[cfg(test)]
+mod tests;
+pub(crate) mod tied;
+mod user_programs;
+
+/// The signal of Ctrl-C. The terminal sends it to the child processes, too.
+const SIGINT: i32 = 2;
+
+/// A program that mqctl starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Program {
+    Helm,
+    Kubectl,
+    /// Reports whether a secrets file is tracked. mqctl works without Git.
+    Git,
+    /// The command that prints a secret, as the profile names it.
+    Named(String),
+}
+
+impl Program {
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Helm => "helm",
+            Self::Kubectl => "kubectl",
+            Self::Git => "git",
+            Self::Named(name) => name,
+        }
+    }
+
+    fn reads_kubeconfig(&self) -> bool {
+        matches!(self, Self::Helm | Self::Kubectl)
+    }
+}
+
+/// One call of a program. `Display` prints it as a command line to paste.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CommandSpec {
+    pub program: Program,
+    /// The subcommand of Helm or kubectl, such as `upgrade`. It is also among the arguments.
+    pub subcommand: Option<String>,
+    pub args: Vec<String>,
+    pub stdin: Stdin,
+    /// The time after which mqctl ends the child process.
+    pub limit: Duration,
+    /// The working folder of the child process, if it is not that of mqctl.
+    pub folder: Option<PathBuf>,
+}
+
+impl CommandSpec {
+    pub fn new<S: Into<String>>(program: Program, args: impl IntoIterator<Item = S>) -> Self {
+        Self {
+            program,
+            subcommand: None,
+            args: args.into_iter().map(Into::into).collect(),
+            stdin: Stdin::default(),
+            limit: Duration::from_secs(30),
+            folder: None,
+        }
+    }
+
+    /// Names the command in an error message, such as `helm upgrade`.
+    pub(crate) fn name(&self) -> String {
+        match &self.subcommand {
+            Some(subcommand) => format!("{} {subcommand}", self.program.name()),
+            None => self.program.name().to_owned(),
+        }
+    }
+
+    #[must_use]
+    pub fn with_stdin(mut self, parts: Vec<StdinPart>) -> Self {
+        self.stdin = Stdin(parts);
+        self
+    }
+
+    #[must_use]
+    pub fn with_timeout(mut self, limit: Duration) -> Self {
+        self.limit = limit;
+        self
+    }
+
+    /// The command line. If the command runs something in a pod, the line alone does not tell what
+    /// it does, so the input follows, with the names of secrets in their place. Manifests and
+    /// values stay out, because they may contain secrets of a chart.
+    pub(crate) fn with_code(&self) -> String {
+        let function_input = self.stdin.0.iter().find_map(|part| match part {
+            StdinPart::Compressed(input) => Some(input),
+            _ => None,
+        });
+        let runs_code = self.subcommand.as_deref() == Some("exec") && !self.stdin.0.is_empty();
+
+        match function_input {
+            Some(input) => format!("{self}\n< {input}"),
+            None if runs_code => {
+                format!("{self}\n< {}", self.stdin.to_string().trim_end().replace('\n', "\n< "))
+            }
+            None => self.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for CommandSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.program.name())?;
+        for arg in &self.args {
+            write!(f, " {}", shell_words::quote(arg))?;
+        }
+        Ok(())
+    }
+}
+
+/// The output of a child process. It does not implement `Debug`, because it may contain a
+/// Kubernetes Secret.
+#[derive(Clone)]
+pub struct CommandOutput {
+    /// The exit code; `None` if a signal or the time limit ended the child process.
+    pub code: Option<i32>,
+    pub stdout: Zeroizing<String>,
+    pub stderr: String,
+    pub timed_out: bool,
+}
+
+impl CommandOutput {
+    fn timed_out() -> Self {
+        Self { code: None, stdout: Zeroizing::default(), stderr: String::new(), timed_out: true }
+    }
+
+    pub fn success(&self) -> bool {
+        self.code == Some(0)
+    }
+}
+
+/// Runs child processes, and contains the settings that they all share.
+#[derive(Clone, Debug, Default)]
+pub struct CommandRunner {
+    /// The folders of `PATH`, in which mqctl looks for programs.
+    pub path: Vec<PathBuf>,
+    /// The number of `-v` flags. `-v` prints each call and its duration. `-vv` also prints the
+    /// standard input, with placeholders instead of secrets.
+    pub verbosity: u8,
+    /// The environment variables that contain a secret of the profile. Child processes do not need
+    /// them and do not get them.
+    withheld: Arc<Mutex<Vec<String>>>,
+    /// The copy of the kubeconfig that Helm and kubectl read during the whole run.
+    kubeconfig: OnceLock<Arc<TemporaryFile>>,
+    /// Whether the user has pressed Ctrl-C. A child process may end by it before mqctl's own signal
+    /// handler has run.
+    pub(crate) interrupted: Arc<AtomicBool>,
+    mode: Arc<Mutex<recording::Mode>>,
+}
+
+impl CommandRunner {
+    pub fn new(path: Vec<PathBuf>, verbosity: u8) -> Self {
+        Self { path, verbosity, ..Self::default() }
+    }
+
+    /// Makes Helm and kubectl read this copy of the kubeconfig instead of the user's files. Only
+    /// the first call has an effect.
+    pub(crate) fn pin(&self, kubeconfig: TemporaryFile) {
+        self.kubeconfig.set(Arc::new(kubeconfig)).ok();
+    }
+
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.kubeconfig.get().is_some()
+    }
+
+    /// Adds environment variables that no child process may inherit.
+    pub fn remove_from_env(&self, variables: Vec<String>) {
+        self.withheld().extend(variables);
+    }
+
+    fn withheld(&self) -> MutexGuard<'_, Vec<String>> {
+        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Checks that a program is installed, so that mqctl fails before its first call and not in the
+    /// middle of a run.
+    ///
+    /// # Errors
+    /// No folder in `PATH` contains the program.
+    #[expect(clippy::disallowed_methods, reason = "door: looks whether helm and kubectl are there")]
+    pub fn require_installed(&self, program: &Program) -> Result<()> {
+        let name = program.name();
+        if self.path.iter().any(|folder| folder.join(name).is_file()) {
+            return Ok(());
+        }
+
+        let hint = match program {
+            Program::Helm => "install helm 3.8 or later: https://helm.sh/docs/intro/install",
+            _ => "install kubectl: https://kubernetes.io/docs/tasks/tools",
+        };
+        Err(Failure::new(ErrorKind::Unreachable, format!("`{name}` is not on PATH"))
+            .hint(hint)
+            .into())
+    }
+
+    /// Runs a program until it ends or reaches its time limit.
+    ///
+    /// # Errors
+    /// The program cannot be started, or the secret for a placeholder is missing.
+    pub fn run(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
+        self.answer(call, &mut || self.run_child(call, secrets))
+    }
+
+    /// Runs several calls in parallel. The results are in the order of the calls.
+    pub fn run_all(
+        &self,
+        calls: &[CommandSpec],
+        secrets: &SecretStore,
+    ) -> Vec<Result<CommandOutput>> {
+        self.run_all_reporting(calls, secrets, Duration::MAX, &mut |_| {})
+    }
+
+    /// Like [`Self::run_all`]. If calls still run after `patience`, `meanwhile` gets the replies so
+    /// far, once. A call that has not ended counts there as timed out.
+    pub(crate) fn run_all_reporting(
+        &self,
+        calls: &[CommandSpec],
+        secrets: &SecretStore,
+        patience: Duration,
+        meanwhile: &mut dyn FnMut(&[CommandOutput]),
+    ) -> Vec<Result<CommandOutput>> {
+        let replies: Vec<OnceLock<Result<CommandOutput>>> =
+            calls.iter().map(|_| OnceLock::new()).collect();
+
+        std::thread::scope(|scope| {
+            // Nothing is sent: the channel closes when the last call has ended.
+            let (running, all_ended) = mpsc::channel::<()>();
+            for (call, reply) in calls.iter().zip(&replies) {
+                let running = running.clone();
+                scope.spawn(move || {
+                    reply.get_or_init(|| self.run(call, secrets));
+                    drop(running);
+                });
+            }
+            drop(running);
+
+            if all_ended.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
+                let so_far = replies.iter().map(|reply| match reply.get() {
+                    Some(Ok(output)) => output.clone(),
+                    Some(Err(_)) | None => CommandOutput::timed_out(),
+                });
+                meanwhile(&so_far.collect::<Vec<_>>());
+            }
+        });
+
+        let ended = replies.into_iter().map(OnceLock::into_inner);
+        ended.map(|reply| reply.unwrap_or_else(|| Err(anyhow!("a call has no reply")))).collect()
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "door: times the child process")]
+    fn run_child(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
+        let begun = Instant::now();
+        let child = self
+            .expression(call, secrets)?
+            .stdout_capture()
+            .start()
+            .map_err(|error| not_started(&call.program, &error.to_string()))?;
+
+        // A command that prints a secret may ask for a passphrase, which the spinner would
+        // overwrite.
+        if matches!(call.program, Program::Helm | Program::Kubectl) {
+            spinner::show_while(call.program.name(), &|time| {
+                time < call.limit && matches!(child.wait_deadline(begun + time), Ok(None))
+            });
+        }
+
+        let reply = if child.wait_deadline(begun + call.limit)?.is_some() {
+            let output = child.into_output()?;
+            if output.status.signal() == Some(SIGINT) {
+                self.interrupted.store(true, Ordering::SeqCst);
+            }
+            CommandOutput {
+                code: output.status.code(),
+                stdout: into_text(output.stdout),
+                // An error message of the API server may repeat a secret that was sent to it.
+                stderr: secrets.redact(&character_codes::as_text(&into_text(output.stderr))),
+                timed_out: false,
+            }
+        } else {
+            // mqctl does not wait for the end of the output: a process that the child process
+            // started may keep the pipe open.
+            child.kill().ok();
+            CommandOutput::timed_out()
+        };
+
+        let reply = require_started(&call.program, reply)?;
+        self.trace(call, &reply, begun.elapsed());
+        Ok(reply)
+    }
+
+    /// Prints the lines of `-v` and `-vv`.
+    fn trace(&self, call: &CommandSpec, reply: &CommandOutput, took: Duration) {
+        if self.verbosity > 0 {
+            let code = reply.code.map_or_else(|| "ended".to_owned(), |code| code.to_string());
+            output::print_trace(&format!("+ {call}   [{code}, {:.2} s]", took.as_secs_f64()));
+        }
+        if self.verbosity > 1 && !call.stdin.0.is_empty() {
+            output::print_trace(&format!("  < {}", call.stdin.for_trace()));
+        }
+    }
+
+    /// Builds the command with the settings that all child processes share: standard input from
+    /// mqctl only, messages in English, and no environment variable with a secret of the profile.
+    fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
+        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
+        let input = call.stdin.fill(secrets)?;
+
+        // Only the child process gets the copy. `-v` and printed commands show the user's own file.
+        let kubeconfig = self.kubeconfig.get().filter(|_| call.program.reads_kubeconfig());
+        let mut args = call.args.clone();
+        if let Some(copy) = kubeconfig
+            && let Some(flag) = args.iter().position(|arg| arg == "--kubeconfig")
+        {
+            args[flag + 1] = copy.path().display().to_string();
+        }
+
+        let program = call.program.name();
+        let mut expression = match &call.folder {
+            None => tied::command(program, &args),
+            Some(folder) => {
+                // Systems differ in where they look for a relative program after a change of the
+                // folder.
+                let path =
+                    if program.contains('/') { folder.join(program) } else { program.into() };
+                tied::command(&path.to_string_lossy(), &args).dir(folder).env("PWD", folder)
+            }
+        };
+
+        // A child process without input gets an empty one. It never reads from the user's terminal
+        // or the input of a pipeline.
+        expression = if input.is_empty() {
+            expression.stdin_null()
+        } else {
+            expression.stdin_bytes(input.to_vec())
+        };
+        if let Some(copy) = kubeconfig {
+            expression = expression.env("KUBECONFIG", copy.path());
+        }
+
+        let expression = self.without_secret_variables(expression);
+        Ok(expression.env("LC_ALL", "C").stderr_capture().unchecked())
+    }
+}
+
+/// Converts an output without copying it, because an export of definitions can have many megabytes.
+fn into_text(mut bytes: Vec<u8>) -> Zeroizing<String> {
+    bytes.shrink_to_fit();
+    Zeroizing::new(
+        String::from_utf8(bytes)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into()),
+    )
+}
+
+/// Returns the output, or an error if the program was not started.
+fn require_started(program: &Program, reply: CommandOutput) -> Result<CommandOutput> {
+    match tied::start_error(&reply) {
+        Some(reason) => Err(not_started(program, reason).into()),
+        None => Ok(reply),
+    }
+}
+
+fn not_started(program: &Program, reason: &str) -> Failure {
+    let name = program.name();
+    // Only the text of the error reaches mqctl. 2 is `ENOENT`.
+    let is_missing = reason.contains("os error 2)");
+    let message = if is_missing {
+        format!("`{name}` is not on PATH")
+    } else {
+        format!("cannot start `{name}`: {reason}")
+    };
+    Failure::new(ErrorKind::Unreachable, message)
+}

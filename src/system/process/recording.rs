@@ -1,0 +1,133 @@
+//! Records the answers of child processes, and answers the same calls from a recording without
+//! starting a process.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{MutexGuard, PoisonError};
+
+use anyhow::Result;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::digest;
+
+/// What a piece of code has read.
+#[derive(Default)]
+pub(crate) struct Recording {
+    pub(crate) calls: Vec<RecordedCall>,
+    /// The values that have passed through `CommandRunner::remember`.
+    pub(crate) values: BTreeMap<String, Value>,
+}
+
+pub(crate) struct RecordedCall {
+    /// The command line.
+    pub(crate) command: String,
+    /// A digest of the standard input, with placeholders instead of secrets.
+    pub(crate) input: String,
+    pub(crate) reply: CommandOutput,
+}
+
+#[derive(Default)]
+pub(super) enum Mode {
+    #[default]
+    Run,
+    Record(Recording),
+    Replay(Recording),
+}
+
+/// Prints no recording, because it may contain secrets.
+impl fmt::Debug for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Mode")
+    }
+}
+
+impl Recording {
+    /// Removes and returns the answer to a call. Another version of mqctl may have recorded it with
+    /// another script as its input. A call without an answer fails, so that its result is unknown.
+    fn take(&mut self, call: &CommandSpec) -> CommandOutput {
+        let command = call.to_string();
+        let input = input_digest(call);
+        let same_command =
+            self.calls.iter().enumerate().filter(|(_, recorded)| recorded.command == command);
+        if let Some((index, _)) = same_command.min_by_key(|(_, recorded)| recorded.input != input) {
+            return self.calls.remove(index).reply;
+        }
+
+        let stderr = "error: the bundle does not contain the answer".to_owned();
+        CommandOutput { code: Some(1), stdout: Zeroizing::default(), stderr, timed_out: false }
+    }
+}
+
+fn input_digest(call: &CommandSpec) -> String {
+    digest::sha256_prefix([call.stdin.to_string().as_bytes()], 12)
+}
+
+impl CommandRunner {
+    /// Returns the result of `read`, and all that it has read.
+    pub(crate) fn record<T>(&self, read: impl FnOnce() -> T) -> (T, Recording) {
+        *self.mode() = Mode::Record(Recording::default());
+        let result = read();
+        let Mode::Record(mut recording) = std::mem::take(&mut *self.mode()) else {
+            return (result, Recording::default());
+        };
+
+        // Parallel calls end in any order.
+        recording.calls.sort_by(|a, b| a.command.cmp(&b.command));
+        (result, recording)
+    }
+
+    /// Answers all further calls from the recording. No child process can be started from now on.
+    pub(crate) fn replay(&self, recording: Recording) {
+        *self.mode() = Mode::Replay(recording);
+    }
+
+    /// Returns the value, or during a replay the one that was recorded with this name. It must not
+    /// be secret.
+    pub(crate) fn remember<T: Serialize + DeserializeOwned>(&self, name: &str, value: T) -> T {
+        match &mut *self.mode() {
+            Mode::Run => value,
+            Mode::Record(recording) => {
+                recording.values.insert(name.to_owned(), json!(value));
+                value
+            }
+            Mode::Replay(recording) => recording
+                .values
+                .get(name)
+                .and_then(|recorded| T::deserialize(recorded).ok())
+                .unwrap_or(value),
+        }
+    }
+
+    /// Returns the answer to a call from the recording that is replayed, or else from `run`.
+    pub(super) fn answer(
+        &self,
+        call: &CommandSpec,
+        run: &mut dyn FnMut() -> Result<CommandOutput>,
+    ) -> Result<CommandOutput> {
+        if let Mode::Replay(recording) = &mut *self.mode() {
+            return Ok(recording.take(call));
+        }
+
+        let reply = run()?;
+        if let Mode::Record(recording) = &mut *self.mode() {
+            recording.calls.push(RecordedCall {
+                command: call.to_string(),
+                input: input_digest(call),
+                reply: reply.clone(),
+            });
+        }
+        Ok(reply)
+    }
+
+    pub(super) fn is_replaying(&self) -> bool {
+        matches!(*self.mode(), Mode::Replay(_))
+    }
+
+    fn mode(&self) -> MutexGuard<'_, Mode> {
+        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,154 @@
+//! The standard input of a child process. It is the only way in which a secret reaches Helm or
+//! kubectl, because all users of a computer can read the arguments of a process.
+
+use std::fmt;
+use std::io::Read as _;
+use std::sync::Arc;
+
+use anyhow::Result;
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
+use zeroize::Zeroizing;
+
+use super::CommandOutput;
+use crate::error::Failure;
+use crate::system::secret::{SecretKind, SecretStore};
+
+/// Text with placeholders for secrets.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Stdin(pub Vec<StdinPart>);
+
+/// A piece of standard input.
+#[derive(Clone, Debug, PartialEq)]
+pub enum StdinPart {
+    Text(String),
+    /// A secret as base64, which needs no quotes.
+    Secret(SecretKind),
+    /// A secret as a JSON string, with its quotes.
+    JsonSecret(SecretKind),
+    /// Text that a plan must not contain, or that is too large for a plan.
+    Source(Arc<dyn StdinSource>),
+    /// JSON whose strings contain references to secrets.
+    JsonWithReferences(String),
+    /// Other parts, as `compress` returns them.
+    Compressed(Stdin),
+}
+
+impl StdinPart {
+    /// Wraps a text that contains secrets. Only its name is printed.
+    pub(crate) fn hidden(name: &str, text: String) -> Self {
+        Self::Source(Arc::new(HiddenText { name: name.to_owned(), text: Zeroizing::new(text) }))
+    }
+}
+
+/// Text that mqctl reads when the child process starts. Only the name of the source is printed.
+pub trait StdinSource: fmt::Debug + fmt::Display + Send + Sync {
+    fn read(&self) -> Result<Zeroizing<String>>;
+
+    /// Explains why a child process that received this text failed.
+    fn explain(&self, _reply: &CommandOutput) -> Option<Failure> {
+        None
+    }
+}
+
+/// Two sources are equal if they have the same name.
+impl PartialEq for dyn StdinSource {
+    fn eq(&self, other: &Self) -> bool {
+        self.to_string() == other.to_string()
+    }
+}
+
+impl fmt::Display for Stdin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for part in &self.0 {
+            match part {
+                StdinPart::Text(text) | StdinPart::JsonWithReferences(text) => f.write_str(text)?,
+                StdinPart::Secret(secret) | StdinPart::JsonSecret(secret) => {
+                    write!(f, "({secret})")?;
+                }
+                StdinPart::Source(source) => write!(f, "({source})")?,
+                StdinPart::Compressed(inner) => inner.fmt(f)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Stdin {
+    /// Explains why the child process failed, if one of its sources recognizes the error.
+    pub(crate) fn explain(&self, reply: &CommandOutput) -> Option<Failure> {
+        self.0.iter().find_map(|part| match part {
+            StdinPart::Source(source) => source.explain(reply),
+            StdinPart::Compressed(inner) => inner.explain(reply),
+            _ => None,
+        })
+    }
+
+    /// Returns the text for `-vv`. It leaves out the objects of a Helm release, because a chart may
+    /// render a secret value into any field.
+    pub(super) fn for_trace(&self) -> String {
+        let text = self.to_string();
+        if text.contains("meta.helm.sh/release-name") {
+            "(objects of the Helm release)".to_owned()
+        } else {
+            text
+        }
+    }
+
+    /// The bytes for the child process.
+    ///
+    /// # Errors
+    /// A secret is unknown, or a source cannot be read.
+    pub fn fill(&self, secrets: &SecretStore) -> Result<Zeroizing<Vec<u8>>> {
+        let mut bytes = Zeroizing::new(Vec::new());
+        for part in &self.0 {
+            let text = match part {
+                StdinPart::Text(text) => Zeroizing::new(text.clone()),
+                StdinPart::Secret(kind) => secrets.resolve(*kind)?.to_base64(),
+                StdinPart::JsonSecret(kind) => secrets.resolve(*kind)?.to_json(),
+                StdinPart::Source(source) => source.read()?,
+                StdinPart::JsonWithReferences(json) => secrets.fill_json(json)?,
+                StdinPart::Compressed(inner) => compress(&inner.fill(secrets)?),
+            };
+            bytes.extend_from_slice(text.as_bytes());
+        }
+        Ok(bytes)
+    }
+}
+
+/// Returns the bytes as gzip, in the segments of an Erlang binary, such as `16#1f8b:16,16#08:8`.
+///
+/// With numbers, a broker needs about 100 bytes of memory for each compressed byte. With a string
+/// in base64, it needed 340 through `erl_call` and 700 through `rabbitmqctl` (measured on 4.3.6).
+pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
+    let mut packed = Zeroizing::new(Vec::new());
+    // Reading from memory into memory cannot fail.
+    GzEncoder::new(bytes, Compression::fast()).read_to_end(&mut packed).ok();
+
+    let segments =
+        packed.chunks(250).map(|chunk| format!("16#{}:{}", hex::encode(chunk), chunk.len() * 8));
+    Zeroizing::new(Zeroizing::new(segments.collect::<Vec<_>>()).join(","))
+}
+
+struct HiddenText {
+    name: String,
+    text: Zeroizing<String>,
+}
+
+impl StdinSource for HiddenText {
+    fn read(&self) -> Result<Zeroizing<String>> {
+        Ok(self.text.clone())
+    }
+}
+
+impl fmt::Display for HiddenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl fmt::Debug for HiddenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "HiddenText({})", self.name)
+    }
+}

@@ -1,0 +1,57 @@
+use std::ops::ControlFlow;
+
+use super::*;
+use crate::system::secret::{Secret, SecretKind};
+
+fn tools() -> CommandRunner {
+    CommandRunner::default()
+}
+
+#[test]
+fn fills_placeholders_only_on_stdin() {
+    let mut secrets = SecretStore::default();
+    secrets.insert(SecretKind::Password, Secret::new("canary").unwrap());
+    let call = CommandSpec::new(Program::Named("cat".into()), Vec::<String>::new())
+        .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretKind::Password)]);
+    assert_eq!(*tools().run(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
+    assert_eq!(format!("{} < {}", call, call.stdin), "cat < p=(password)");
+}
+
+#[test]
+fn ends_a_process_at_its_time_limit() {
+    let call = CommandSpec::new(Program::Named("sleep".into()), ["60"])
+        .with_timeout(Duration::from_millis(50));
+    assert!(tools().run(&call, &SecretStore::default()).unwrap().timed_out);
+}
+
+#[test]
+fn ends_a_silent_process_on_request() {
+    let call =
+        CommandSpec::new(Program::Named("sh".into()), ["-c", "echo one; echo two; exec sleep 60"]);
+    let mut lines = Vec::new();
+    let heard = AtomicBool::new(false);
+    let reply = tools().stream(&call, &|| heard.load(Ordering::SeqCst), &mut |line| {
+        lines.push(line.to_owned());
+        heard.store(lines.len() == 2, Ordering::SeqCst);
+        ControlFlow::Continue(())
+    });
+    assert_eq!((lines, reply.unwrap().code), (vec!["one".to_owned(), "two".to_owned()], None));
+}
+
+#[test]
+fn ends_a_process_after_the_last_needed_line() {
+    let tools = tools();
+    let call = CommandSpec::new(Program::Named("sh".into()), ["-c", "echo one; exec sleep 60"]);
+    assert_eq!(tools.stream(&call, &|| false, &mut |_| ControlFlow::Break(())).unwrap().code, None);
+    let call = CommandSpec::new(Program::Named("sh".into()), ["-c", "echo no >&2; exit 3"]);
+    let reply = tools.stream(&call, &|| false, &mut |_| ControlFlow::Continue(())).unwrap();
+    assert_eq!((reply.code, reply.stderr.as_str()), (Some(3), "no\n"));
+}
+
+#[test]
+fn starts_no_process_without_its_secret() {
+    let call = CommandSpec::new(Program::Named("no-such-program".into()), [""])
+        .with_stdin(vec![StdinPart::Secret(SecretKind::Password)]);
+    let Err(error) = tools().run(&call, &SecretStore::default()) else { panic!("it ran") };
+    assert!(error.to_string().contains("the password was never generated"), "{error}");
+}

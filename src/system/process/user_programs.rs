@@ -1,0 +1,94 @@
+//! Starts the user's own programs: a client, a browser, the clipboard. They get the user's locale
+//! and kubeconfig.
+
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use anyhow::Result;
+use duct::unix::HandleExt as _;
+use duct::{Expression, Handle};
+use zeroize::Zeroizing;
+
+use super::{CommandRunner, Program, tied};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+
+const SIGTERM: i32 = 15;
+
+impl CommandRunner {
+    /// Runs a program with mqctl's input and output and with additional environment variables.
+    /// Returns its exit code as a shell does.
+    #[expect(clippy::disallowed_methods, reason = "door: checks that the program exists")]
+    pub(crate) fn run_attached(
+        &self,
+        program: &str,
+        args: &[String],
+        variables: &[(String, Zeroizing<String>)],
+    ) -> Result<ExitCode> {
+        let exists = if program.contains('/') {
+            Path::new(program).is_file()
+        } else {
+            self.require_installed(&Program::Named(program.to_owned())).is_ok()
+        };
+        if !exists {
+            let message = format!("`{program}`: command not found");
+            return Err(Failure::new(ErrorKind::Usage, message).into());
+        }
+
+        let mut expression = tied::command(program, args);
+        for (name, value) in variables {
+            expression = expression.env(name, value.as_str());
+        }
+        let child = self.without_secret_variables(expression).unchecked().start()?;
+
+        while child.wait_timeout(Duration::from_millis(100))?.is_none() {
+            if self.interrupted.load(Ordering::SeqCst) {
+                terminate(&child)?;
+            }
+        }
+
+        let status = child.wait()?.status;
+        let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
+        Ok(ExitCode::OfCommand(u8::try_from(code).unwrap_or(u8::MAX)))
+    }
+
+    /// Starts a program that may outlive mqctl and Ctrl-C. Returns false if it is missing or fails
+    /// within two seconds.
+    #[expect(clippy::disallowed_methods, reason = "door: starts the browser and the clipboard")]
+    pub(crate) fn start_detached(&self, program: &str, args: &[&str], input: &str) -> bool {
+        let expression = duct::cmd(program, args).before_spawn(|command| {
+            command.process_group(0);
+            Ok(())
+        });
+        let expression = self
+            .without_secret_variables(expression)
+            .stdin_bytes(input)
+            .stdout_null()
+            .stderr_null();
+
+        expression.start().is_ok_and(|child| child.wait_timeout(Duration::from_secs(2)).is_ok())
+    }
+
+    /// Keeps the variables with secrets of the profile from being inherited. Variables that
+    /// `expression` sets remain.
+    pub(super) fn without_secret_variables(&self, mut expression: Expression) -> Expression {
+        for name in self.withheld().iter() {
+            expression = expression.env_remove(name);
+        }
+        expression
+    }
+}
+
+/// Ends a program after mqctl was interrupted. Ctrl-C has reached the program too, but a signal to
+/// mqctl has not.
+fn terminate(child: &Handle) -> std::io::Result<()> {
+    if child.wait_timeout(Duration::from_secs(2))?.is_none() {
+        child.send_signal(SIGTERM)?;
+    }
+    if child.wait_timeout(Duration::from_secs(10))?.is_none() {
+        child.kill()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,385 @@
+//! Passwords and Erlang cookies: how mqctl generates, checks, compares and hides them, and passes
+//! them to child processes.
+//!
+//! A plan contains placeholders and never secrets. mqctl replaces a placeholder when it starts the
+//! child process.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use zeroize::Zeroizing;
+
+use super::input_file;
+use crate::error::{ErrorKind, Failure};
+
+pub use fingerprint::Fingerprint;
+
+pub(crate) mod detector;
+pub(crate) mod extraction;
+mod fingerprint;
+pub(crate) mod in_values;
+pub(crate) mod placeholder;
+pub mod references;
+
+/// The length of a generated secret. The secret has only letters and digits, because charts put
+/// secrets into URLs, sed scripts and unquoted configuration.
+const GENERATED_LENGTH: usize = 32;
+
+/// The maximum length of an Erlang cookie. Erlang converts the cookie to an atom.
+const LONGEST_COOKIE: usize = 255;
+
+/// The length from which a secret has a visible fingerprint. An attacker can guess a shorter
+/// secret, and a fingerprint would confirm the guess.
+pub const MIN_SECRET_LENGTH: usize = 8;
+
+/// The keys that the chart families use in their Secrets for the Erlang cookie and the password.
+/// The Secret that mqctl creates has all these keys.
+pub const KEYS: [(&str, SecretKind); 7] = [
+    ("erlang-cookie", SecretKind::ErlangCookie),
+    ("rabbitmq-erlang-cookie", SecretKind::ErlangCookie),
+    (".erlang.cookie", SecretKind::ErlangCookie),
+    ("password", SecretKind::Password),
+    ("rabbitmq-password", SecretKind::Password),
+    ("default-password", SecretKind::Password),
+    ("admin-password", SecretKind::Password),
+];
+
+/// The kind of a secret: the Erlang cookie or the password of a release, or the new one during a
+/// rotation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display)]
+pub enum SecretKind {
+    #[strum(to_string = "Erlang cookie")]
+    ErlangCookie,
+    #[strum(to_string = "password")]
+    Password,
+    #[strum(to_string = "new Erlang cookie")]
+    NextErlangCookie,
+    #[strum(to_string = "new password")]
+    NextPassword,
+}
+
+impl SecretKind {
+    pub const BOTH: [Self; 2] = [Self::ErlangCookie, Self::Password];
+    /// Both secrets, and the new ones during a rotation.
+    pub const ALL: [Self; 4] =
+        [Self::ErlangCookie, Self::Password, Self::NextErlangCookie, Self::NextPassword];
+
+    /// Returns the kind that replaces this one in a rotation.
+    #[must_use]
+    pub fn next(self) -> Self {
+        match self {
+            Self::ErlangCookie | Self::NextErlangCookie => Self::NextErlangCookie,
+            Self::Password | Self::NextPassword => Self::NextPassword,
+        }
+    }
+
+    /// Returns the key in `NAME.secrets.yaml` and under `credentials` in the profile.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::ErlangCookie | Self::NextErlangCookie => "erlangCookie",
+            Self::Password | Self::NextPassword => "password",
+        }
+    }
+
+    /// Returns the key in the Secret that mqctl creates and the built-in chart reads.
+    pub fn secret_key(self) -> &'static str {
+        match self {
+            Self::ErlangCookie => "erlang-cookie",
+            Self::Password => "password",
+            Self::NextErlangCookie => "next-erlang-cookie",
+            Self::NextPassword => "next-password",
+        }
+    }
+}
+
+/// A password or an Erlang cookie. Cannot be displayed, serialised or cloned.
+pub struct Secret(Zeroizing<String>);
+
+impl Secret {
+    /// Creates a secret from a text. Trailing line breaks are removed, as in Erlang. Returns `None`
+    /// if the text is empty.
+    pub(crate) fn new(text: &str) -> Option<Self> {
+        let text = text.trim_end_matches(['\n', '\r']);
+        (!text.is_empty()).then(|| Self(Zeroizing::new(text.to_owned())))
+    }
+
+    /// Generates a secret with 32 letters and digits from the random source of the operating
+    /// system.
+    pub(crate) fn generate() -> Result<Self> {
+        let mut text = Zeroizing::new(String::with_capacity(GENERATED_LENGTH));
+        while text.len() < GENERATED_LENGTH {
+            let mut byte = [0_u8; 1];
+            getrandom::fill(&mut byte)
+                .map_err(|error| anyhow!("no random numbers from the system: {error}"))?;
+            // Other bytes are skipped, so that every character is equally likely.
+            if byte[0].is_ascii_alphanumeric() {
+                text.push(char::from(byte[0]));
+            }
+        }
+        Ok(Self(text))
+    }
+
+    /// Decodes a base64 value from the `data` of a Kubernetes Secret.
+    pub(crate) fn from_base64(data: &str) -> Option<Self> {
+        let bytes = Zeroizing::new(STANDARD.decode(data.trim()).ok()?);
+        Self::new(std::str::from_utf8(&bytes).ok()?)
+    }
+
+    /// Returns the reason if the secret would reach a broker in a changed form.
+    ///
+    /// An Erlang cookie has at most 255 printable ASCII characters and no spaces. Shells and the
+    /// entry points of images process it, too, so it must not contain characters that they change.
+    /// A password may be any text without control characters.
+    pub(crate) fn validation_error(&self, kind: SecretKind) -> Option<&'static str> {
+        if self.0.contains(char::is_control) {
+            return Some("it contains a line break or another control character");
+        }
+        if matches!(kind, SecretKind::Password | SecretKind::NextPassword) {
+            return None;
+        }
+
+        if self.0.len() > LONGEST_COOKIE {
+            Some("it is longer than the 255 characters that Erlang accepts")
+        } else if self.0.contains(|c: char| !c.is_ascii_graphic()) {
+            Some("it contains a space or a non-ASCII character, which Erlang does not accept")
+        } else if self.0.contains(['\'', '"', '`', '\\', '$']) {
+            Some(
+                "it contains a quote, a backslash, a backtick or a `$`, which a shell would change",
+            )
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn all_chars(&self, fits: fn(char) -> bool) -> bool {
+        self.0.chars().all(fits)
+    }
+
+    pub(crate) fn is_short(&self) -> bool {
+        self.0.len() < MIN_SECRET_LENGTH
+    }
+
+    /// Returns the first 12 hexadecimal digits of the SHA-256 hash. They are enough to compare
+    /// secrets, but not enough to find a long secret.
+    pub fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::new(&self.0, self.is_short())
+    }
+
+    pub(crate) fn to_base64(&self) -> Zeroizing<String> {
+        Zeroizing::new(STANDARD.encode(self.0.as_bytes()))
+    }
+
+    /// Returns the secret as a JSON string, with its quotes. The buffer has room for every
+    /// character as an escape sequence. If it had to grow, a copy of the secret would stay in freed
+    /// memory.
+    pub(crate) fn to_json(&self) -> Zeroizing<String> {
+        let mut bytes = Vec::with_capacity(self.0.len() * 6 + 2);
+        serde_json::to_writer(&mut bytes, self.0.as_str()).ok();
+        Zeroizing::new(String::from_utf8(bytes).unwrap_or_default())
+    }
+
+    /// Returns the secret as plain text. Only a command with `--reveal` may print it.
+    pub(crate) fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+/// The secrets of a release that mqctl has found or generated, at most one of each kind.
+#[derive(Debug, Default)]
+pub struct SecretStore {
+    by_kind: BTreeMap<SecretKind, Secret>,
+    /// The secrets that the values of the profile refer to.
+    pub(crate) values: references::SecretValues,
+}
+
+impl SecretStore {
+    pub fn get(&self, kind: SecretKind) -> Option<&Secret> {
+        self.by_kind.get(&kind)
+    }
+
+    pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret) {
+        self.by_kind.insert(kind, secret);
+    }
+
+    pub(crate) fn remove(&mut self, kind: SecretKind) -> Option<Secret> {
+        self.by_kind.remove(&kind)
+    }
+
+    /// Replaces the current secret with the new one of a rotation, if there is one.
+    pub(crate) fn activate_next(&mut self, kind: SecretKind) {
+        if let Some(next) = self.remove(kind.next()) {
+            self.insert(kind, next);
+        }
+    }
+
+    /// Copies the new secret of a rotation to the current one, if the current one is missing.
+    pub(crate) fn use_next_if_unset(&mut self, kind: SecretKind) {
+        if self.get(kind).is_none()
+            && let Some(next) = self.get(kind.next())
+        {
+            let copy = Secret(next.0.clone());
+            self.insert(kind, copy);
+        }
+    }
+
+    /// Replaces these secrets in a text with their names. Also finds them as base64 and as a JSON
+    /// string.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let mut text = self.values.redact(text);
+
+        // The longest secret comes first. If a shorter secret is part of it, the rest of the longer
+        // one would stay in the text.
+        let mut secrets: Vec<_> = self.by_kind.iter().collect();
+        secrets.sort_by_key(|(_, secret)| Reverse(secret.0.len()));
+
+        for (kind, secret) in secrets {
+            let name = format!("({kind})");
+            text = text.replace(secret.reveal(), &name);
+            text = text.replace(secret.to_base64().trim_end_matches('='), &name);
+
+            let json = secret.to_json();
+            let escaped = without_quotes(&json);
+            if escaped != secret.reveal() {
+                text = text.replace(escaped, &name);
+            }
+        }
+        text
+    }
+
+    /// Returns the secret for a placeholder. A missing secret is a bug in the plan: it must
+    /// generate a secret before it uses it.
+    pub(crate) fn resolve(&self, kind: SecretKind) -> Result<&Secret> {
+        self.get(kind).ok_or_else(|| {
+            Failure::new(ErrorKind::Internal, format!("the {kind} was never generated")).into()
+        })
+    }
+}
+
+/// Reads a secret from a file that the profile names as its source (`password: {file: …}`).
+///
+/// # Errors
+/// The file cannot be read or is empty.
+pub fn from_file(path: &Path) -> Result<Secret> {
+    let text = input_file::read_text(path, input_file::Kind::Secrets)
+        .map_err(|error| input_file::named(path, &error))?;
+    Secret::new(&text).ok_or_else(|| anyhow!("`{}` is empty", path.display()))
+}
+
+/// Returns the inside of a JSON string.
+fn without_quotes(json: &str) -> &str {
+    json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(json)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rabbitmq::login::from_broker_output;
+    use crate::system::digest;
+
+    #[test]
+    fn generates_different_alphanumeric_secrets() {
+        let (a, b) = (Secret::generate().unwrap(), Secret::generate().unwrap());
+        assert_eq!(a.0.len(), GENERATED_LENGTH);
+        assert!(a.0.chars().all(|c| c.is_ascii_alphanumeric()));
+        assert_ne!(a.fingerprint(), b.fingerprint());
+    }
+
+    #[test]
+    fn rejects_secrets_that_erlang_or_a_shell_changes() {
+        let flaw = |text: &str, kind| {
+            Secret::new(text).unwrap().validation_error(kind).unwrap_or_default()
+        };
+        for good in ["A", "a-b_c.d+e/f=@%:,", &"x".repeat(255)] {
+            assert_eq!(flaw(good, SecretKind::ErlangCookie), "");
+        }
+        for (bad, why) in [
+            ("a b", "a space"),
+            ("é", "non-ASCII"),
+            ("a\tb", "control character"),
+            ("a\nb", "a line break"),
+            ("a$b", "a `$`"),
+            ("a'b", "a quote"),
+            ("a\\b", "a backslash"),
+            (&"x".repeat(256), "longer than the 255"),
+        ] {
+            assert!(flaw(bad, SecretKind::ErlangCookie).contains(why), "{bad:?}");
+        }
+        assert_eq!(flaw("pass word $ \" é", SecretKind::Password), "");
+        assert!(flaw("two\nlines", SecretKind::Password).contains("a line break"));
+    }
+
+    #[test]
+    fn debug_output_hides_secrets() {
+        let secret = |text| Secret::new(text).unwrap();
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::ErlangCookie, secret("canarycookie"));
+        secrets.insert(SecretKind::Password, secret("canaryword"));
+        secrets.values.insert("token", "canary");
+        assert!(!format!("{secrets:?}").contains("canary"));
+    }
+
+    #[test]
+    fn writes_and_masks_secrets_as_json() {
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("a\"b\\c").unwrap());
+        assert_eq!(*secrets.get(SecretKind::Password).unwrap().to_json(), r#""a\"b\\c""#);
+        assert_eq!(
+            secrets.redact(r#"{"p": "a\"b\\c"} a"b\c"#),
+            r#"{"p": "(password)"} (password)"#
+        );
+    }
+
+    #[test]
+    fn masks_new_secrets_of_a_rotation() {
+        let mut secrets = SecretStore::default();
+        for (kind, text) in
+            SecretKind::ALL.into_iter().zip(["canary", "canary-1", "canary-12", "canary-123"])
+        {
+            secrets.insert(kind, Secret::new(text).unwrap());
+        }
+        let text = SecretKind::ALL.map(|kind| {
+            let secret = secrets.get(kind).unwrap();
+            format!("{} {}", secret.reveal(), *secret.to_base64())
+        });
+        let masked = secrets.redact(&text.join(" "));
+        assert_eq!(masked.matches("(new password)").count(), 2, "{masked}");
+        assert!(!masked.contains("canary") && !masked.contains("Y2FuYXJ5"), "{masked}");
+    }
+
+    #[test]
+    fn masks_a_secret_that_equals_its_name_once() {
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("password").unwrap());
+        assert_eq!(secrets.redact("wrong password"), "wrong (password)");
+    }
+
+    #[test]
+    fn reads_secrets_from_broker_output() {
+        let parse = |stdout| from_broker_output(&crate::kube::kubectl::tests::reply(0, stdout, ""));
+        let secrets = parse(r#"mqctl {"cookie":"Y29va2ll","password":null}"#).unwrap();
+        assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
+        assert!(secrets.get(SecretKind::Password).is_none() && parse("Error: no\n").is_none());
+    }
+
+    #[test]
+    fn fingerprint_is_the_beginning_of_the_sha256_hash() {
+        // printf first-secret | sha256sum
+        let print = Secret::new("first-secret\n").unwrap().fingerprint();
+        assert_eq!(
+            print,
+            Fingerprint::from_hex(&digest::sha256_prefix([&b"first-secret"[..]], 64)).unwrap()
+        );
+        assert!(print.long().starts_with("sha256:") && print.long().len() == 19);
+    }
+}

@@ -1,0 +1,380 @@
+//! Reads and writes the secrets file, `NAME.secrets.yaml`.
+
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow, ensure};
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use super::atomic_file::{self, Readers};
+use super::input_file::{self, Kind};
+use super::secret::placeholder::source_instead;
+use super::secret::references::{SecretValues, credential_named, is_reference, reference};
+use super::secret::{Secret, SecretKind, SecretStore};
+use super::{digest, git, yaml};
+use crate::error::{ErrorKind, Failure};
+use crate::text::Command;
+use crate::text::printable::one_line;
+use crate::ui::output;
+
+/// The key under which the file has the secret values that the profile refers to.
+const VALUES: &str = "values";
+
+/// The first line of a new file.
+const HEAD: &str = "# Erlang cookie and password: keep this file, keep it secret, \
+                    keep it out of version control.\n";
+
+/// Returns the path of the secrets file: `NAME.secrets.yaml` in the folder of the profile.
+pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
+    profile.with_file_name(format!("{name}.secrets.yaml"))
+}
+
+/// Returns the file that receives the secrets: this one, or the one behind a link.
+///
+/// # Errors
+/// A link leads to no file, or to a file in a Git repository that the rule for secrets files does
+/// not cover.
+pub(crate) fn real_path(path: &Path) -> Result<PathBuf> {
+    let real = atomic_file::follow_link(path)?;
+    if real.to_string_lossy().ends_with(".secrets.yaml") || git::folders_above(&real).is_empty() {
+        return Ok(real);
+    }
+
+    let target = one_line(&real.to_string_lossy());
+    let message = format!(
+        "`{}` is a link to `{target}`, so the secrets could be committed to Git",
+        path.display()
+    );
+    let hint = Command::new(["rm"])
+        .path(path)
+        .comment("or link to a file whose name ends with .secrets.yaml");
+    Err(Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into())
+}
+
+/// Returns how a plan calls the secrets file: by its name if it is beside the profile, and else by
+/// its whole path.
+pub(crate) fn title(file: &Path, profile: &Path) -> String {
+    match file.file_name() {
+        Some(name) if file.parent() == profile.parent() => name.to_string_lossy().into_owned(),
+        _ => file.display().to_string(),
+    }
+}
+
+/// Reads the secrets file. Returns an empty store if the file does not exist.
+///
+/// # Errors
+/// Other users can read the file, it is not YAML, it contains an unknown key, or a value is not a
+/// string. The error never contains a value from the file.
+pub fn read_file(path: &Path) -> Result<SecretStore> {
+    parse_file(&read_private(path)?.unwrap_or_default()).map_err(|why| {
+        Failure::new(ErrorKind::InvalidProfile, format!("`{}`: {why}", path.display())).into()
+    })
+}
+
+/// Reads a file with secrets, if it exists.
+///
+/// # Errors
+/// Other users can read the file, or this user cannot.
+#[expect(clippy::disallowed_methods, reason = "door: reads a file with secrets")]
+pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
+    let metadata = match fs_err::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        metadata => metadata?,
+    };
+
+    if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
+        let message = format!("`{}` is readable by other users", path.display());
+        return Err(Failure::new(ErrorKind::InvalidProfile, message)
+            .hint(Command::new(["chmod", "600"]).path(path))
+            .into());
+    }
+    read_content(path).map(Some)
+}
+
+/// Writes a file with secrets that Git ignores. An existing file stays as it is, because it may be
+/// the only copy.
+pub(crate) fn create_private(path: &Path, text: &str) -> Result<()> {
+    if read_private(path)?.is_some() {
+        return Ok(());
+    }
+    ignore_in_git(&real_path(path)?)?;
+    atomic_file::write(path, text, Readers::OwnerOnly)
+}
+
+fn read_content(path: &Path) -> Result<Zeroizing<String>> {
+    input_file::read_text(path, Kind::Secrets).map_err(|error| {
+        Failure::new(ErrorKind::InvalidProfile, input_file::named(path, &error).to_string()).into()
+    })
+}
+
+fn parse_file(text: &str) -> Result<SecretStore, String> {
+    let mut secrets = SecretStore::default();
+    if text.trim().is_empty() {
+        return Ok(secrets);
+    }
+
+    let document = yaml::read(text).map_err(|mistakes| match mistakes.first() {
+        Some(first) => format!("{}{}", position_prefix(first.position), first.message),
+        None => String::new(),
+    })?;
+    let Value::Object(map) = &document.value else {
+        return Err("expected the keys `erlangCookie` and `password`".to_owned());
+    };
+    reject_references(&document)?;
+
+    for (key, value) in map {
+        let place = position_prefix(document.place(&[key.as_str()]));
+        if key == VALUES {
+            let expected =
+                "expected names of letters, digits and `._-`, each with a string in quotes";
+            secrets.values =
+                parse_values(value).ok_or_else(|| format!("{place}`{VALUES}`: {expected}"))?;
+            continue;
+        }
+
+        let Some(kind) = credential_named(key) else {
+            return Err(format!(
+                "{place}unknown key; one of `erlangCookie`, `password`, `{VALUES}`"
+            ));
+        };
+        let Some(secret) = value.as_str().and_then(Secret::new) else {
+            return Err(format!("{place}`{key}`: expected a non-empty string in quotes"));
+        };
+        if let Some(flaw) = secret.validation_error(kind) {
+            return Err(format!("{place}`{key}`: {flaw}"));
+        }
+        secrets.insert(kind, secret);
+    }
+    Ok(secrets)
+}
+
+fn parse_values(entries: &Value) -> Option<SecretValues> {
+    let mut values = SecretValues::default();
+    for (name, text) in entries.as_object()? {
+        if !is_reference(&reference(name)) || credential_named(name).is_some() {
+            return None;
+        }
+        values.insert(name, text.as_str()?);
+    }
+    Some(values)
+}
+
+/// Rejects references that another program should have replaced: the brokers would use the
+/// reference itself as the secret.
+fn reject_references(document: &yaml::Document) -> Result<(), String> {
+    let mut refused = Vec::new();
+    for key in SecretKind::BOTH.map(SecretKind::key) {
+        if let Some(source) = document.value[key].as_str().and_then(source_instead) {
+            let place = position_prefix(document.place(&[key]));
+            refused.push(format!(
+                "{place}`{key}`: mqctl replaces no references or variables here; delete the line \
+                 and write `credentials: {{{key}: {source}}}` in the profile"
+            ));
+        }
+    }
+    if refused.is_empty() { Ok(()) } else { Err(refused.join("\n")) }
+}
+
+fn position_prefix(place: Option<yaml::Position>) -> String {
+    place.map_or_else(String::new, |(line, column)| format!("{line}:{column} "))
+}
+
+/// Adds `*.secrets.yaml` to `.gitignore` in the folder of the file, if the file is in a Git
+/// repository without this rule.
+///
+/// # Errors
+/// `.gitignore` cannot be read or written.
+fn ignore_in_git(path: &Path) -> Result<()> {
+    let folders = git::folders_above(path);
+
+    // The rule may be in any folder, from the root of the repository down to that of the file.
+    let mut new_text = None;
+    for folder in folders.iter().rev() {
+        let rules = folder.join(".gitignore");
+        // Git does not follow such a link, so its rules have no effect.
+        if rules.is_symlink() {
+            ensure!(
+                Some(folder) != folders.first(),
+                "`{}` is a link, so Git would not ignore the secrets",
+                rules.display()
+            );
+            continue;
+        }
+        new_text = git::missing_gitignore_rule(&rules)?;
+        if new_text.is_none() {
+            return Ok(());
+        }
+    }
+
+    let (Some(folder), Some(text)) = (folders.first(), new_text) else { return Ok(()) };
+    let rules = folder.join(".gitignore");
+    atomic_file::write(&rules, &text, Readers::Umask)?;
+    output::print_status(format!(
+        "added `*.secrets.yaml` to {}, so that Git ignores the secrets",
+        rules.display()
+    ));
+    Ok(())
+}
+
+/// Returns the path for a backup of the secrets file: in the same folder, with a hash of the
+/// content in its name. Returns `None` if the file cannot be read.
+pub fn backup_path(path: &Path) -> Option<PathBuf> {
+    let text = input_file::read(path, Kind::Secrets).ok()?;
+    let name = path.file_name()?.to_string_lossy();
+    Some(path.with_file_name(format!("old-{}.{name}", digest::sha256_prefix([&text[..]], 12))))
+}
+
+/// Copies the secrets file to `copy`, which only its owner can read. An existing copy is kept: its
+/// name contains the hash of the content, so it has the same content.
+#[expect(clippy::disallowed_methods, reason = "door: copies the secrets file")]
+pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
+    if copy.is_file() {
+        return Ok(());
+    }
+    atomic_file::write(copy, &read_content(path)?, Readers::OwnerOnly)
+}
+
+/// Writes these secrets to the file, and keeps all other lines.
+pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -> Result<()> {
+    ignore_in_git(&real_path(path)?)?;
+
+    // A file that exists must be readable: without its content, the other secret would be lost.
+    let old = match input_file::read_text(path, Kind::Secrets) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Zeroizing::default(),
+        text => text.map_err(|error| input_file::named(path, &error))?,
+    };
+
+    // The buffer has room for all secrets. If it had to grow, a copy of a secret would stay in
+    // freed memory.
+    let mut new = Zeroizing::new(String::with_capacity(2 * old.len() + 4096));
+    if old.is_empty() {
+        new.push_str(HEAD);
+    }
+    for line in old.lines() {
+        let is_replaced = kinds.iter().any(|kind| line.starts_with(&format!("{}:", kind.key())));
+        if !is_replaced {
+            new.extend([line, "\n"]);
+        }
+    }
+    for &kind in kinds {
+        let secret = secrets.get(kind).ok_or_else(|| anyhow!("no {kind} to write"))?;
+        // YAML accepts every JSON string, so the secret may contain any character.
+        new.extend([kind.key(), ": ", &secret.to_json(), "\n"]);
+    }
+
+    parse_file(&new).map_err(|reason| cannot_change(path, &reason))?;
+    atomic_file::write(path, &new, Readers::OwnerOnly)
+}
+
+/// Adds these secret values to the file, and keeps its other values and lines.
+pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
+    ignore_in_git(&real_path(path)?)?;
+    let old = read_private(path)?.unwrap_or_else(|| Zeroizing::new(HEAD.to_owned()));
+
+    let mut all = values.clone();
+    if *old != HEAD {
+        all.add_missing(&parse_file(&old).map_err(|reason| cannot_change(path, &reason))?.values);
+    }
+
+    // Keep all lines but the block of the values, which is written again at the end.
+    let mut new = Zeroizing::new(String::new());
+    let mut is_in_values = false;
+    for line in old.lines() {
+        let continues = is_in_values && (line.is_empty() || line.starts_with([' ', '#']));
+        is_in_values = continues || line.starts_with(&format!("{VALUES}:"));
+        if !is_in_values {
+            new.extend([line, "\n"]);
+        }
+    }
+
+    let entries =
+        all.reveal_all().map(|(name, text)| (name.to_owned(), Value::from(text))).collect();
+    new.extend([VALUES, ":\n", &Zeroizing::new(yaml::block(&entries, 2))]);
+
+    if parse_file(&new).map_err(|reason| cannot_change(path, &reason))?.values != all {
+        return Err(cannot_change(path, "a value would not read back unchanged"));
+    }
+    atomic_file::write(path, &new, Readers::OwnerOnly)
+}
+
+/// `reason` must not contain a secret. The errors of `parse_file` never do.
+fn cannot_change(path: &Path, reason: &str) -> anyhow::Error {
+    anyhow!("cannot change `{}`: {reason}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_existing_secrets_in_a_private_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("q.secrets.yaml");
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("with \"quotes\" # and: signs").unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
+        secrets.insert(SecretKind::ErlangCookie, Secret::generate().unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::ErlangCookie]).unwrap();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        let read = read_file(&path).unwrap();
+        for name in SecretKind::BOTH {
+            assert_eq!(
+                read.get(name).unwrap().fingerprint(),
+                secrets.get(name).unwrap().fingerprint()
+            );
+        }
+    }
+
+    #[test]
+    fn errors_never_contain_secrets() {
+        for text in [
+            "passwort: canary\n",
+            "password: [canary]\n",
+            "password: 7\n",
+            "canary\n",
+            "password: \"\"\n",
+            "password: \"canary\n",
+        ] {
+            let why = parse_file(text).unwrap_err();
+            assert!(!why.contains("canary") && !why.is_empty(), "{why}");
+        }
+    }
+
+    #[test]
+    fn rejects_a_file_readable_by_other_users() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("q.secrets.yaml");
+        let mut secrets = SecretStore::default();
+        secrets.insert(SecretKind::Password, Secret::new("x").unwrap());
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+        assert!(read_file(&path).unwrap_err().to_string().contains("is readable by other users"));
+    }
+
+    #[test]
+    fn replaces_a_rotated_secret() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("q.secrets.yaml");
+        let mut secrets = SecretStore::default();
+        for name in SecretKind::BOTH {
+            secrets.insert(name, Secret::generate().unwrap());
+        }
+        write_secrets(&path, &secrets, &SecretKind::BOTH).unwrap();
+        let old = secrets.get(SecretKind::Password).unwrap().fingerprint();
+        secrets.insert(SecretKind::NextPassword, Secret::generate().unwrap());
+        secrets.activate_next(SecretKind::Password);
+        write_secrets(&path, &secrets, &[SecretKind::Password]).unwrap();
+        let read = read_file(&path).unwrap();
+        for name in SecretKind::BOTH {
+            assert_eq!(
+                read.get(name).unwrap().fingerprint(),
+                secrets.get(name).unwrap().fingerprint()
+            );
+        }
+        assert_ne!(read.get(SecretKind::Password).unwrap().fingerprint(), old);
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(folder.path().read_dir().unwrap().count(), 1, "nothing is left beside it");
+    }
+}

@@ -1,0 +1,420 @@
+//! Sizes, names and durations in the notation of Kubernetes and Helm, and counts in messages. Each
+//! value is checked once, when it is parsed.
+//!
+//! A parse error says what was expected. It never repeats the input, so that it can be printed even
+//! if the input is secret.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use jiff::fmt::friendly::{Spacing, SpanPrinter};
+use serde::{Serialize, Serializer};
+
+use crate::text::printable::one_line;
+
+/// The longest timeout that a user can set, one day. A longer timeout is probably a typing mistake.
+pub const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
+
+const EXPECTED_SIZE: &str = "a size such as 8Gi";
+const EXPECTED_DURATION: &str = "a time such as 10m, 90s or 1h30m";
+
+/// The suffixes of a [`Quantity`].
+const SIZE_SUFFIXES: [&str; 10] = ["Ki", "Mi", "Gi", "Ti", "Pi", "k", "M", "G", "T", "P"];
+
+/// The number of names that [`named`] lists.
+const MOST_NAMES: usize = 5;
+
+/// Describes the input that a parser expects. `Display` adds the word "expected" before the
+/// description.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ParseError(pub String);
+
+impl fmt::Display for ParseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "expected {}", self.0)
+    }
+}
+
+impl std::error::Error for ParseError {}
+
+fn expected<T>(what: &str) -> Result<T, ParseError> {
+    Err(ParseError(what.to_owned()))
+}
+
+/// Implements `Display` and `Serialize` for types that wrap a checked text. Both return that text.
+macro_rules! display_as_str {
+    ($($name:ident),+) => {$(
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.as_str())
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(self.as_str())
+            }
+        }
+    )+};
+}
+
+display_as_str!(Quantity, DnsLabel, ReleaseName);
+
+/// A Kubernetes quantity of bytes such as `8Gi`, `500Mi`, `10G` or `1.5Ti`. It is positive and at
+/// most 2^63-1 bytes, and keeps the text as it was written.
+///
+/// This is a size that a user writes, so it has no sign, no exponent and no suffix for fractions
+/// (`m`, `u`, `n`): for a volume, `500m` is always a mistake for `500Mi`. [`parse_bytes`] reads the
+/// quantities of live objects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quantity {
+    text: String,
+    bytes: u64,
+}
+
+impl Quantity {
+    /// Returns the quantity as it was written.
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the number of bytes. A fraction of a byte is rounded up, as in Kubernetes.
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+impl FromStr for Quantity {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let number =
+            SIZE_SUFFIXES.iter().find_map(|suffix| text.strip_suffix(suffix)).unwrap_or(text);
+        if !number.split('.').all(is_digits) {
+            return expected(EXPECTED_SIZE);
+        }
+
+        match parse_bytes(text) {
+            Some(0) => expected("a size above zero, such as 8Gi"),
+            Some(bytes) => Ok(Self { text: text.to_owned(), bytes }),
+            None => expected(EXPECTED_SIZE),
+        }
+    }
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Parses a quantity in any notation of Kubernetes, in thousandths and rounded up: `500m` and `0.5`
+/// are 500, `1e3` is a million. Returns `None` for a negative quantity. Source: Kubernetes,
+/// apimachinery, `resource.Quantity`.
+pub fn parse_thousandths(text: &str) -> Option<u128> {
+    const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+    const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+
+    let text = text.strip_prefix('+').unwrap_or(text);
+    let number_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let (number, suffix) = text.split_at(number_end);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+
+    // The suffix multiplies the number by `factor` and by ten to the power of `exponent`.
+    let (factor, exponent) =
+        if let Some((power, _)) = (1..).zip(BINARY).find(|(_, known)| *known == suffix) {
+            (1024_u128.pow(power), 0)
+        } else if let Some((power, _)) = (-3..).zip(DECIMAL).find(|(_, known)| *known == suffix) {
+            (1, 3 * power)
+        } else {
+            (1, i32::from(suffix.strip_prefix(['e', 'E'])?.parse::<i8>().ok()?))
+        };
+
+    let exponent = exponent + 3 - i32::try_from(fraction.len()).ok()?;
+    let amount = digits.checked_mul(factor)?;
+    let scale = 10_u128.checked_pow(exponent.unsigned_abs())?;
+    if exponent < 0 { Some(amount.div_ceil(scale)) } else { amount.checked_mul(scale) }
+}
+
+/// Parses a quantity of bytes in any notation of Kubernetes, which stores `1.1Gi` as
+/// `1181116006400m`. A fraction of a byte is rounded up.
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    i64::try_from(parse_thousandths(text)?.div_ceil(1000)).ok()?.try_into().ok()
+}
+
+/// Returns a live quantity in a notation that a profile accepts: `1.1Gi` for `1181116006400m`.
+pub fn readable_size(text: &str) -> String {
+    match parse_bytes(text) {
+        Some(bytes) if text.parse::<Quantity>().is_err() => ["Ti", "Gi", "T", "G", "Mi", "M"]
+            .into_iter()
+            .find_map(|suffix| exact_size(bytes, suffix))
+            .unwrap_or_else(|| bytes.to_string()),
+        _ => text.to_owned(),
+    }
+}
+
+/// Writes the bytes in this unit, if that takes at most three decimals and is at least 1.
+fn exact_size(bytes: u64, suffix: &str) -> Option<String> {
+    let unit = parse_bytes(&format!("1{suffix}"))?;
+    let thousandths = u128::from(bytes) * 1000 / u128::from(unit);
+    let number = format!("{}.{:03}", thousandths / 1000, thousandths % 1000);
+    let size = format!("{}{suffix}", number.trim_end_matches('0').trim_end_matches('.'));
+
+    (thousandths >= 1000 && parse_bytes(&size) == Some(bytes)).then_some(size)
+}
+
+/// A DNS label of RFC 1123, such as the name of a namespace: 1 to 63 characters from `a-z`, `0-9`
+/// and `-`, with a letter or digit at both ends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct DnsLabel(String);
+
+impl DnsLabel {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl FromStr for DnsLabel {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        if is_dns_label(text) && text.len() <= 63 {
+            return Ok(Self(text.to_owned()));
+        }
+        expected("1 to 63 of a-z, 0-9 and `-`, a letter or digit at both ends")
+    }
+}
+
+/// Returns whether the text is a DNS subdomain of RFC 1123: labels with dots between them, at most
+/// 253 characters. Most Kubernetes objects have such a name.
+pub fn is_dns_name(text: &str) -> bool {
+    text.len() <= 253 && text.split('.').all(is_dns_label)
+}
+
+fn is_dns_label(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    !text.is_empty()
+        && text.chars().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+}
+
+/// Returns whether the text is a valid key of a label or an annotation, such as `example.com/name`.
+pub(crate) fn is_label_key(text: &str) -> bool {
+    let name = match text.split_once('/') {
+        Some((domain, name)) if is_dns_name(domain) => name,
+        Some(_) => return false,
+        None => text,
+    };
+    !name.is_empty() && is_label_value(name)
+}
+
+pub(crate) fn is_label_value(text: &str) -> bool {
+    text.len() <= 63 && text.chars().all(is_name_char) && text.trim_matches(['.', '_', '-']) == text
+}
+
+/// Returns whether the character is allowed in labels, keys of Secrets, image tags and similar
+/// names.
+pub(crate) fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
+}
+
+/// The name of a Helm release: a DNS label of at most 40 characters that begins with a letter.
+///
+/// Helm itself permits 53 characters, but longer names are made from the release name: the names of
+/// the pods and of the headless Service (at most 63 characters), the revision labels of the
+/// StatefulSet (at most 63), and the names of the brokers, such as
+/// `rabbit@REL-0.REL-headless.NS.svc.cluster.local`. The first character must be a letter, because
+/// Services are named after the release (RFC 1035).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReleaseName(String);
+
+impl ReleaseName {
+    /// The maximum length in characters.
+    pub const LONGEST: usize = 40;
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl FromStr for ReleaseName {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let begins_with_letter = text.starts_with(|c: char| c.is_ascii_lowercase());
+        if is_dns_label(text) && begins_with_letter && text.len() <= Self::LONGEST {
+            return Ok(Self(text.to_owned()));
+        }
+        expected("1 to 40 of a-z, 0-9 and `-`, a letter first, no `-` at the end")
+    }
+}
+
+/// Parses a duration such as `10m`, `90s` or `1h30m`: whole hours, minutes and seconds, in this
+/// order.
+///
+/// # Errors
+/// The text has another format; the error says what was expected. Zero is accepted here.
+pub fn duration(text: &str) -> Result<Duration, ParseError> {
+    let mut rest = text;
+    let mut seconds = 0_u64;
+    for (unit, length) in [('h', 3600), ('m', 60), ('s', 1)] {
+        let Some((number, after)) = rest.split_once(unit) else { continue };
+        match number.parse::<u64>() {
+            // At most six digits are accepted, so that nothing can overflow.
+            Ok(count) if is_digits(number) && number.len() <= 6 => seconds += count * length,
+            _ => return expected(EXPECTED_DURATION),
+        }
+        rest = after;
+    }
+
+    if text.is_empty() || !rest.is_empty() {
+        return expected(EXPECTED_DURATION);
+    }
+    Ok(Duration::from_secs(seconds))
+}
+
+/// Formats a duration in whole seconds, so that [`duration`] can parse it: `10m`, `1h30m`, `0s`.
+pub fn format_duration(duration: Duration) -> String {
+    let whole_seconds = Duration::from_secs(duration.as_secs());
+    SpanPrinter::new().spacing(Spacing::None).unsigned_duration_to_string(&whole_seconds)
+}
+
+/// Lists the first names, and adds `…` if there are more.
+pub(crate) fn named(names: &[String]) -> String {
+    let first: Vec<String> = names.iter().take(MOST_NAMES).map(|name| one_line(name)).collect();
+    let more = if names.len() > MOST_NAMES { ", …" } else { "" };
+    first.join(", ") + more
+}
+
+/// Returns a number of any integer type with its noun: `1 volume`, `3 volumes`.
+pub(crate) fn count<N>(number: N, noun: &str) -> String
+where
+    N: Copy + fmt::Display + PartialEq + From<u8>,
+{
+    let ending = if number == N::from(1) { "" } else { "s" };
+    format!("{number} {noun}{ending}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn converts_quantities_to_bytes() {
+        for (text, bytes) in [
+            ("8Gi", 8 << 30),
+            ("500Mi", 500 << 20),
+            ("10G", 10_000_000_000),
+            ("1.5Ti", 3 << 39),
+            ("1k", 1000),
+            ("64Ki", 65_536),
+            ("0.0000001Ki", 1),
+            ("8589934592", 8 << 30),
+            ("0.5Gi", 1 << 29),
+        ] {
+            let quantity: Quantity = text.parse().unwrap();
+            assert_eq!((quantity.bytes(), quantity.to_string().as_str()), (bytes, text));
+        }
+    }
+
+    #[test]
+    fn parses_every_notation_of_kubernetes() {
+        for (text, thousandths) in [
+            ("500m", 500),
+            (".5", 500),
+            ("+2.", 2000),
+            ("1n", 1),
+            ("1500u", 2),
+            ("12e6", 12_000_000_000),
+            ("1E+3", 1_000_000),
+            ("15e-1", 1500),
+            ("1E", 10_u128.pow(21)),
+            ("1Ei", 1000 << 60),
+            ("1.1Gi", 1_181_116_006_400),
+        ] {
+            assert_eq!(parse_thousandths(text), Some(thousandths), "{text}");
+        }
+        for text in ["", ".", "-1", "1e", "1K", "1.2.3", "1Gi ", "1e1.5", "1e99"] {
+            assert_eq!(parse_thousandths(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn shows_live_sizes_as_a_profile_has_them() {
+        for (live, shown) in
+            [("1181116006400m", "1.1Gi"), ("5e9", "5G"), ("1536Mi", "1536Mi"), ("1500m", "2")]
+        {
+            assert_eq!(readable_size(live), shown);
+        }
+    }
+
+    #[test]
+    fn rejects_invalid_quantities() {
+        let too_large = "9".repeat(20);
+        let mistakes =
+            "8GB 8gi Gi -1Gi +1Gi 1Ei 8192Pi 500m 1e9 1.2.3Gi 8i 8K 8ki ٣Gi . .Gi .5Gi 1.Gi";
+        for text in mistakes.split(' ').chain(["", "8 GB", "8Gi ", &too_large]) {
+            assert_eq!(text.parse::<Quantity>(), expected(EXPECTED_SIZE), "{text}");
+        }
+        assert_eq!("0.0Gi".parse::<Quantity>(), expected("a size above zero, such as 8Gi"));
+    }
+
+    #[test]
+    fn validates_dns_labels() {
+        for text in ["a", "0", "prod-eu1", &"a".repeat(63)] {
+            assert_eq!(text.parse::<DnsLabel>().unwrap().as_str(), text);
+        }
+        for text in ["", "-a", "a-", "A", "a.b", "a_b", "ä", "a b", &"a".repeat(64)] {
+            assert!(text.parse::<DnsLabel>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn validates_object_names() {
+        assert!(["rook-ceph-block", "a.b", "0"].iter().all(|text| is_dns_name(text)));
+        assert!(!["", "a..b", ".a", "A", "a_b"].iter().any(|text| is_dns_name(text)));
+    }
+
+    #[test]
+    fn validates_release_names() {
+        for text in ["a", "prodmq-2", &"a".repeat(40)] {
+            assert_eq!(text.parse::<ReleaseName>().unwrap().to_string(), text);
+        }
+        for text in ["", "2mq", "Prod", "a-", &"a".repeat(41)] {
+            assert!(text.parse::<ReleaseName>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn parses_and_formats_durations() {
+        for (text, seconds, shown) in [
+            ("10m", 600, "10m"),
+            ("90s", 90, "1m30s"),
+            ("1h30m", 5400, "1h30m"),
+            ("2h0m5s", 7205, "2h5s"),
+            ("0s", 0, "0s"),
+            ("999999h", 3_599_996_400, "999999h"),
+        ] {
+            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
+            assert_eq!(format_duration(Duration::from_secs(seconds)), shown);
+        }
+    }
+
+    #[test]
+    fn rejects_invalid_durations() {
+        for text in [
+            "", "10", "m", "10 m", "30m1h", "1.5h", "10ms", "-5m", "+5m", "1h1h", "9999999s",
+            "10m ",
+        ] {
+            assert_eq!(duration(text), expected(EXPECTED_DURATION), "{text}");
+        }
+    }
+
+    #[test]
+    fn serializes_as_text() {
+        let size: Quantity = "8Gi".parse().unwrap();
+        let name: ReleaseName = "prodmq".parse().unwrap();
+        assert_eq!(serde_json::json!([size, name]).to_string(), r#"["8Gi","prodmq"]"#);
+    }
+}

@@ -1,0 +1,272 @@
+//! Finds the position of every key and value in a file, and the YAML features that mqctl rejects.
+
+use std::collections::HashMap;
+
+use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
+use serde_json::Value;
+
+use super::{Diagnostic, EMPTY, Position, sanitize};
+
+/// The deepest nesting that mqctl accepts. It also limits every recursion over a file.
+const DEEPEST: usize = 64;
+
+/// The message for `{{ NAME }}` without quotes, which YAML reads as a mapping whose key is a
+/// mapping.
+const TEMPLATE: &str =
+    "mqctl does not replace `{{ … }}`; write the value itself, or `{env: NAME}` for a secret";
+
+/// A value and the position at which it begins.
+pub(super) struct PositionedValue {
+    pub(super) at: Position,
+    pub(super) node: Node,
+}
+
+pub(super) enum Node {
+    /// A scalar, with its text if it was written without quotes.
+    Scalar {
+        plain: Option<String>,
+    },
+    List(Vec<PositionedValue>),
+    Map(Entries),
+    /// An alias, which is rejected.
+    Unknown,
+}
+
+/// The entries of a mapping in the order of the file, and the index of the last entry of each key.
+#[derive(Default)]
+pub(super) struct Entries {
+    pub(super) list: Vec<Entry>,
+    last: HashMap<String, usize>,
+}
+
+pub(super) struct Entry {
+    pub(super) key: String,
+    pub(super) key_is_plain: bool,
+    pub(super) at: Position,
+    pub(super) value: PositionedValue,
+}
+
+impl PositionedValue {
+    pub(super) fn find(&self, path: &[&str]) -> Option<&Self> {
+        path.iter().try_fold(self, |value, step| match &value.node {
+            Node::List(list) => list.get(step.parse::<usize>().ok()?),
+            _ => value.entry(step).map(|entry| &entry.value),
+        })
+    }
+
+    /// Returns the entry of a key. If there are two equal keys, this is the last one, as in serde.
+    pub(super) fn entry(&self, key: &str) -> Option<&Entry> {
+        let Node::Map(entries) = &self.node else {
+            return None;
+        };
+        entries.list.get(*entries.last.get(key)?)
+    }
+
+    pub(super) fn plain(&self) -> Option<&str> {
+        let Node::Scalar { plain } = &self.node else {
+            return None;
+        };
+        plain.as_deref()
+    }
+}
+
+/// Returns the positions in the only document of a text, and the mistakes in its form. If the text
+/// cannot be read to its end, there is no document, but a mistake.
+pub(super) fn parse_positions(text: &str) -> (Option<PositionedValue>, Vec<Diagnostic>) {
+    let mut parser =
+        PositionParser { events: Parser::new_from_str(text), path: Vec::new(), errors: Vec::new() };
+    let outline = parser.document().ok();
+    (outline, parser.errors)
+}
+
+/// Says that nothing more can be read. The mistake is already recorded.
+struct Stop;
+
+struct PositionParser<'a> {
+    events: Parser<'a, StrInput<'a>>,
+    path: Vec<String>,
+    errors: Vec<Diagnostic>,
+}
+
+impl<'a> PositionParser<'a> {
+    fn document(&mut self) -> Result<PositionedValue, Stop> {
+        let mut root = None;
+        loop {
+            match self.next()? {
+                (Event::DocumentStart(_), at) if root.is_some() => {
+                    return Err(
+                        self.stop(at, "the file contains a second document; only one is allowed")
+                    );
+                }
+                (Event::DocumentStart(_), _) => root = Some(self.next_value()?),
+                (Event::StreamEnd, _) => break,
+                _ => {}
+            }
+        }
+        root.ok_or_else(|| self.stop((1, 1), EMPTY))
+    }
+
+    fn next(&mut self) -> Result<(Event<'a>, Position), Stop> {
+        match self.events.next() {
+            Some(Ok((event, span))) => Ok((event, (span.start.line(), span.start.col() + 1))),
+            Some(Err(error)) => {
+                let place = (error.marker().line(), error.marker().col() + 1);
+                Err(self.stop(place, safe_message(&error)))
+            }
+            None => Err(self.stop((1, 1), "unexpected end of the file")),
+        }
+    }
+
+    fn next_value(&mut self) -> Result<PositionedValue, Stop> {
+        let (event, at) = self.next()?;
+        self.value(event, at)
+    }
+
+    fn value(&mut self, event: Event<'a>, at: Position) -> Result<PositionedValue, Stop> {
+        if self.path.len() > DEEPEST {
+            return Err(self.stop(at, "nested too deeply"));
+        }
+
+        let node = match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
+                let plain = (style == ScalarStyle::Plain).then(|| text.into_owned());
+                self.reject_unsupported_number(plain.as_deref().unwrap_or_default(), at);
+                Node::Scalar { plain }
+            }
+            Event::SequenceStart(anchor, tag) => {
+                self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
+                self.list()?
+            }
+            Event::MappingStart(anchor, tag) => {
+                self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
+                self.map()?
+            }
+            _ => {
+                self.report(at, "aliases (`*name`) are not supported; write the value out");
+                Node::Unknown
+            }
+        };
+        Ok(PositionedValue { at, node })
+    }
+
+    fn list(&mut self) -> Result<Node, Stop> {
+        let mut items = Vec::new();
+        loop {
+            let (event, at) = self.next()?;
+            if event == Event::SequenceEnd {
+                return Ok(Node::List(items));
+            }
+            self.path.push(items.len().to_string());
+            items.push(self.value(event, at)?);
+            self.path.pop();
+        }
+    }
+
+    fn map(&mut self) -> Result<Node, Stop> {
+        let mut entries = Entries::default();
+        loop {
+            match self.next()? {
+                (Event::MappingEnd, _) => return Ok(Node::Map(entries)),
+                (Event::Scalar(key, style, anchor, tag), at) => {
+                    self.path.push(key.into_owned());
+                    self.reject_anchor_and_tag(anchor, tag.as_deref(), at);
+                    self.add_key(style, at, &mut entries);
+                    entries.list.push(self.entry(style, at)?);
+                    self.path.pop();
+                }
+                (event, at) => {
+                    let is_template = matches!(event, Event::MappingStart(..));
+                    self.report(at, if is_template { TEMPLATE } else { "a key must be text" });
+
+                    // Skip the key and its value.
+                    self.value(event, at)?;
+                    self.next_value()?;
+                }
+            }
+        }
+    }
+
+    /// Adds the last key of the path to the entries, and records what is wrong with the key.
+    fn add_key(&mut self, style: ScalarStyle, at: Position, entries: &mut Entries) {
+        let key = self.path.last().cloned().unwrap_or_default();
+        if style == ScalarStyle::Plain && !is_text(&key) {
+            self.report(at, "a key must be text; quote it");
+        }
+        if key == "<<" {
+            self.report(at, "merge keys are not supported; write the keys out");
+            return;
+        }
+
+        if let Some(earlier) = entries.last.get(&key).and_then(|index| entries.list.get(*index)) {
+            let (first_line, _) = earlier.at;
+            let (line, _) = at;
+            let lines = if first_line == line {
+                format!("line {line}")
+            } else {
+                format!("lines {first_line} and {line}")
+            };
+            let advice = match earlier.value.node {
+                Node::Map(_) => format!("merge both under one `{}:`", sanitize(&key)),
+                _ => "keep one".to_owned(),
+            };
+            self.report(at, &format!("duplicate key in {lines}; {advice}"));
+        }
+        entries.last.insert(key, entries.list.len());
+    }
+
+    /// Reads the value of the last key in the path.
+    fn entry(&mut self, style: ScalarStyle, at: Position) -> Result<Entry, Stop> {
+        let mut value = self.next_value()?;
+        if value.plain() == Some("") {
+            value.at = at;
+        }
+        let key = self.path.last().cloned().unwrap_or_default();
+        Ok(Entry { key, key_is_plain: style == ScalarStyle::Plain, at, value })
+    }
+
+    fn reject_anchor_and_tag(&mut self, anchor: usize, tag: Option<&Tag>, at: Position) {
+        if anchor != 0 {
+            self.report(at, "anchors (`&name`) are not supported");
+        }
+        if tag.is_some() {
+            self.report(at, "tags (`!name`) are not supported");
+        }
+    }
+
+    /// Rejects numbers that JSON does not support, and integers with more than 64 bits. One YAML
+    /// reader would round these, and another would reject them.
+    fn reject_unsupported_number(&mut self, plain: &str, at: Position) {
+        let digits = plain.trim_start_matches(['-', '+']);
+        let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+        if is_integer && !digits.starts_with('0') && digits.parse::<i64>().is_err() {
+            self.report(at, "this number is too large; quote it if it is text");
+        } else if [".inf", ".nan"].iter().any(|word| digits.eq_ignore_ascii_case(word)) {
+            self.report(at, "infinity and NaN are not supported");
+        }
+    }
+
+    fn report(&mut self, at: Position, message: &str) {
+        self.errors.push(Diagnostic::at(at, &self.path, message));
+    }
+
+    fn stop(&mut self, at: Position, message: &str) -> Stop {
+        self.errors.push(Diagnostic::without_path(at, message));
+        Stop
+    }
+}
+
+/// Returns whether YAML reads a scalar without quotes as text, not as a number, true, false or
+/// null.
+fn is_text(plain: &str) -> bool {
+    !matches!(serde_yaml::from_str(plain), Ok(Value::Null | Value::Bool(_) | Value::Number(_)))
+}
+
+/// Returns the message of the parser, except for the one message that quotes the file.
+fn safe_message(error: &ScanError) -> &str {
+    if error.info().contains('`') {
+        "a value cannot begin with this character; quote it"
+    } else {
+        error.info()
+    }
+}

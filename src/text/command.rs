@@ -1,0 +1,98 @@
+//! A command that mqctl prints for the user to paste.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::{Serialize, Serializer};
+
+use super::{Text, command_name, shell};
+
+/// `Display` prints the command with every word quoted for a shell, so a name from the cluster
+/// stays one argument.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Command {
+    program: Program,
+    /// Quoted already.
+    words: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Program {
+    /// mqctl under the name that the user has typed, with the flags that select the cluster of this
+    /// run.
+    Mqctl,
+    MqctlOffline,
+    /// The first of the words.
+    Other,
+}
+
+impl Command {
+    /// A command of mqctl that reads the cluster. The macro `mqctl!` takes words of mixed types.
+    pub fn mqctl(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        Self { program: Program::Mqctl, words: Vec::new() }.args(words)
+    }
+
+    /// A command of another program, which is the first word. `Target` builds those of kubectl and
+    /// helm.
+    pub fn new(words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        Self { program: Program::Other, words: Vec::new() }.args(words)
+    }
+
+    /// Leaves out the flags for the cluster, for a command of mqctl that needs none, such as
+    /// `explain` or `--help`.
+    #[must_use]
+    pub fn offline(self) -> Self {
+        match self.program {
+            Program::Mqctl => Self { program: Program::MqctlOffline, ..self },
+            Program::MqctlOffline | Program::Other => self,
+        }
+    }
+
+    #[must_use]
+    pub fn args(mut self, words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        self.words.extend(words.into_iter().map(|word| shell::quote(word.as_ref()).into_owned()));
+        self
+    }
+
+    /// Adds a path, which the program cannot take for a flag.
+    #[must_use]
+    pub fn path(self, path: &Path) -> Self {
+        self.unquoted(shell::path(path))
+    }
+
+    /// Adds mqctl's own shell syntax without quotes, such as `| jq .verdict` or `…`. Never pass
+    /// text from outside.
+    #[must_use]
+    pub fn unquoted(mut self, syntax: impl fmt::Display) -> Self {
+        self.words.push(syntax.to_string());
+        self
+    }
+
+    pub(super) fn is_mqctl(&self) -> bool {
+        self.program != Program::Other
+    }
+
+    /// The command with `   # comment`.
+    pub fn comment(self, comment: impl fmt::Display) -> Text {
+        Text::from(self).comment(comment)
+    }
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.program {
+            Program::Mqctl => {
+                write!(formatter, "{}{} ", command_name::typed(), command_name::target_flags())?;
+            }
+            Program::MqctlOffline => write!(formatter, "{} ", command_name::typed())?,
+            Program::Other => {}
+        }
+        formatter.write_str(&self.words.join(" "))
+    }
+}
+
+impl Serialize for Command {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}

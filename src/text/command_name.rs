@@ -1,0 +1,133 @@
+//! The two names of the program: `mqctl`, and `kubectl mq` if kubectl starts it as a plugin.
+//! Commands that mqctl prints for the user use the same name.
+
+use std::ffi::OsStr;
+use std::path::Path;
+use std::sync::OnceLock;
+
+use super::{Command, shell};
+
+/// The executable that kubectl looks for on PATH to run `kubectl mq`. The names of the manual pages
+/// begin with it, too.
+pub(crate) const PLUGIN: &str = "kubectl-mq";
+
+/// The plugin command as the user types it.
+pub(crate) const PLUGIN_TYPED: &str = "kubectl mq";
+
+/// Whether kubectl started the program as a plugin. It is set once, before the first output.
+static IS_PLUGIN: OnceLock<bool> = OnceLock::new();
+
+/// The flags that select the cluster and the namespace of this run. The commands that mqctl prints
+/// need them, too.
+static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
+
+/// The names of all commands. They come from the command line, which lies above this module.
+static COMMANDS: OnceLock<Vec<String>> = OnceLock::new();
+
+/// Remembers the name by which the program was started.
+pub(crate) fn set_invoked_name(program: &OsStr) {
+    IS_PLUGIN.get_or_init(|| Path::new(program).file_name() == Some(OsStr::new(PLUGIN)));
+}
+
+pub(crate) fn is_plugin() -> bool {
+    IS_PLUGIN.get().copied().unwrap_or(false)
+}
+
+/// Returns the name of the program as the user types it.
+pub(crate) fn typed() -> &'static str {
+    if is_plugin() { PLUGIN_TYPED } else { "mqctl" }
+}
+
+/// Remembers the flags of a run that reads a profile. `init` does not need this, because it writes
+/// the values into the profile.
+pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
+    let mut words = String::new();
+    for (flag, value) in flags {
+        if let Some(value) = value {
+            words.push_str(&format!(" --{flag} {}", shell::quote(value)));
+        }
+    }
+    TARGET_FLAGS.get_or_init(|| words);
+}
+
+pub(super) fn target_flags() -> &'static str {
+    TARGET_FLAGS.get().map(String::as_str).unwrap_or_default()
+}
+
+/// The command line of this run without a flag. `None` if the user has not typed that flag.
+pub(crate) fn typed_without(flag: &str) -> Option<Command> {
+    let mut args: Vec<String> =
+        std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    args.remove(args.iter().position(|arg| arg == flag)?);
+
+    // The user's own flags for the cluster are among the arguments.
+    Some(Command::mqctl(args).offline())
+}
+
+pub(crate) fn set_commands(names: Vec<String>) {
+    COMMANDS.get_or_init(|| names);
+}
+
+pub(crate) fn commands() -> &'static [String] {
+    COMMANDS.get().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Adapts a fixed text, such as a page of help, to the name that the user has typed. In the plugin,
+/// `mqctl install` becomes `kubectl mq install`, and `mqctl-install` becomes `kubectl-mq-install`.
+/// Other text stays the same, such as `mqctl drives helm` and `rabbitmqctl status`.
+pub(crate) fn adapt_page(page: &str) -> String {
+    if is_plugin() { with_plugin_name(page, commands()) } else { page.to_owned() }
+}
+
+fn with_plugin_name(page: &str, commands: &[String]) -> String {
+    let is_command =
+        |text: &str| text.starts_with("--") || commands.iter().any(|name| name == first_word(text));
+
+    let mut adapted = String::new();
+    let mut rest = page;
+    while let Some((before, after)) = rest.split_once("mqctl") {
+        adapted.push_str(before);
+        let begins_word = !adapted.ends_with(is_in_word);
+        adapted.push_str(match after.split_at_checked(1) {
+            Some((" ", next)) if begins_word && is_command(next) => PLUGIN_TYPED,
+            Some(("-", next)) if begins_word && is_command(next) => PLUGIN,
+            _ => "mqctl",
+        });
+        rest = after;
+    }
+    adapted + rest
+}
+
+fn first_word(text: &str) -> &str {
+    text.split(|c| !is_in_word(c)).next().unwrap_or_default()
+}
+
+fn is_in_word(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '-'
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replaces_only_the_program_name_in_commands() {
+        let commands = ["install", "status"].map(str::to_owned);
+
+        for (page, adapted) in [
+            (
+                "see `mqctl status`.\n  mqctl install",
+                "see `kubectl mq status`.\n  kubectl mq install",
+            ),
+            ("man mqctl-install, mqctl --help", "man kubectl-mq-install, kubectl mq --help"),
+        ] {
+            assert_eq!(with_plugin_name(page, &commands), adapted);
+        }
+
+        for page in
+            ["rabbitmqctl status", "prodmq-mqctl-install", "mqctl drives helm", "mqctl/v1", "mqctl"]
+        {
+            assert_eq!(with_plugin_name(page, &commands), page);
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Text for people. It keeps what a terminal needs to know: which parts are commands to paste, and
+//! which are verdicts.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+pub use command::Command;
+
+mod command;
+pub(crate) mod command_name;
+pub(crate) mod printable;
+pub(crate) mod shell;
+
+/// One line of text in parts. `Display` and `Serialize` give the plain words. Build it with
+/// `into()` or `text!`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Text(Vec<Span>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Span {
+    Words(String),
+    Styled(Style, String),
+    /// Something to paste into a profile, such as `image: {tag: 4.2.1}`.
+    Setting(String),
+    Command(Command),
+}
+
+/// What a part of a text means. A terminal shows it as a colour, which only stresses what the words
+/// say already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Style {
+    Good,
+    Warning,
+    Bad,
+    /// A label such as `hint:`.
+    Label,
+    Added,
+    Changed,
+    Removed,
+}
+
+impl Style {
+    pub fn text(self, words: impl Into<String>) -> Text {
+        Text(vec![Span::Styled(self, words.into())])
+    }
+}
+
+impl Text {
+    /// Something to paste into a profile. Like a command, it stays on one line in a narrow
+    /// terminal.
+    pub fn setting(yaml: impl Into<String>) -> Self {
+        Self(vec![Span::Setting(yaml.into())])
+    }
+
+    pub fn push(&mut self, more: impl Into<Self>) {
+        self.0.extend(more.into().0);
+    }
+
+    /// Adds `   # comment`, which a shell and a YAML file both ignore.
+    #[must_use]
+    pub fn comment(mut self, comment: impl fmt::Display) -> Self {
+        self.push(format!("   # {comment}"));
+        self
+    }
+
+    /// Adds spaces until the text has this many characters.
+    #[must_use]
+    pub fn padded(mut self, width: usize) -> Self {
+        let missing = width.saturating_sub(self.to_string().chars().count());
+        self.push(" ".repeat(missing));
+        self
+    }
+
+    pub fn join(parts: impl IntoIterator<Item = impl Into<Self>>, separator: &str) -> Self {
+        let mut joined = Self::default();
+        for (position, part) in parts.into_iter().enumerate() {
+            if position > 0 {
+                joined.push(separator);
+            }
+            joined.push(part);
+        }
+        joined
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.to_string().is_empty()
+    }
+
+    pub fn has_mqctl_command(&self) -> bool {
+        self.0.iter().any(|span| matches!(span, Span::Command(command) if command.is_mqctl()))
+    }
+
+    pub(crate) fn spans(&self) -> &[Span] {
+        &self.0
+    }
+}
+
+impl From<String> for Text {
+    fn from(words: String) -> Self {
+        Self(vec![Span::Words(words)])
+    }
+}
+
+impl From<&str> for Text {
+    fn from(words: &str) -> Self {
+        words.to_owned().into()
+    }
+}
+
+impl From<&String> for Text {
+    fn from(words: &String) -> Self {
+        words.clone().into()
+    }
+}
+
+impl From<&Self> for Text {
+    fn from(text: &Self) -> Self {
+        text.clone()
+    }
+}
+
+impl From<Command> for Text {
+    fn from(command: Command) -> Self {
+        Self(vec![Span::Command(command)])
+    }
+}
+
+impl fmt::Display for Text {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for span in &self.0 {
+            match span {
+                Span::Words(words) | Span::Styled(_, words) | Span::Setting(words) => {
+                    formatter.write_str(words)?;
+                }
+                Span::Command(command) => write!(formatter, "{command}")?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Serialize for Text {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Joins strings, commands and texts: `text!["finish it with: ", mqctl!["recover", name]]`.
+macro_rules! text {
+    ($($part:expr),+ $(,)?) => {
+        $crate::text::Text::join([$($crate::text::Text::from($part)),+], "")
+    };
+}
+
+/// A [`Command`] of mqctl for the cluster of this run: `mqctl!["recover", name, "--yes"]`.
+/// Each argument is one word of any type with `Display`.
+macro_rules! mqctl {
+    ($($word:expr),+ $(,)?) => {
+        $crate::text::Command::mqctl([$($word.to_string()),+])
+    };
+}
+
+pub(crate) use {mqctl, text};

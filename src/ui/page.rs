@@ -1,0 +1,169 @@
+//! A page for people: lines, tables and differences. It knows its own structure, so a narrow
+//! terminal can wrap it, and no name from the cluster can begin a line of its own.
+
+use std::fmt;
+
+use super::layout::Layout;
+use crate::text::printable::printable;
+use crate::text::{Style, Text, text};
+
+/// `Display` prints the page as a pipe gets it: without colours, wrapping and a line break at the
+/// end.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Page {
+    pub(super) blocks: Vec<Block>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Block {
+    Line { head: Text, body: Text },
+    Table(Table),
+}
+
+/// Rows in left-aligned columns.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Table {
+    pub(super) rows: Vec<Vec<Text>>,
+    pub(super) indent: usize,
+    /// The spaces between two columns.
+    pub(super) gap: usize,
+}
+
+impl Table {
+    pub fn new(rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<Text>>>) -> Self {
+        let rows = rows.into_iter().map(|row| row.into_iter().map(Into::into).collect());
+        Self { rows: rows.collect(), indent: 0, gap: 3 }
+    }
+
+    #[must_use]
+    pub fn indent(self, indent: usize) -> Self {
+        Self { indent, ..self }
+    }
+
+    #[must_use]
+    pub fn gap(self, gap: usize) -> Self {
+        Self { gap, ..self }
+    }
+}
+
+impl Page {
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// If the line is wrapped, it continues two columns further to the right than it began.
+    pub fn line(&mut self, text: impl Into<Text>) {
+        self.fact("", text);
+    }
+
+    pub fn lines(&mut self, texts: impl IntoIterator<Item = impl Into<Text>>) {
+        for text in texts {
+            self.line(text);
+        }
+    }
+
+    pub fn blank(&mut self) {
+        self.line("");
+    }
+
+    /// A line whose `body` continues below itself if it is wrapped. `head` is a label or columns,
+    /// with the spaces that follow them.
+    pub fn fact(&mut self, head: impl Into<Text>, body: impl Into<Text>) {
+        self.blocks.push(Block::Line { head: head.into(), body: body.into() });
+    }
+
+    /// A line such as `hint: …`. `label` includes its colon.
+    pub fn labeled(&mut self, style: Style, label: &str, body: impl Into<Text>) {
+        self.fact(text![style.text(label), " "], body);
+    }
+
+    pub fn warning(&mut self, warning: impl Into<Text>) {
+        self.labeled(Style::Warning, "warning:", warning);
+    }
+
+    pub fn hint(&mut self, hint: impl Into<Text>) {
+        self.labeled(Style::Label, "hint:", hint);
+    }
+
+    pub fn table(&mut self, table: Table) {
+        self.blocks.push(Block::Table(table));
+    }
+
+    /// The lines of a unified diff.
+    pub fn diff(&mut self, diff: &str) {
+        for line in printable(diff).split('\n') {
+            self.line(match line.chars().next() {
+                Some('+') => Style::Added.text(line),
+                Some('-') => Style::Removed.text(line),
+                Some('~') => Style::Changed.text(line),
+                _ => line.into(),
+            });
+        }
+    }
+
+    pub fn append(&mut self, other: impl Into<Self>) {
+        self.blocks.extend(other.into().blocks);
+    }
+
+    /// Moves everything to the right. Empty lines stay empty.
+    #[must_use]
+    pub fn indent(mut self, columns: usize) -> Self {
+        let spaces = " ".repeat(columns);
+        for block in &mut self.blocks {
+            match block {
+                Block::Line { head, .. } if !head.is_empty() => *head = text![&spaces, &*head],
+                Block::Line { body, .. } if !body.is_empty() => *body = text![&spaces, &*body],
+                Block::Line { .. } => {}
+                Block::Table(table) => table.indent += columns,
+            }
+        }
+        self
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.blocks.is_empty()
+    }
+}
+
+/// Each line of the string becomes a line of the page, so names from outside must have passed
+/// `printable::one_line`.
+impl From<&str> for Page {
+    fn from(lines: &str) -> Self {
+        let mut page = Self::new();
+        // Only `printable` of the whole text can tell the `\r` of `\r\n` from a control character.
+        page.lines(printable(lines).split('\n'));
+        page
+    }
+}
+
+impl From<&String> for Page {
+    fn from(lines: &String) -> Self {
+        lines.as_str().into()
+    }
+}
+
+impl From<String> for Page {
+    fn from(lines: String) -> Self {
+        lines.as_str().into()
+    }
+}
+
+impl From<Text> for Page {
+    fn from(line: Text) -> Self {
+        let mut page = Self::new();
+        page.line(line);
+        page
+    }
+}
+
+impl From<Table> for Page {
+    fn from(table: Table) -> Self {
+        Self { blocks: vec![Block::Table(table)] }
+    }
+}
+
+impl fmt::Display for Page {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&Layout::PLAIN.render(self))
+    }
+}
