@@ -74,7 +74,7 @@ fn a_purge_spares_a_volume_that_was_created_meanwhile() {
     let world = World::installed();
     let replace = || {
         edit(&world, "persistentvolumeclaim.data-prodmq-1", |claim| {
-            claim["metadata"]["uid"] = json!("b")
+            claim["metadata"]["uid"] = json!("b");
         });
     };
     let changed = agree_too_late(&world, &["delete", "prodmq", "--purge"], replace);

@@ -13,7 +13,7 @@ pub const QUEUES: &str = "kubectl * exec *queues:list*false*";
 /// Matches the question for all queues with their counts.
 pub const COUNTS: &str = "kubectl * exec *queues:list*true*";
 
-fn brokers(ordinals: &[u32]) -> Vec<String> {
+pub fn brokers(ordinals: &[u32]) -> Vec<String> {
     ordinals
         .iter()
         .map(|n| format!("rabbit@prodmq-{n}.prodmq-headless.rabbitmq.svc.cluster.local"))

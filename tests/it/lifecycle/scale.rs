@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use super::restart::{QUEUES, answer, queue, with_queues};
+use super::restart::{QUEUES, answer, brokers, queue, with_queues};
 use crate::doctor::{self, DOCTOR};
 use crate::harness::objects::{self, PODS};
 use crate::harness::transcript::Transcript;
@@ -373,7 +373,19 @@ fn before_scaling_down() -> World {
 #[test]
 fn next_run_completes_a_killed_scale() {
     World::after_each_kill(before_scaling_down, &DOWN, |world| {
-        world.assert_completes(&DOWN);
+        // A broker is stopped only after it has left, and then the others no longer list it.
+        if !world.path("cluster/pod.prodmq-2").exists() {
+            for rule in world.files_below("rules").keys() {
+                std::fs::remove_file(world.path(rule)).unwrap();
+            }
+            let members = brokers(&[0, 1]);
+            let cluster = json!({
+                "brokers": members, "running": members, "silent": [], "stoppedVhosts": [], "queues": [],
+            });
+            world.respond(QUEUES, 0, &format!("mqctl {cluster}"), "");
+        }
+
+        world.run(&DOWN).assert_exit(0);
         assert!(!world.path("cluster/pod.prodmq-2").exists());
         assert!(profile(world).contains("replicas: 2"));
     });
