@@ -1,7 +1,7 @@
 //! A pod that reads or writes one volume while the broker's own pod does not run.
 //!
 //! The helper pod copies many fields of the broker's pods. The cluster accepted those, so it also
-//! accepts the helper pod, whatever quotas and policies demand.
+//! accepts the helper pod under the same quotas and admission policies.
 
 use serde_json::{Map, Value, json};
 

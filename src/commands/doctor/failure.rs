@@ -156,7 +156,7 @@ fn begins_event(lines: &[Line<'_>], index: usize) -> bool {
     index == 0 || lines[index - 1].event != lines[index].event
 }
 
-/// Returns the index of the first text below `BOOT FAILED`, whatever it says.
+/// The index of the first text below `BOOT FAILED`. The text need not be a known message.
 fn below_boot_failed(lines: &[Line<'_>]) -> Option<usize> {
     let heading = position(lines, |text| text == "BOOT FAILED")?;
     let distance = lines[heading..]

@@ -25,7 +25,7 @@ fn lookup_of(
             ..ChartMetadata::default()
         };
         if is_unknown {
-            Err(LookupError::UnknownFamily("nobody knows".into()))
+            Err(LookupError::UnknownFamily("the family is unknown".into()))
         } else {
             Ok(described())
         }
@@ -357,7 +357,10 @@ fn recovery_revision_forces_only_some_pods() {
 fn requires_the_family_if_it_is_unclear() {
     let unknown = mistakes_with(CHART, None, "16.0.16");
     let words = "stable, bitnami, cloudpirates, groundhog2k or custom";
-    assert_eq!(unknown, [format!("3:8 chart.dialect: missing, and nobody knows: {words}")]);
+    assert_eq!(
+        unknown,
+        [format!("3:8 chart.dialect: missing, and the family is unknown: {words}")]
+    );
     let declared = CHART.replace("rabbitmq}", "rabbitmq, dialect: bitnami, version: 16.0.16}");
     assert_eq!(mistakes_with(&declared, None, "16.0.16"), [""; 0]);
     let wrong = declared.replace("dialect: bitnami", "dialect: rabbitmq-ha");

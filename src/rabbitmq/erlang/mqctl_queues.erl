@@ -17,7 +17,7 @@ list(#{<<"withCounts">> := WithCounts}) ->
     maps:put(vhostsWithExclusiveQueues, Vhosts, report(all, WithCounts)).
 
 
-%% Asks each broker a few times, whatever the number of queues. Only the counts take a call for each queue.
+%% Makes a fixed number of calls to each broker. Only the counts take a call for each queue.
 -spec report(all | impaired, boolean()) -> map().
 report(Selection, WithCounts) ->
     Queues = shared(),

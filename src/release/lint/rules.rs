@@ -99,8 +99,8 @@ fn ephemeral(workload: &Workload<'_>) -> Option<LintWarning> {
 }
 
 /// Whether the broker's data survives a restart of its pod. The volume at the data folder,
-/// or at the nearest folder above it, decides. If there is none, the chart has an older layout, and
-/// any lasting volume counts.
+/// or at the nearest folder above it, decides. If no such volume exists, the chart has an older
+/// layout, and any persistent volume counts.
 fn keeps_its_data(workload: &Workload<'_>) -> bool {
     let mounts = &workload.broker.volume_mounts;
     let nearest = mounts

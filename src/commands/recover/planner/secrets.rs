@@ -16,7 +16,7 @@ use crate::text::text;
 
 impl Recovery<'_> {
     /// Returns the step that restores missing Secrets. Pods that refer to a missing Secret cannot
-    /// start, whatever the strategy.
+    /// start, so every strategy needs this step.
     ///
     /// # Errors
     /// The pods need other keys from a missing Secret than those of the release's credentials.
