@@ -1,11 +1,11 @@
 //! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it.
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
 use crate::release::state::pod::image_parts;
-use crate::text::{Command, shell};
+use crate::text::Command;
 
 /// A profile on this computer, and the release that it describes.
 pub(super) struct LocalProfile {
@@ -16,6 +16,12 @@ pub(super) struct LocalProfile {
     pub(super) allows_context: bool,
     pub(super) namespace: String,
     pub(super) release: String,
+}
+
+impl LocalProfile {
+    fn command(&self, verb: &str) -> Command {
+        Command::mqctl([verb]).args(&self.arguments)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
@@ -59,27 +65,7 @@ pub(super) struct Entry {
     ready_pods: u32,
     managed_by: ManagedBy,
     profile: Option<String>,
-    pub(super) next: Option<NextCommand>,
-}
-
-/// The arguments of the mqctl command that helps next. The JSON has it without the flags for the
-/// cluster, because it names the context in a field of its own.
-pub(super) struct NextCommand(Vec<String>);
-
-impl NextCommand {
-    fn for_profile(command: &str, profile: &LocalProfile) -> Self {
-        Self([&[command.to_owned()], &profile.arguments[..]].concat())
-    }
-
-    pub(super) fn to_command(&self) -> Command {
-        Command::mqctl(&self.0)
-    }
-}
-
-impl Serialize for NextCommand {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&format!("mqctl {}", shell::join(&self.0)))
-    }
+    pub(super) next: Option<Command>,
 }
 
 impl Entry {
@@ -117,10 +103,8 @@ impl Entry {
             ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)
         };
         entry.next = match profile {
-            Some(profile) if entry.ready_pods < entry.replicas => {
-                Some(NextCommand::for_profile("doctor", profile))
-            }
-            Some(profile) => Some(NextCommand::for_profile("status", profile)),
+            Some(profile) if entry.ready_pods < entry.replicas => Some(profile.command("doctor")),
+            Some(profile) => Some(profile.command("status")),
             None if managed_by == ManagedBy::Helm => Some(entry.import_command(profiles)),
             None => None,
         };
@@ -166,7 +150,7 @@ impl Entry {
             ready_pods: 0,
             managed_by: if profile.is_some() { ManagedBy::Profile } else { ManagedBy::NoProfile },
             profile: profile.map(|profile| profile.name.clone()),
-            next: profile.map(|profile| NextCommand::for_profile("status", profile)),
+            next: profile.map(|profile| profile.command("status")),
         }
     }
 
@@ -175,7 +159,7 @@ impl Entry {
         self.namespace == other.namespace && (self.release == other.release || has_same_label)
     }
 
-    fn import_command(&self, profiles: &[LocalProfile]) -> NextCommand {
+    fn import_command(&self, profiles: &[LocalProfile]) -> Command {
         let Self { namespace, release, .. } = self;
         let is_taken = profiles.iter().any(|profile| profile.name == *release);
         let name = if is_taken { format!("{namespace}-{release}") } else { release.clone() };
@@ -184,7 +168,7 @@ impl Entry {
         if let Some(chart) = self.chart.as_deref().and_then(EmbeddedChart::from_title) {
             words.extend(["--chart", chart.reference()]);
         }
-        NextCommand(words.into_iter().map(str::to_owned).collect())
+        Command::mqctl(words)
     }
 
     pub(super) fn to_row(&self) -> [String; 6] {

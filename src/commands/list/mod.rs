@@ -202,8 +202,8 @@ impl ReleaseList<'_> {
 
             page.blank();
             page.line("`ready` counts ready pods. It does not show alarms or a split cluster.");
-            for next in self.entries.iter().filter_map(|entry| entry.next.as_ref()) {
-                page.labeled(Style::Label, "next:", next.to_command());
+            for next in self.entries.iter().filter_map(|entry| entry.next.clone()) {
+                page.labeled(Style::Label, "next:", next);
             }
         } else if self.failed.is_empty() {
             page.line("no RabbitMQ release found");

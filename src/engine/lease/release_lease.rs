@@ -19,7 +19,7 @@ use crate::kube::{kubectl, objects};
 use crate::system::machine;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
-use crate::text::mqctl;
+use crate::text::{mqctl, text};
 use crate::ui::output;
 
 /// The interval between renewals: a third of `LEASE_DURATION`, so that one failed renewal does not
@@ -293,11 +293,10 @@ impl<'a> ReleaseLease<'a> {
         let reply = self.run(&lease::remove(self.target, self.name, &held));
 
         if !reply.is_ok_and(|reply| reply.success() || is_conflict(&reply)) {
-            output::print_warning(format!(
-                "cannot delete the Lease {}; run mqctl unlock {}",
-                self.name,
-                self.profile()
-            ));
+            output::print_warning(text![
+                format!("cannot delete the Lease {}; run ", self.name),
+                mqctl!["unlock", self.profile()]
+            ]);
         }
     }
 

@@ -407,3 +407,12 @@ fn next_run_completes_a_killed_unlock() {
         is_given_back(world);
     });
 }
+
+#[test]
+fn suggests_unlock_in_the_same_context_if_the_lease_stays() {
+    let world = World::with_secrets();
+    world.respond("kubectl * delete --raw *", 1, "", "Error from server (Forbidden): denied");
+    let run = world.run(&[&INSTALL[..], &["--context", "test"]].concat()).assert_exit(0);
+    let warning = "cannot delete the Lease prodmq-mqctl; run mqctl --context test unlock prodmq";
+    assert!(run.stderr.contains(warning), "{run}");
+}

@@ -151,6 +151,12 @@ fn lists_one_namespace_as_json() {
 }
 
 #[test]
+fn next_command_in_json_names_the_context() {
+    let run = with_release().run(&["list", "--context", "test", "-o", "json"]).assert_exit(0);
+    assert_eq!(run.json()["releases"][0]["next"], "mqctl --context test doctor prodmq");
+}
+
+#[test]
 fn ignores_the_profile_of_another_context() {
     let world = with_release();
     let mut builtin = stateful_set("rabbitmq", "prodmq", "rabbitmq:4.3.6");
