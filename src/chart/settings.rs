@@ -74,6 +74,14 @@ impl Setting {
             value: value.into(),
         }
     }
+
+    /// Names one Secret for registries, in the form that the chart reads.
+    pub(crate) fn pull_secret(keys: ProfileKeys, name: &str) -> Self {
+        let family = HintValues::of_family(keys.family);
+        let is_object = family.is_some_and(|family| family.has_pull_secret_objects);
+        let entry = if is_object { json!({"name": name}) } else { json!(name) };
+        Self::new(Place::PullSecrets, &[], vec![entry])
+    }
 }
 
 /// Decides which keys a hint names. A profile with `resources` or `configuration` at its top level
@@ -136,11 +144,11 @@ fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>>
         Place::User => family?.user,
         Place::Pod => family?.pod_security_context,
         Place::Container => family?.container_security_context?,
-        Place::PullSecrets => family?.pull_secrets?,
+        Place::PullSecrets => family?.pull_secrets,
+        Place::PullPolicy => family?.pull_policy,
 
         // Values with the same name in every known family.
         _ if family.is_none() => return None,
-        Place::PullPolicy => &["image", "pullPolicy"],
         Place::Resources => &["resources"],
         Place::Labels => &["podLabels"],
         Place::Annotations => &["podAnnotations"],
@@ -185,5 +193,30 @@ mod tests {
             lines(family_keys("custom"), &[cpu()]),
             "this chart's value for resources.limits.cpu: 500m"
         );
+    }
+
+    #[test]
+    fn names_the_pull_policy_of_each_family() {
+        for family in ["builtin", "stable", "bitnami", "groundhog2k"] {
+            assert_eq!(name(family_keys(family), Place::PullPolicy), "values.image.pullPolicy");
+        }
+        assert_eq!(
+            name(family_keys("cloudpirates"), Place::PullPolicy),
+            "values.image.imagePullPolicy"
+        );
+    }
+
+    #[test]
+    fn names_a_pull_secret_for_each_family() {
+        for (family, expected) in [
+            ("builtin", "values: {image: {pullSecrets: [hub]}}"),
+            ("stable", "values: {image: {pullSecrets: [hub]}}"),
+            ("bitnami", "values: {image: {pullSecrets: [hub]}}"),
+            ("cloudpirates", "values: {global: {imagePullSecrets: [hub]}}"),
+            ("groundhog2k", "values: {imagePullSecrets: [{name: hub}]}"),
+        ] {
+            let keys = family_keys(family);
+            assert_eq!(lines(keys, &[Setting::pull_secret(keys, "hub")]), expected);
+        }
     }
 }

@@ -13,8 +13,11 @@ pub(crate) struct HintValues {
     pub(crate) user: Path,
     pub(crate) pod_security_context: Path,
     pub(crate) container_security_context: Option<Path>,
-    /// The names of the Secrets for registries.
-    pub(crate) pull_secrets: Option<Path>,
+    pub(crate) pull_policy: Path,
+    /// The list of the Secrets for registries.
+    pub(crate) pull_secrets: Path,
+    /// Whether an entry of that list is `{name: NAME}` instead of the name alone.
+    pub(crate) has_pull_secret_objects: bool,
     /// The key of the list of environment variables, if they can take their value from a Secret.
     pub(crate) variables: Option<&'static str>,
     /// The versions in which `service.ports.amqp` sets the port for clients.
@@ -52,7 +55,9 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
     user: &["podSecurityContext"],
     pod_security_context: &["podSecurityContext"],
     container_security_context: Some(&["securityContext"]),
-    pull_secrets: Some(&["image", "pullSecrets"]),
+    pull_policy: &["image", "pullPolicy"],
+    pull_secrets: &["image", "pullSecrets"],
+    has_pull_secret_objects: false,
     variables: Some("extraEnv"),
     amqp_service_port: NONE,
     has_extra_ports: true,

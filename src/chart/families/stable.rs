@@ -124,7 +124,9 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         user: &["securityContext"],
         pod_security_context: &["securityContext"],
         container_security_context: None,
-        pull_secrets: None,
+        pull_policy: &["image", "pullPolicy"],
+        pull_secrets: &["image", "pullSecrets"],
+        has_pull_secret_objects: false,
         // `rabbitmq.env` accepts only text.
         variables: None,
         amqp_service_port: NONE,

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde_json::json;
 
 use super::{Case, KnownMessage, more_memory};
-use crate::chart::settings::Place;
+use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::finding::with_remark;
 use crate::system::pattern::pattern;
 use crate::system::units::parse_thousandths;
@@ -274,7 +274,7 @@ fn registry() -> Vec<KnownMessage> {
             |case| case.upgrade_with(OTHER_REGISTRY),
         ),
         fix_for("ErrImageNeverPull", |case| {
-            case.upgrade_with("values: {image: {pullPolicy: IfNotPresent}}")
+            case.upgrade_with_value(Place::PullPolicy, &[], "IfNotPresent")
         }),
         fix_for("no space left on device", |_| {
             "delete unused images on the node, or enlarge its disk".into()
@@ -390,7 +390,8 @@ fn add_pull_secret(case: &Case<'_>) -> Text {
     let create = case
         .kubectl(&["create", "secret", "docker-registry", "SECRET"])
         .args(["--from-file", ".dockerconfigjson=config.json"]);
-    let upgrade = case.upgrade_with_value(Place::PullSecrets, &[], json!(["SECRET"]));
+    let setting = Setting::pull_secret(case.snapshot.profile.keys(), "SECRET");
+    let upgrade = case.snapshot.upgrade_with_setting(setting);
     with_remark(create, text!["then: ", upgrade])
 }
 
