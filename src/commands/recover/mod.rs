@@ -28,7 +28,7 @@ use planner::RecoveryInput;
 use planner::start_first::ForceBootMethod;
 use selection::SelectedStrategy;
 use strategy::tried::TimedOutStrategy;
-use strategy::{Strategy, StrategyDetails, StrategyOption, evaluate_all, table};
+use strategy::{Strategy, StrategyDetails, StrategyOption, table};
 
 pub mod evidence;
 pub mod force_boot;
@@ -179,7 +179,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
     let report = outage.report();
     if context.json() {
         let mut json = report.to_json();
-        json["rungs"] = evaluate_all(evidence, None).iter().map(StrategyOption::to_json).collect();
+        json["rungs"] = outage.strategies(None).iter().map(StrategyOption::to_json).collect();
         output::print_json(&json);
     } else {
         output::print_result(report.page());

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
-use crate::recover::evidence::{RUNS, probe};
+use crate::recover::evidence::{RECOVER, RUNS, probe};
 use crate::recover::resume::nothing_is_left;
 use crate::recover::{AUTO, stateful_set, trap};
 
@@ -105,6 +105,11 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
         .iter()
         .find(|call| call.stdin.contains("tried.json"))
         .unwrap_or_else(|| panic!("{run}"));
+
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
+    let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
+    assert!(json.stdout.contains("and did not help: prodmq-1 still fails to start"), "{json}");
+
     world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
