@@ -10,6 +10,7 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::state::ClusterState;
 use crate::text::Text;
+use crate::ui::page::Page;
 
 pub use crate::release::health::ExpectedHealth;
 pub use lease::{AdditionalLease, LeaseRequest};
@@ -109,9 +110,9 @@ impl Plan {
         self.steps.iter().flat_map(|step| step.ops(&self.target, &self.names))
     }
 
-    /// The diffs of the files that the plan replaces.
-    pub fn diffs(&self) -> impl Iterator<Item = &str> {
-        self.steps.iter().filter_map(|step| step.diff.as_deref())
+    /// The differences that the steps list.
+    pub fn diffs(&self) -> impl Iterator<Item = &Page> {
+        self.steps.iter().filter_map(|step| step.diff.as_ref())
     }
 
     /// The warnings of the planner, and a remark if the protection of the release applies to this

@@ -135,8 +135,8 @@ fn effects(plan: &Plan) -> BTreeSet<Effect> {
         add(None);
 
         let notes = step.notes.iter().map(ToString::to_string);
-        let diff = step.diff.iter().flat_map(|diff| diff.lines()).map(str::to_owned);
-        for line in notes.chain(diff).chain(step.consent_lines()) {
+        let diff = step.diff.as_ref().map(ToString::to_string).unwrap_or_default();
+        for line in notes.chain(diff.lines().map(str::to_owned)).chain(step.consent_lines()) {
             add(Some(counts.replace_all(&line, "").into_owned()));
         }
 

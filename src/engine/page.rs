@@ -31,7 +31,7 @@ impl Plan {
             page.blank();
 
             for diff in self.diffs() {
-                page.diff(diff);
+                page.append(diff.clone());
                 page.blank();
             }
         }
@@ -55,7 +55,7 @@ impl Plan {
 
         page.lines(self.steps.iter().flat_map(Step::consent_lines));
         for diff in self.diffs() {
-            page.diff(diff);
+            page.append(diff.clone());
         }
         page.lines(self.notes.forecast.iter().map(lint::LintWarning::in_one_line));
         page.append(self.warnings_page());
@@ -155,7 +155,7 @@ impl Plan {
             json["hooks"] = json!(step.hooks);
         }
         if let Some(diff) = &step.diff {
-            json["diff"] = json!(diff);
+            json["diff"] = json!(diff.to_string());
         }
         json
     }

@@ -15,6 +15,7 @@ use crate::helm::hooks::Hook;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::text::Text;
+use crate::ui::page::Page;
 
 #[derive(Clone, Debug)]
 pub struct Step {
@@ -31,8 +32,8 @@ pub struct Step {
     pub effects: Vec<String>,
     /// The Helm hooks that the step runs.
     pub hooks: Vec<Hook>,
-    /// The text diff, if the step replaces a text file.
-    pub diff: Option<String>,
+    /// The differences that are printed below all steps, also in a pipeline.
+    pub diff: Option<Page>,
 }
 
 impl Step {

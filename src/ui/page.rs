@@ -51,6 +51,12 @@ impl Page {
         Self::default()
     }
 
+    pub fn from_diff(diff: &str) -> Self {
+        let mut page = Self::new();
+        page.diff(diff);
+        page
+    }
+
     /// If the line is wrapped, it continues two columns further to the right than it began.
     pub fn line(&mut self, text: impl Into<Text>) {
         self.fact("", text);

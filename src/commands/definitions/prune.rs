@@ -15,6 +15,7 @@ use crate::rabbitmq::definitions::{self, Identity};
 use crate::rabbitmq::queues::{ClusterQueues, Queue};
 use crate::system::units::count;
 use crate::text::Text;
+use crate::ui::page::Page;
 
 /// The definitions that only the brokers have, and the facts that decide whether mqctl may delete
 /// them.
@@ -136,7 +137,7 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
         .run(definitions::delete(target, pod, entries, &in_use))
         .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
         .done(format!("deleted {summary}"));
-    Step { diff: Some(lines.join("\n")), ..step }
+    Step { diff: Some(Page::from_diff(&lines.join("\n"))), ..step }
 }
 
 /// What is lost with each queue that is deleted, by virtual host and name.

@@ -17,6 +17,7 @@ use crate::profile::{Namesake, Profile, Release};
 use crate::release::credentials::ResolvedCredentials;
 use crate::release::state::{ClusterState, Existence};
 use crate::text::{Command, Text, mqctl, shell, text};
+use crate::ui::page::Page;
 
 /// The input of the planner.
 pub struct InitInput<'a> {
@@ -90,7 +91,7 @@ pub(crate) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {
         ExistingFile::Missing => ("new; explains every field, with defaults commented out", None),
         _ if !files.may_replace => return Err(already_exists(files).into()),
         ExistingFile::Different(diff) => {
-            ("replaced with all comments; see the diff below", Some(diff.clone()))
+            ("replaced with all comments; see the diff below", Some(Page::from_diff(diff)))
         }
         ExistingFile::Invalid => ("replaces an invalid file", None),
     };

@@ -342,3 +342,13 @@ fn keeps_the_secret_of_the_chart_while_an_application_reads_it() {
     assert!(run.stderr.contains("is kept: Deployment/shop reads it"), "{run}");
     assert!(world.path("cluster/secret.prodmq").exists(), "{run}");
 }
+
+#[test]
+fn colors_the_differences() {
+    let family = bitnami();
+    let world = plain(&family);
+    world.respond(&format!("helm template * < *{MINE}*"), 0, &family.manifest(MINE), "");
+
+    let run = world.run(&[&INIT[..], &["--color", "always"]].concat()).assert_exit(0);
+    assert!(run.stderr.contains("  \x1b[33m~ StatefulSet/prodmq"), "{run}");
+}

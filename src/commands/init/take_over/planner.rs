@@ -16,7 +16,8 @@ use crate::helm::manifest_diff::ObjectChange;
 use crate::profile::Release;
 use crate::release::state::ClusterState;
 use crate::system::secret::references::SecretValues;
-use crate::text::Text;
+use crate::text::{Text, text};
+use crate::ui::page::Page;
 
 /// The input of the planner.
 pub struct ImportInput<'a> {
@@ -115,15 +116,15 @@ impl Comparison {
                 .done("compared with the release: no differences");
         };
 
-        let mut lines = Vec::new();
+        let mut diff = Page::new();
         for (label, all) in [("deliberate", &self.deliberate), ("UNEXPLAINED", &self.unexplained)] {
             for differences in all {
-                lines.push(format!("{label}: {}", differences.reason));
+                diff.append(format!("{label}: {}", differences.reason));
                 let objects = differences.objects.iter().flat_map(object_changes::object_lines);
-                lines.extend(objects.map(|line| format!("  {line}")));
+                diff.lines(objects.map(|line| text!["  ", line]));
             }
         }
-        Step { diff: Some(lines.join("\n")), ..step }
+        Step { diff: Some(diff), ..step }
     }
 
     fn into_changes(self) -> Vec<ObjectChange> {
