@@ -202,6 +202,7 @@ fn keeps_each_text_on_its_line() {
 fn the_flags_of_a_bundle_stay_inside_their_quotes() {
     let world = probed(World::installed());
     let mut claim = objects::claim("data-prodmq-0");
+    claim["spec"]["volumeName"] = "pv-1".into();
     claim["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
     world.object("persistentvolumeclaim.data-prodmq-0", &claim);
     let files = with_index(&genuine(&world), |index| {

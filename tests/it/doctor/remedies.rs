@@ -372,3 +372,26 @@ fn finds_a_missing_khepri_leader_from_the_log_alone() {
         format!("{time} [info] <0.1.0> starting Ra system: coordination in directory: /x");
     assert_eq!(scenario.codes(), [ErrorCode::KhepriLeader], "{}", scenario.page());
 }
+
+#[test]
+fn describes_a_volume_only_by_its_name() {
+    let words = "MountVolume.SetUp failed for volume \"data\"";
+    for (volume, object) in [("pv-2", "persistentvolume pv-2"), ("", "pod rmq-2")] {
+        let mut scenario = recorded("healthy-khepri");
+        waits(&mut scenario, 2, "CreateContainerConfigError", words);
+        scenario.object("PersistentVolumeClaim", "data-rmq-2")["spec"]["volumeName"] =
+            json!(volume);
+        let fix = format!("kubectl --namespace rabbitmq describe {object}");
+        told(&scenario, ErrorCode::NotReady, ["its volume cannot be mounted", words, &fix]);
+    }
+}
+
+#[test]
+fn ignores_a_deleted_claim_without_a_volume() {
+    let mut scenario = recorded("healthy-khepri");
+    let deleted = at(&scenario, -5);
+    let claim = scenario.object("PersistentVolumeClaim", "data-rmq-2");
+    claim["metadata"]["deletionTimestamp"] = json!(deleted);
+    claim["spec"]["volumeName"] = json!("");
+    assert!(!scenario.codes().contains(&ErrorCode::Terminating), "{}", scenario.page());
+}

@@ -92,9 +92,18 @@ impl Case<'_> {
         self.broker.name()
     }
 
-    /// The name of the pod's volume; `None` if the pod has no claim.
+    /// The name of the pod's volume; `None` if the pod has no claim, or if its claim is not bound.
     fn volume(&self) -> Option<&String> {
-        self.broker.claim.as_ref().map(|claim| &claim.spec.volume_name)
+        let name = &self.broker.claim.as_ref()?.spec.volume_name;
+        (!name.is_empty()).then_some(name)
+    }
+
+    /// Describes the pod if its volume is unknown, because the pod names its claims.
+    fn describe_volume(&self) -> Command {
+        match self.volume() {
+            Some(volume) => self.kubectl(&["describe", "persistentvolume", volume]),
+            None => self.kubectl(&["describe", "pod", self.pod()]),
+        }
     }
 
     /// For the remark after a command, which the user may paste together with it.

@@ -210,7 +210,7 @@ fn container() -> Vec<KnownMessage> {
             cause: "its volumes are not mounted in time",
             fix: |case| {
                 let remark = format!("shows the node that has the volume {}", case.quoted_volume());
-                with_remark(case.kubectl(&["get", "volumeattachments"]), remark)
+                with_remark(case.kubectl(&["get", "volumeattachments"]), remark.trim_end())
             },
         },
         KnownMessage {
@@ -241,7 +241,7 @@ fn container() -> Vec<KnownMessage> {
                 r"(AttachVolume|MountVolume|MountDevice|WaitForAttach)\S* failed for volume",
             ),
             cause: "its volume cannot be mounted",
-            fix: |case| case.kubectl(&["describe", "persistentvolume"]).args(case.volume()).into(),
+            fix: |case| case.describe_volume().into(),
         },
         KnownMessage {
             pattern: pattern(
@@ -292,7 +292,10 @@ fn scheduler() -> Vec<KnownMessage> {
     vec![
         fix_for("Insufficient (?<resource>cpu|memory|ephemeral-storage)", make_pod_fit),
         fix_for("volume node affinity conflict|no available volume zone", |case| {
-            let describe = case.kubectl(&["describe", "persistentvolume"]).args(case.volume());
+            let describe = case.describe_volume();
+            if case.volume().is_none() {
+                return describe.into();
+            }
             with_remark(describe, "names the node or zone: a node there needs room for the pod")
         }),
         fix_for(r"were unschedulable|unschedulable: \}", |case| {

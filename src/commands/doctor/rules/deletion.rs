@@ -48,12 +48,12 @@ pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
 
     let claim = broker.claim.as_ref()?;
     let deleted = claim.metadata.deletion_timestamp.as_ref()?;
-    if !broker.pod.exists() || snapshot.cluster.namespace_deletion.is_some() {
+    let volume = &claim.spec.volume_name;
+    if volume.is_empty() || !broker.pod.exists() || snapshot.cluster.namespace_deletion.is_some() {
         return None;
     }
 
     let name = &claim.metadata.name;
-    let volume = &claim.spec.volume_name;
     let pod = broker.name();
     let title = format!("Kubernetes deletes {name} and its volume when {pod} stops");
     let finding = Finding::error(ErrorCode::Terminating, title)
