@@ -395,3 +395,11 @@ fn ignores_a_deleted_claim_without_a_volume() {
     claim["spec"]["volumeName"] = json!("");
     assert!(!scenario.codes().contains(&ErrorCode::Terminating), "{}", scenario.page());
 }
+
+#[test]
+fn reports_one_hanging_command_in_the_singular() {
+    let mut scenario = recorded("hung-commands-had-it-killed");
+    scenario.probes[0] = scenario.probes[0].replace("290 955\n", "");
+    let title = "1 command hangs in the container of rmq-0 and uses its memory";
+    assert!(scenario.page().contains(title), "{}", scenario.page());
+}

@@ -94,10 +94,10 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     // The first VM is the broker's own.
     let hanging: Vec<&Process> =
         broker.probe.vms.iter().skip(1).filter(|vm| vm.age > HANG_SECONDS).collect();
-    let commands_hang = match hanging.len() {
+    let (commands_hang, use_memory) = match hanging.len() {
         0 => return None,
-        1 => "1 command hangs".to_owned(),
-        count => format!("{count} commands hang"),
+        1 => ("1 command hangs".to_owned(), "uses its memory"),
+        count => (format!("{count} commands hang"), "use its memory"),
     };
 
     let pod = broker.name();
@@ -105,7 +105,7 @@ fn hanging_commands(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let pids = hanging.iter().map(|vm| vm.pid.to_string());
     let was_killed = was_killed(snapshot, broker);
 
-    let title = format!("{commands_hang} in the container of {pod} and use its memory");
+    let title = format!("{commands_hang} in the container of {pod} and {use_memory}");
     let finding = Finding::error(ErrorCode::CliHung, title)
         .warning_if(!was_killed)
         .subjects([pod])
