@@ -1,6 +1,6 @@
 //! Annotations that record what an earlier mqctl run has done or started.
 
-use crate::text::shell;
+use crate::text::printable::one_line;
 
 /// The annotation of mqctl's Secret that names the image tag whose brokers have booted on the
 /// volumes. The annotation `mqctl/image-tag` names the requested tag, which may be a typing error
@@ -39,8 +39,8 @@ impl Migration {
     const QUORUM: &str = " quorum";
 
     pub(crate) fn read(note: &str) -> Self {
-        // Hints repeat the name. Quoting changes no valid one.
-        let to = shell::quote(note.split(' ').next().unwrap_or(note)).into_owned();
+        // Errors repeat the name.
+        let to = one_line(note.split(' ').next().unwrap_or(note));
         Self { to, retired: note.contains(Self::RETIRED), to_quorum: note.contains(Self::QUORUM) }
     }
 
@@ -63,5 +63,11 @@ mod tests {
                 Migration { to: "prodmq-next".to_owned(), retired, to_quorum: !retired };
             assert_eq!(Migration::read(&migration.note()), migration);
         }
+    }
+
+    #[test]
+    fn keeps_an_invalid_name_unquoted_and_on_one_line() {
+        assert_eq!(Migration::read("a;b retired").note(), "a;b retired");
+        assert_eq!(Migration::read("a\nb").to, r"a\nb");
     }
 }
