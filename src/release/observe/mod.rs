@@ -51,7 +51,10 @@ pub(crate) fn fetch_all_objects(
     if target.has_operator {
         kinds += &format!(",{}", operator::RESOURCE);
     }
-    query.fetch_with(tools, kubectl::list(target, &kinds))
+    let state = query.fetch_with(tools, kubectl::list(target, &kinds))?;
+
+    // The list cannot contain the namespace, so its absence proves nothing.
+    Ok(ClusterState { namespace: Existence::Unknown, ..state })
 }
 
 /// Fetches the objects and the saved evidence of an outage in one call. Helm is not asked, because
