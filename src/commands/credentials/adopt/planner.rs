@@ -10,7 +10,7 @@ use crate::commands::credentials::retire_secrets::retire;
 use crate::commands::credentials::rotate;
 use crate::commands::credentials::rotate::planner::RotationInput;
 use crate::commands::credentials::rotate::rotation::NewSecretSource;
-use crate::engine::{LocalChange, Plan, Step};
+use crate::engine::{LocalChange, Plan, Step, health};
 use crate::kube::kubectl;
 use crate::profile::Release;
 use crate::release::credentials::broker_check::Holder;
@@ -114,12 +114,10 @@ fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
         return rotate::planner::store_pending_password(&rotation);
     }
 
-    // A rotation ends with the login.
-    let mut steps = rotate::planner::new_password(&rotation);
-    if let Some(login) = steps.pop() {
-        steps.push(note_boot(input, login));
-    }
-    steps
+    rotate::planner::new_password(&rotation)
+        .into_iter()
+        .map(|step| if step.is(health::STEP) { note_boot(input, step) } else { step })
+        .collect()
 }
 
 /// Adds the action that notes on mqctl's Secret which image has booted on the volumes. A lost
