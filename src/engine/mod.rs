@@ -53,7 +53,7 @@ pub struct Plan {
     /// The objects of the release that the plan creates, changes or removes.
     pub changes: Vec<ObjectChange>,
     /// The text that is printed if there are no steps.
-    pub no_change_message: String,
+    pub no_change_message: Text,
     /// The lines that are printed after all steps have succeeded.
     pub next_steps: Vec<Text>,
     /// The time limit for each wait that has no limit of its own.
@@ -84,7 +84,7 @@ impl Plan {
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             changes: Vec::new(),
-            no_change_message: String::new(),
+            no_change_message: Text::default(),
             next_steps: Vec::new(),
             timeout: profile.timeouts.boot,
             protected: profile.protected || state.secret_annotations.is_protected,

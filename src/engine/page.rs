@@ -19,7 +19,7 @@ impl Plan {
         let headline = format!("{}     ", self.target.headline());
 
         if self.steps.is_empty() {
-            page.line(format!("{headline}{}", self.no_change_message));
+            page.line(text![headline, &self.no_change_message]);
         } else {
             page.line(format!("{headline}{}", self.summary));
             if let Some(summary) = &self.notes.summary {

@@ -128,7 +128,7 @@ pub(crate) fn restore(
     Ok(Plan {
         summary: format!("import {file}"),
         warnings: warnings.into_iter().map(Text::from).collect(),
-        no_change_message: format!("nothing to import: {result}"),
+        no_change_message: format!("nothing to import: {result}").into(),
         next_steps: vec![result.into()],
         ..Plan::new("definitions import", release, state, steps)
     })

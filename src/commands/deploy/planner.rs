@@ -96,7 +96,7 @@ fn before_chart(change: &ReleaseChange<'_>) -> Plan {
     let next = text!["deploy the chart, then: ", install];
 
     Plan {
-        no_change_message: format!("the Secrets exist; {next}"),
+        no_change_message: text!["the Secrets exist; ", &next],
         next_steps: vec![text!["the Secrets are stored; ", next]],
         ..plan(change, store_credentials::store(change))
     }
@@ -114,7 +114,7 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
         summary: about(change.final_profile()),
         changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
         warnings: warnings(change),
-        no_change_message: format!("nothing to change ({revision}{brokers} ready)"),
+        no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
         next_steps: how_to_connect(release),
         timeout: change.timeout,
         ..Plan::new(change.operation.command_name(), release, state, steps)

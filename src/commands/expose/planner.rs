@@ -62,7 +62,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     Ok(Plan {
         summary: format!("expose as {}", describe(exposure)),
         warnings,
-        no_change_message: format!("nothing to change   {urls}"),
+        no_change_message: format!("nothing to change   {urls}").into(),
         timeout,
         ..Plan::new("expose", release, state, steps)
     })
@@ -88,7 +88,7 @@ pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
     Ok(Plan {
         summary: "delete the external Service".to_owned(),
         warnings,
-        no_change_message: "nothing to remove: the release is not exposed".to_owned(),
+        no_change_message: "nothing to remove: the release is not exposed".into(),
         next_steps: vec![text!["no longer exposed. To expose it again: ", expose]],
         timeout,
         ..Plan::new("expose", release, state, steps)

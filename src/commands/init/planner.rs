@@ -58,7 +58,8 @@ pub fn init(input: &InitInput<'_>) -> Result<Plan> {
     Ok(Plan {
         summary: about(profile),
         warnings: warnings(input),
-        no_change_message: format!("nothing to write: {} is up to date", profile.path.display()),
+        no_change_message: format!("nothing to write: {} is up to date", profile.path.display())
+            .into(),
         next_steps: vec![written_line(profile, "install")],
         lease: None,
         ..Plan::new("init", input.release, input.state, steps)

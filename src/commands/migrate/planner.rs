@@ -246,9 +246,10 @@ fn plan(input: MigrationInput<'_>, steps: Vec<Step>) -> Plan {
         notes: PlanNotes { summary: None, explanations, ..input.install.notes.clone() },
         steps,
         warnings: warnings(&input),
-        no_change_message: format!(
-            "nothing to move: {old} has no messages and no clients.   {retire}"
-        ),
+        no_change_message: text![
+            format!("nothing to move: {old} has no messages and no clients.   "),
+            retire.clone()
+        ],
         next_steps: vec![
             format!("{new} has all messages of {old}.   {}", input.new.address()).into(),
             text![format!("to stop {old} and keep its volumes: "), retire],

@@ -225,7 +225,7 @@ pub(crate) fn has_just_finished(state: &ClusterState) -> bool {
 
 /// Returns the plan without steps for a rebuild that `has_just_finished`.
 pub(crate) fn finished(release: &Release, state: &ClusterState) -> Plan {
-    let no_change_message = "nothing to do: the interrupted rebuild is complete".to_owned();
+    let no_change_message = "nothing to do: the interrupted rebuild is complete".into();
     Plan { no_change_message, ..Plan::new("rebuild", release, state, Vec::new()) }
 }
 
@@ -249,7 +249,7 @@ pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
 
     Plan {
         summary: "abandon the rebuild".to_owned(),
-        no_change_message: "nothing to abandon: no rebuild was interrupted".to_owned(),
+        no_change_message: "nothing to abandon: no rebuild was interrupted".into(),
         next_steps,
         ..Plan::new("rebuild", release, state, steps)
     }

@@ -109,6 +109,19 @@ fn keeps_a_long_command_on_one_line() {
 }
 
 #[test]
+fn keeps_the_command_of_a_plan_without_steps_on_one_line() {
+    let world = World::new();
+    let install = ["install", "prodmq", "--without-chart", "--yes"];
+    world.run(&install).assert_exit(0);
+
+    let page = rows(&show(&world, 40, &install));
+    assert!(
+        page.contains("exist;") && page.contains("mqctl install prodmq --without-chart"),
+        "{page}"
+    );
+}
+
+#[test]
 fn explanations_fit() {
     assert_snapshot!("explanation", at_three_widths(&World::new(), &["explain", "BOOT-MNESIA"]));
 }

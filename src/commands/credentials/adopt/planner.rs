@@ -54,7 +54,7 @@ pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
     Plan {
         summary: summary.to_owned(),
         warnings: warnings(input, !steps.is_empty()),
-        no_change_message: no_change.to_owned(),
+        no_change_message: no_change.into(),
         next_steps: vec![next_step(input)],
         timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.state, steps)

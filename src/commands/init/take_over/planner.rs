@@ -93,7 +93,8 @@ pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
             "nothing to write: {} matches the release, \
              and its credentials are stored in the secrets file and the Secret",
             profile.path.display()
-        ),
+        )
+        .into(),
         next_steps,
         ..adoption
     })

@@ -49,15 +49,18 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
         }
         _ => String::new(),
     };
-    let no_change_message = match state.claims.len() {
+    let no_change = match state.claims.len() {
         0 => "nothing to delete".to_owned(),
         kept => {
             format!("nothing to delete without --purge ({} kept)", units::count(kept, "volume"))
         }
     };
 
-    let mut plan =
-        Plan { no_change_message, timeout, ..Plan::new("delete", release, state, steps) };
+    let mut plan = Plan {
+        no_change_message: no_change.into(),
+        timeout,
+        ..Plan::new("delete", release, state, steps)
+    };
     if purge {
         plan.summary = format!("delete release, volumes, Secret{and_service}");
         plan.next_steps = after_purge(release, state);

@@ -68,7 +68,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
     Ok(Plan {
         summary: "stop all brokers; keeps release, volumes, Secrets and Services".to_owned(),
         warnings,
-        no_change_message: "nothing to change: no broker runs".to_owned(),
+        no_change_message: "nothing to change: no broker runs".into(),
         next_steps: vec![text![&target.release, " is stopped and keeps its data.   ", start]],
         timeout,
         ..Plan::new("stop", release, state, steps)
@@ -125,7 +125,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
             None => format!("start {brokers}"),
         },
         warnings,
-        no_change_message: format!("nothing to change ({brokers} ready)"),
+        no_change_message: format!("nothing to change ({brokers} ready)").into(),
         next_steps: vec![ready_line(release)],
         timeout,
         ..Plan::new("start", release, state, steps)

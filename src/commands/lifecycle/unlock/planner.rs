@@ -50,7 +50,7 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     Plan {
         summary: "unlock".to_owned(),
         warnings,
-        no_change_message: "nothing to unlock: no process holds a lock".to_owned(),
+        no_change_message: "nothing to unlock: no process holds a lock".into(),
         next_steps: vec![next],
         lease: Some(LeaseRequest {
             profile: name.clone(),

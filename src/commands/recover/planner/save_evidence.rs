@@ -30,7 +30,7 @@ pub(crate) fn plan(
 
     Plan {
         summary: "save the evidence".to_owned(),
-        no_change_message: "nothing to save".to_owned(),
+        no_change_message: "nothing to save".into(),
         // The API server checks the version of the ConfigMap, so two mqctl processes cannot
         // overwrite each other's readings.
         lease: None,
