@@ -35,8 +35,8 @@ pub fn main() -> std::process::ExitCode {
 
     // mqctl may be killed at any moment, so a bug can end it at once too.
     std::panic::set_hook(Box::new(|panic| {
-        ui::output::print_panic(panic);
-        std::process::exit(ExitCode::InternalError.code().into());
+        let exit_code = ui::output::print_panic(panic.location());
+        std::process::exit(exit_code.code().into());
     }));
 
     text::command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());

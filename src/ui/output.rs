@@ -4,8 +4,8 @@
 //! the cluster. On a screen, texts are also wrapped and coloured. Use the `verbatim` functions for
 //! scripts, files, logs and secrets.
 
-use std::io::Write as _;
-use std::panic::PanicHookInfo;
+use std::io::Write;
+use std::panic::Location;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
@@ -125,17 +125,23 @@ pub(crate) fn print_usage_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() { ExitCode::Usage } else { ExitCode::Success }
 }
 
-/// Reports a panic as a bug, with its place in the source. The panic message is left out, because
-/// it may contain a secret.
-pub(crate) fn print_panic(info: &PanicHookInfo<'_>) {
-    let place = match info.location() {
+/// Reports a panic as a bug, with its place in the source, and returns the exit code. The panic
+/// message is left out, because it may contain a secret.
+pub(crate) fn print_panic(location: Option<&Location<'_>>) -> ExitCode {
+    write_panic(&mut anstream::stderr().lock(), location)
+}
+
+fn write_panic(stream: &mut impl Write, location: Option<&Location<'_>>) -> ExitCode {
+    let place = match location {
         Some(location) => format!(" at {}:{}", location.file(), location.line()),
         None => String::new(),
     };
     let version = mqctl!["version"].offline();
     let hint =
         format!("run the same command again, and report the bug with the output of `{version}`");
-    writeln!(anstream::stderr().lock(), "error: a bug in mqctl{place}\nhint: {hint}").ok();
+
+    writeln!(stream, "error: a bug in mqctl{place}\nhint: {hint}").ok();
+    ExitCode::InternalError
 }
 
 pub(crate) fn show_cursor() {
@@ -242,6 +248,17 @@ mod tests {
             error_page(&error).to_string(),
             "error: install: not ready\nhint: run it again\nsee: mqctl explain NOT-READY"
         );
+    }
+
+    #[test]
+    fn reports_a_panic_as_a_bug_with_exit_code_70() {
+        let location = Location::caller();
+        let mut report = Vec::new();
+        assert_eq!(write_panic(&mut report, Some(location)).code(), 70);
+
+        let report = String::from_utf8(report).unwrap();
+        let first = format!("error: a bug in mqctl at {}:{}\n", location.file(), location.line());
+        assert!(report.starts_with(&first) && report.ends_with("`mqctl version`\n"), "{report}");
     }
 
     #[test]
