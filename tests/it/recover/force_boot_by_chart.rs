@@ -8,7 +8,7 @@ use crate::charts::external::{release, speak};
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
 use crate::harness::world::World;
-use crate::recover::resume::serves;
+use crate::recover::resume::resume;
 use crate::recover::{stateful_set, story};
 
 pub const FORCE: [&str; 8] =
@@ -119,19 +119,25 @@ fn resets_the_force_boot_value_of_the_chart() {
 
 #[test]
 fn completes_an_interrupted_force_boot_by_chart() {
-    for moment in ["before", "after"] {
-        let world = stopped("bitnami");
-        world.write(&format!("kill/{moment}"), "helm upgrade * --timeout *\n");
-        assert_eq!(world.run_with_children(&FORCE).code, Some(128 + 9));
-        serves(&world);
-        let run = world
-            .run(&["recover", "prodmq", "--strategy", "auto", "--confirm", "prodmq"])
-            .assert_exit(0);
-        let mut revisions =
-            run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "--install"));
-        let last: Value = serde_json::from_str(&revisions.next_back().unwrap().stdin).unwrap();
-        assert!(last["clustering"]["forceBoot"].is_null() && last["replicaCount"] == 3, "{run}");
-    }
+    World::after_each_kill(
+        || stopped("bitnami"),
+        &FORCE,
+        |world| {
+            let evidence =
+                std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence"));
+            let is_in_progress = evidence.is_ok_and(|text| text.contains("recovery.json"));
+
+            let run = resume(world, &FORCE);
+            match run.calls.iter().rfind(|call| call.args.iter().any(|arg| arg == "--install")) {
+                Some(revision) => {
+                    let values: Value = serde_json::from_str(&revision.stdin).unwrap();
+                    assert!(values["clustering"]["forceBoot"].is_null(), "{run}");
+                    assert_eq!(values["replicaCount"], 3, "{run}");
+                }
+                None => assert!(!is_in_progress, "the force boot is not switched off: {run}"),
+            }
+        },
+    );
 }
 
 /// A rollback would start the pods that mqctl holds back.

@@ -32,28 +32,34 @@ pub fn serves(world: &World) {
     }
 }
 
+/// Runs a killed recovery again, and checks that it ends.
+pub fn resume(world: &World, args: &[&str]) -> Transcript {
+    let ready =
+        std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
+    if ready.contains("\"readyReplicas\":3") {
+        serves(world);
+        for pod in PODS {
+            world.write(
+                &format!("cluster/log.{pod}"),
+                &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
+            );
+        }
+    }
+
+    // After the last change there is nothing left to recover, which `force-boot` reports as a
+    // refusal.
+    let again = world.run(args);
+    assert!(
+        again.code == Some(0) || again.stderr.contains("there is nothing to recover; nothing"),
+        "{again}"
+    );
+    nothing_is_left(world);
+    again
+}
+
 fn assert_resumes(world: fn() -> World, args: &[&str]) {
     World::after_each_kill(world, args, |world| {
-        let ready =
-            std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap_or_default();
-        if ready.contains("\"readyReplicas\":3") {
-            serves(world);
-            for pod in PODS {
-                world.write(
-                    &format!("cluster/log.{pod}"),
-                    &format!("[pod/{pod}/rabbitmq] Server startup complete\n"),
-                );
-            }
-        }
-
-        // After the last change there is nothing left to recover, which `force-boot` reports as a
-        // refusal.
-        let again = world.run(args);
-        assert!(
-            again.code == Some(0) || again.stderr.contains("there is nothing to recover; nothing"),
-            "{again}"
-        );
-        nothing_is_left(world);
+        resume(world, args);
     });
 }
 
