@@ -127,7 +127,7 @@ impl Plan {
             "changes": self.changes(),
             "objects": self.changes,
             "warnings": self.all_warnings(),
-            "told": explanations,
+            "explanations": explanations,
             "forecast": lint::to_json(&notes.forecast),
             "drift": drift::to_json(notes.fixed_by_steps.iter().chain(&notes.drift)),
         });

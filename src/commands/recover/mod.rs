@@ -179,7 +179,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
     let report = outage.report();
     if context.json() {
         let mut json = report.to_json();
-        json["rungs"] = outage.strategies(None).iter().map(StrategyOption::to_json).collect();
+        json["strategies"] = outage.strategies(None).iter().map(StrategyOption::to_json).collect();
         output::print_json(&json);
     } else {
         output::print_result(report.page());

@@ -111,7 +111,7 @@ pub(crate) fn to_json<'a>(differences: impl IntoIterator<Item = &'a Difference>)
                 "kind": difference.kind,
                 "with": difference.kind.side(),
                 "subject": difference.subject,
-                "wished": difference.desired,
+                "desired": difference.desired,
                 "found": difference.found,
                 "message": difference.message,
                 "fix": difference.remedy.to_paste(),

@@ -301,7 +301,7 @@ fn reports_the_difference_until_the_profile_has_the_setting() {
         listed.as_array().unwrap().iter().find(|one| one["kind"] == "podManagementPolicy").cloned()
     };
     let there = policy(&listed("")).unwrap();
-    assert_eq!((&there["wished"], &there["found"]), (&json!("OrderedReady"), &json!("Parallel")));
+    assert_eq!((&there["desired"], &there["found"]), (&json!("OrderedReady"), &json!("Parallel")));
     assert_eq!(there["fix"], "values: {podManagementPolicy: Parallel}");
     assert_eq!(policy(&listed(", podManagementPolicy: Parallel")), None);
     let doctor = |more: &str| drifted(more).run(&["doctor", "prodmq"]).stdout;

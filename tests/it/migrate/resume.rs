@@ -174,7 +174,7 @@ fn json_plan_contains_reason_and_impact() {
         .run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run", "-o", "json"])
         .assert_exit(0)
         .json();
-    let told = plan["told"].as_array().unwrap();
+    let told = plan["explanations"].as_array().unwrap();
     let about: Vec<&str> = told.iter().map(|one| one["about"].as_str().unwrap()).collect();
     assert_eq!(about, ["side by side", "costs", "clients", "rollback"]);
     assert!(

@@ -70,7 +70,7 @@ fn rows(run: &Transcript) -> Vec<String> {
 fn in_json(list: &Value) -> String {
     let line = |one: &Value| {
         let text = |key: &str| one[key].as_str().unwrap_or("-").to_owned();
-        format!("{} {}: {} / {}", text("with"), text("kind"), text("wished"), text("found"))
+        format!("{} {}: {} / {}", text("with"), text("kind"), text("desired"), text("found"))
     };
     list.as_array().unwrap().iter().map(line).collect::<Vec<_>>().join("; ")
 }

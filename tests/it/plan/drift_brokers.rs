@@ -137,21 +137,21 @@ fn prints_all_differences_as_json() {
     assert_snapshot!(serde_json::to_string_pretty(&page["drift"]).unwrap(), @r#"
     [
       {
+        "desired": "administrator",
         "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator",
         "found": "",
         "kind": "user",
         "message": "user `user` is not an administrator",
         "subject": "user/user",
-        "wished": "administrator",
         "with": "broker"
       },
       {
+        "desired": "no such user",
         "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest",
         "found": "guest",
         "kind": "guest",
         "message": "the brokers have the user `guest` with its well-known password",
         "subject": "user/guest",
-        "wished": "no such user",
         "with": "broker"
       }
     ]

@@ -38,6 +38,7 @@ fn json_plan_contains_commands_and_no_secrets() {
       "apiVersion": "mqctl/v1",
       "changes": true,
       "drift": [],
+      "explanations": [],
       "forecast": [],
       "kind": "Plan",
       "objects": [],
@@ -89,7 +90,6 @@ fn json_plan_contains_commands_and_no_secrets() {
         "namespace": "rabbitmq",
         "release": "prodmq"
       },
-      "told": [],
       "verb": "install",
       "warnings": []
     }

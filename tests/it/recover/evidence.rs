@@ -98,7 +98,7 @@ fn prints_the_evidence_as_json() {
     let mut page = waiting().run(&[&RECOVER[..], &["-o", "json"]].concat()).assert_exit(0).json();
     page["nodes"].as_array_mut().unwrap().drain(..2);
     page["taken"] = json!("TAKEN");
-    page["rungs"] = page["rungs"][0]["strategy"].clone();
+    page["strategies"] = page["strategies"][0]["strategy"].clone();
     assert_snapshot!(serde_json::to_string_pretty(&page).unwrap(), @r#"
     {
       "apiVersion": "mqctl/v1",
@@ -199,7 +199,7 @@ fn prints_the_evidence_as_json() {
           "unread": null
         }
       ],
-      "rungs": "together",
+      "strategies": "together",
       "taken": "TAKEN",
       "target": {
         "context": "test",
