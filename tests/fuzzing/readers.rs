@@ -5,7 +5,7 @@ use std::path::Path;
 use mqctl::commands::logs::lines::{Cursor, Line, LogFilter, PodLog};
 use mqctl::kube::{kubectl, objects, permissions};
 use mqctl::release::external_service::ExternalAddress;
-use mqctl::release::state::{Pod, StatefulSet};
+use mqctl::release::state::{BrokerPod, BrokerSet};
 use mqctl::system::process::CommandOutput;
 use mqctl::{chart, helm, profile, rabbitmq};
 
@@ -243,9 +243,9 @@ fn read_answer(input: &[u8]) -> bool {
     };
     let plain = reply(text.to_string());
     for object in kubectl::items(&plain) {
-        let pod = Pod::read(&object, chart::CONTAINER).unwrap_or_default();
+        let pod = BrokerPod::read(&object, chart::CONTAINER).unwrap_or_default();
         assert!(pod.state.tenths() <= 10 && !format!("{pod:?}").is_empty());
-        if let Ok(set) = StatefulSet::read(&object) {
+        if let Ok(set) = BrokerSet::read(&object) {
             set.all_ready();
         }
         if let Ok(service) = objects::read(&object) {

@@ -8,7 +8,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::ServicePort;
 use crate::profile::Release;
 use crate::profile::exposure::ExposedPort;
-use crate::release::state::Pod;
+use crate::release::state::BrokerPod;
 use crate::system::network::LocalPort;
 use crate::system::secret::Secret;
 
@@ -36,7 +36,7 @@ impl Login<'_> {
 pub(super) fn open_all(
     release: &Release,
     ports: &[ServicePort],
-    pod: &Pod,
+    pod: &BrokerPod,
 ) -> Result<Vec<Endpoint>> {
     let mut endpoints: Vec<Endpoint> = Vec::new();
     for port in ports {
@@ -59,7 +59,7 @@ pub(super) fn open_all(
 }
 
 /// Returns the port of the pod to which a port of the Service leads.
-fn resolve_target(port: &ServicePort, pod: &Pod) -> Option<u16> {
+fn resolve_target(port: &ServicePort, pod: &BrokerPod) -> Option<u16> {
     match &port.target_port {
         Value::String(name) => {
             let containers = &pod.object.spec.containers;

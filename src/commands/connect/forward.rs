@@ -19,7 +19,7 @@ use super::endpoint::Endpoint;
 use crate::context::Context;
 use crate::kube::kubectl;
 use crate::profile::Release;
-use crate::release::state::{ClusterState, Pod, PodState};
+use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::system::clock::interruptible_sleep;
 use crate::system::network;
 use crate::system::process::CommandSpec;
@@ -41,7 +41,7 @@ pub(super) struct Forwarder<'a> {
 
 /// One `kubectl port-forward`. It runs as long as the forwarder or a client has a reference to it.
 struct Tunnel {
-    pod: Pod,
+    pod: BrokerPod,
     /// The port on which kubectl listens, as soon as it does.
     port: OnceLock<u16>,
     /// Why kubectl has ended.
@@ -49,7 +49,7 @@ struct Tunnel {
 }
 
 impl Tunnel {
-    fn leads_to(&self, pod: &Pod) -> bool {
+    fn leads_to(&self, pod: &BrokerPod) -> bool {
         let is_same_pod = self.pod.name == pod.name && self.pod.uid == pod.uid;
         is_same_pod && self.pod.restarts == pod.restarts && self.error.get().is_none()
     }
@@ -139,7 +139,7 @@ impl Forwarder<'_> {
         Ok(tunnel)
     }
 
-    fn fetch_ready_pods(&self) -> Result<Vec<Pod>> {
+    fn fetch_ready_pods(&self) -> Result<Vec<BrokerPod>> {
         let Release { target, names, .. } = self.release;
         let pods: Vec<String> = names.pods.iter().map(|name| format!("pod/{name}")).collect();
         let reply =

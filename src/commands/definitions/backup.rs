@@ -13,7 +13,7 @@ use crate::engine::{StepId, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::profile::definitions::Document;
+use crate::profile::definitions::DefinitionsDocument;
 use crate::rabbitmq;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -30,7 +30,7 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 ///
 /// # Errors
 /// The broker does not answer, or its answer is incomplete.
-pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Document> {
+pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<DefinitionsDocument> {
     let mut reply =
         context.tools.run(&rabbitmq::definitions::export(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
@@ -40,7 +40,7 @@ pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<Doc
     let prefix = reply.stdout.trim_end().len() - length;
     reply.stdout.drain(..prefix);
 
-    Document::parse(reply.stdout).map_err(|_| {
+    DefinitionsDocument::parse(reply.stdout).map_err(|_| {
         let message = format!("`{pod}` did not return its definitions");
         Failure::new(ErrorKind::Unreachable, message).into()
     })

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
-use crate::profile::definitions::Document;
+use crate::profile::definitions::DefinitionsDocument;
 use crate::profile::definitions::content::{self, KINDS};
 use crate::rabbitmq;
 use crate::rabbitmq::inventory::ClusterInventory;
@@ -116,7 +116,7 @@ impl Exporter {
         self.parse()?.unexported_queues(&silent)
     }
 
-    fn parse(&self) -> Option<Document> {
+    fn parse(&self) -> Option<DefinitionsDocument> {
         if !self.reply.success() {
             return None;
         }

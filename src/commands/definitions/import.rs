@@ -12,7 +12,7 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::profile::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::rabbitmq;
-use crate::release::state::{ClusterState, StatefulSet};
+use crate::release::state::{BrokerSet, ClusterState};
 use crate::system::units::named;
 use crate::text::Text;
 
@@ -119,7 +119,7 @@ pub(crate) fn restore(
                 .action(CompareDefinitions { definitions, pod: pod.to_owned() })
                 .done("brokers compared with the file"),
         ];
-        if !state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready) {
+        if !state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready) {
             let warning = "not all brokers are ready: new quorum queues may get fewer members";
             warnings.push(warning.into());
         }

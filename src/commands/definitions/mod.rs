@@ -16,7 +16,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::definitions::{
-    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document,
+    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
 };
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
@@ -178,7 +178,7 @@ fn check_completeness(
     context: &Context,
     target: &Target,
     pod: &str,
-    export: &Document,
+    export: &DefinitionsDocument,
 ) -> Result<Option<String>> {
     let reply = context.tools.run(&queues::list(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
@@ -315,7 +315,7 @@ fn prepare_import(
     Ok((plan, outcome))
 }
 
-fn report_surplus(file: &Definitions, exported: &Document, profile: &Profile) {
+fn report_surplus(file: &Definitions, exported: &DefinitionsDocument, profile: &Profile) {
     let names: Vec<String> =
         file.surplus(exported, profile).into_iter().map(|entry| entry.description).collect();
     if !names.is_empty() {
@@ -351,7 +351,7 @@ fn fetch_when_ready(
     context: &Context,
     release: &Release,
     timeout: Duration,
-) -> Result<(ClusterState, String, Document)> {
+) -> Result<(ClusterState, String, DefinitionsDocument)> {
     let query = StateQuery::new(release, &IMPORT_PERMISSIONS);
     let state = lease::fetch_when_free(context, &query, fetch_state)?;
     require_permissions(&state, &release.target)?;

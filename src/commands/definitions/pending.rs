@@ -12,7 +12,7 @@ use crate::engine::Plan;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::definitions::{
-    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsFile, Document, Import,
+    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import,
 };
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::Identity;
@@ -116,7 +116,7 @@ pub(super) fn compare(
     target: &Target,
     pod: &str,
     file: &Definitions,
-    exported: &Document,
+    exported: &DefinitionsDocument,
 ) -> Result<DefinitionsDiff> {
     let mut diff = DefinitionsDiff::for_restore(file, exported);
     if diff.restricts_permissions() {
@@ -138,7 +138,7 @@ pub(super) fn fetch_pruning(
     pod: &str,
     surplus: Vec<Identity>,
     file: &Definitions,
-    exported: &Document,
+    exported: &DefinitionsDocument,
 ) -> Result<Option<Pruning>> {
     if surplus.is_empty() {
         return Ok(None);

@@ -14,7 +14,9 @@ use crate::engine::execution::Execution;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Document};
+use crate::profile::definitions::{
+    Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
+};
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::{self, queues};
 use crate::system::clock::interruptible_sleep;
@@ -139,7 +141,7 @@ fn import_until_complete(
     file: &DefinitionsFile,
     pod: &str,
     problem: &str,
-    find_remaining: fn(&Definitions, &Document) -> Vec<String>,
+    find_remaining: fn(&Definitions, &DefinitionsDocument) -> Vec<String>,
 ) -> Result<()> {
     let target = &run.plan.target;
     let mut last_attempt: Option<Attempt> = None;

@@ -26,7 +26,7 @@ use crate::profile::listeners::Listeners;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift;
-use crate::release::state::{ClusterState, PodState, StatefulSet};
+use crate::release::state::{BrokerSet, ClusterState, PodState};
 use crate::system::units;
 use crate::text::{Style, Text, mqctl, text};
 
@@ -266,7 +266,7 @@ fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
 
 /// Whether the brokers run as an earlier, completed run has left them.
 fn has_booted(change: &ReleaseChange<'_>) -> bool {
-    change.state.stateful_set.as_ref().is_some_and(StatefulSet::all_ready)
+    change.state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
         && is_proven_healthy(change)
         && change.is_boot_recorded()
         && change.state.secret_annotations.deleted_brokers.is_none()

@@ -15,7 +15,7 @@ use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
 use crate::release::drift::{self, Difference, DriftInput, Remedy};
 use crate::release::lint::LintWarning;
-use crate::release::state::{ClusterState, Existence, Pod, PodState, StatefulSet, operator};
+use crate::release::state::{BrokerPod, BrokerSet, ClusterState, Existence, PodState, operator};
 use crate::system::secret::SecretKind;
 use crate::text::{Command, Text, mqctl, text};
 
@@ -350,7 +350,7 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     // before it is ready.
     let lacks_pods = state.pods.len() < size;
     // If pods cannot run as they are, the change is what repairs them.
-    let has_stuck_pods = state.pods.iter().any(Pod::needs_recreation);
+    let has_stuck_pods = state.pods.iter().any(BrokerPod::needs_recreation);
     if !change.restarts() || lacks_pods || has_stuck_pods {
         return None;
     }
@@ -383,7 +383,7 @@ pub(crate) fn unfinished_recovery(profile: &Profile, state: &ClusterState) -> Op
 /// the StatefulSet's `persistentVolumeClaimRetentionPolicy`, `whenScaled` and `whenDeleted`.
 pub(crate) fn deletes_volumes(
     target: &Target,
-    set: &StatefulSet,
+    set: &BrokerSet,
     events: &[&str],
 ) -> Option<Failure> {
     let event = events.iter().find(|event| set.spec.deletes_claims(event))?;
@@ -440,7 +440,7 @@ fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Fai
 pub(crate) fn require_running_set<'a>(
     release: &Release,
     state: &'a ClusterState,
-) -> Result<&'a StatefulSet, Failure> {
+) -> Result<&'a BrokerSet, Failure> {
     require_brokers(&release.profile, state)?;
     require_installed(release, state)
 }
@@ -449,7 +449,7 @@ pub(crate) fn require_running_set<'a>(
 pub(crate) fn require_installed<'a>(
     release: &Release,
     state: &'a ClusterState,
-) -> Result<&'a StatefulSet, Failure> {
+) -> Result<&'a BrokerSet, Failure> {
     let Release { profile, target, .. } = release;
     if let Some(failure) = unfinished_recovery(profile, state) {
         return Err(failure);
@@ -469,7 +469,7 @@ pub(crate) fn require_installed<'a>(
 pub(crate) fn require_ready_pod<'a>(
     profile: &Profile,
     state: &'a ClusterState,
-) -> Result<&'a Pod, Failure> {
+) -> Result<&'a BrokerPod, Failure> {
     if let Some(pod) = state.pods.iter().find(|pod| pod.state == PodState::Ready) {
         return Ok(pod);
     }

@@ -8,7 +8,7 @@ use super::steps::replaced_secrets::next_stateful_set;
 use super::steps::{distribution, reconfigure};
 use crate::chart::ResourceNames;
 use crate::profile::Release;
-use crate::release::state::{ClusterState, Pod};
+use crate::release::state::{BrokerPod, ClusterState};
 use crate::system::units::count;
 use crate::system::units::format_duration;
 
@@ -95,12 +95,12 @@ pub(crate) fn unready<'a>(state: &ClusterState, names: &'a ResourceNames) -> Vec
 /// The running pods that the change replaces, in the order of the StatefulSet controller.
 fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
     let running = change.state.pods.iter().filter(|pod| pod.is_running());
-    let mut pods: Vec<&Pod> = running.filter(|pod| is_replaced(change, pod)).collect();
+    let mut pods: Vec<&BrokerPod> = running.filter(|pod| is_replaced(change, pod)).collect();
     pods.sort_by_key(|pod| Reverse(pod.ordinal()));
     pods.into_iter().map(|pod| pod.name.as_str()).collect()
 }
 
-pub(super) fn is_replaced(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
+pub(super) fn is_replaced(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let newest = change.state.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
     let is_outdated = newest.is_some() && pod.revision.is_some() && pod.revision.as_ref() != newest;
     if !change.restarts() {

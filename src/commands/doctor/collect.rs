@@ -16,7 +16,7 @@ use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::StateQuery;
-use crate::release::state::{ClusterState, Pod, PodState};
+use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::character_codes;
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -79,7 +79,8 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
             None => text,
         }
     };
-    let unready: Vec<&Pod> = state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    let unready: Vec<&BrokerPod> =
+        state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
     long_log::fetch_complete(context, target, &unready, &mask_secrets, &mut outputs.logs)?;
     for logs in &mut outputs.logs {
         // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
@@ -166,9 +167,9 @@ fn fetch_unready_details(
 ) -> Result<()> {
     let Release { target, names, .. } = release;
     let pods = all_pods(names, state);
-    let held_back: Vec<(usize, &Pod)> =
+    let held_back: Vec<(usize, &BrokerPod)> =
         pods.iter().enumerate().filter(|(_, pod)| pod.state == PodState::HeldBack).collect();
-    let unready: Vec<&Pod> = pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    let unready: Vec<&BrokerPod> = pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
     // An earlier container only matters if its pod is not ready now. For a healthy pod, the call
     // would be wasted. A running container may have restarted since its pod was read.
     let needs_previous_logs = unready.iter().any(|pod| pod.restarts > 0 || pod.is_running());
@@ -201,7 +202,7 @@ fn fetch_unready_details(
     Ok(())
 }
 
-fn without_cut_events(logs: &str, pods: &[Pod], container: &str) -> String {
+fn without_cut_events(logs: &str, pods: &[BrokerPod], container: &str) -> String {
     let mut whole_events = String::new();
     for pod in pods {
         let prefix = long_log::line_prefix(pod, container);

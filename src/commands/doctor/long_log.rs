@@ -13,7 +13,7 @@ use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
-use crate::release::state::Pod;
+use crate::release::state::BrokerPod;
 
 /// The maximum number of lines that are kept of one event, such as a crash report with the state of
 /// an Erlang process.
@@ -37,7 +37,7 @@ const STEPS: &str = include_str!("log_steps.txt");
 pub(crate) fn fetch_complete(
     context: &Context,
     target: &Target,
-    pods: &[&Pod],
+    pods: &[&BrokerPod],
     mask_secrets: &dyn Fn(&str) -> String,
     [current, previous]: &mut [String; 2],
 ) -> Result<()> {
@@ -76,7 +76,7 @@ pub(crate) fn fetch_complete(
 }
 
 /// What `kubectl logs --prefix` puts before each line of this container.
-pub(super) fn line_prefix(pod: &Pod, container: &str) -> String {
+pub(super) fn line_prefix(pod: &BrokerPod, container: &str) -> String {
     format!("[pod/{}/{container}] ", pod.name)
 }
 

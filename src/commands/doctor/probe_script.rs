@@ -10,7 +10,7 @@ use crate::commands::recover::evidence::broker_reading::sections;
 use crate::rabbitmq::broker::{self, Call, Function, Interpreter};
 use crate::rabbitmq::queues::ClusterQueues;
 use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
-use crate::release::state::{Pod, PodState};
+use crate::release::state::{BrokerPod, PodState};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 
@@ -91,7 +91,7 @@ pub(crate) fn script(pod: &str, names: &ResourceNames) -> String {
 }
 
 /// The script for a broker's container. It also asks the broker for the evidence of an outage.
-pub(crate) fn script_for_vm(pod: &Pod, names: &ResourceNames) -> Vec<StdinPart> {
+pub(crate) fn script_for_vm(pod: &BrokerPod, names: &ResourceNames) -> Vec<StdinPart> {
     let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
     with_calls(variables(&pod.name, names, vm, &[]), None)
 }

@@ -16,7 +16,7 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::{self, BootPhase};
-use crate::release::state::{ClusterState, Pod, PodState};
+use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
@@ -73,7 +73,7 @@ impl BrokerReadings {
 /// The reading of one broker while it is put together.
 #[derive(Clone)]
 pub(crate) struct PartialReading {
-    pub(crate) pod: Pod,
+    pub(crate) pod: BrokerPod,
     pub(crate) claim: String,
     pub(crate) reading: Result<BrokerReading, String>,
     /// The last lines of the current or last container, then those of the container before it,
@@ -102,7 +102,7 @@ pub struct ProbeOutput {
 }
 
 impl ProbeOutput {
-    pub(crate) fn new(pod: &Pod, reply: &CommandOutput) -> Self {
+    pub(crate) fn new(pod: &BrokerPod, reply: &CommandOutput) -> Self {
         let read = format!("kubectl exec {}", pod.name);
         Self { text: reply.stdout.to_string(), failure: FailedRead::from_reply(&read, reply) }
     }
@@ -192,18 +192,18 @@ pub(crate) fn is_current_outage(saved: &SavedReadings, brokers: &[PartialReading
 
 /// Returns the pods that the release should have, in the order of their names. Pods that do not
 /// exist are included.
-pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<Pod> {
+pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<BrokerPod> {
     let mut pods = Vec::new();
     for name in &names.pods {
         let existing = state.pods.iter().find(|pod| pod.name == *name);
-        pods.push(existing.cloned().unwrap_or_else(|| Pod::missing(name)));
+        pods.push(existing.cloned().unwrap_or_else(|| BrokerPod::missing(name)));
     }
     pods
 }
 
 pub(crate) fn parse_outputs(
     names: &ResourceNames,
-    pods: Vec<Pod>,
+    pods: Vec<BrokerPod>,
     outputs: &PodOutput,
 ) -> Vec<PartialReading> {
     let mut brokers = Vec::new();
@@ -242,7 +242,7 @@ fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
 
 /// Returns the call that probes a pod: in the broker's container, or in the start gate that holds
 /// the pod back.
-fn probe_call(target: &Target, names: &ResourceNames, pod: &Pod) -> Option<CommandSpec> {
+fn probe_call(target: &Target, names: &ResourceNames, pod: &BrokerPod) -> Option<CommandSpec> {
     if pod.state == PodState::HeldBack {
         return Some(probe_held_back_pod(target, names, &pod.name));
     }

@@ -21,7 +21,7 @@ use crate::profile::Profile;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::release::events;
 use crate::release::state::recovery_note::RecoveryInProgress;
-use crate::release::state::{ClusterState, Pod, PodState, VolumeClaim};
+use crate::release::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::release::verdict::FailedRead;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
@@ -77,7 +77,7 @@ pub struct Snapshot {
 
 /// A broker and its pod.
 pub struct BrokerSnapshot {
-    pub pod: Pod,
+    pub pod: BrokerPod,
     /// The broker's container; empty if the pod does not exist.
     pub container: Container,
     /// How the previous container ended, or else how the current one did; empty if neither has
@@ -412,7 +412,7 @@ pub(crate) fn duration(seconds: i64) -> String {
 
 /// Marks a missing pod as rejected if a quota or a policy refuses it. Only an event of the
 /// StatefulSet says so.
-fn mark_if_rejected(pod: &mut Pod, events: &[Event]) {
+fn mark_if_rejected(pod: &mut BrokerPod, events: &[Event]) {
     if pod.state == PodState::Missing
         && let Some(refusal) = events::pod_rejection(events, &pod.name)
     {

@@ -5,7 +5,7 @@ use super::probe_script::ProbeResult;
 use super::read_brokers::ProbeOutput;
 use crate::commands::recover::evidence::broker_reading::{BrokerReading, VmReport};
 use crate::kube::kubectl;
-use crate::release::state::{Pod, PodState};
+use crate::release::state::{BrokerPod, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::process::CommandOutput;
 
@@ -16,7 +16,7 @@ const END: &str = "@@ end";
 /// log is a failed read.
 pub(crate) fn logs_failure(
     reply: &CommandOutput,
-    pods: &[Pod],
+    pods: &[BrokerPod],
     container: &str,
 ) -> Option<FailedRead> {
     const LOGS: &str = "kubectl logs";
@@ -46,7 +46,7 @@ pub(crate) fn logs_failure(
 impl ProbeOutput {
     /// Returns why the broker in a running container did not answer. A broker that is still booting
     /// need not answer.
-    pub(crate) fn failed_read(&self, pod: &Pod, needs_status: bool) -> Option<FailedRead> {
+    pub(crate) fn failed_read(&self, pod: &BrokerPod, needs_status: bool) -> Option<FailedRead> {
         if !pod.is_running() && pod.state != PodState::HeldBack {
             return None;
         }
@@ -84,13 +84,13 @@ impl ProbeOutput {
 
 /// Returns whether the broker should have answered. A booting broker need not answer, unless its
 /// pod has only IPv6 addresses and Erlang cannot resolve its name.
-pub(crate) fn must_answer(pod: &Pod, error: &str) -> bool {
+pub(crate) fn must_answer(pod: &BrokerPod, error: &str) -> bool {
     let is_unresolved = error.contains("nxdomain") || error.contains("non-existing domain");
     pod.state == PodState::Ready || (pod.is_running() && pod.ipv6_only.is_some() && is_unresolved)
 }
 
 /// Explains why a broker whose container runs did not answer `rabbitmqctl`.
-pub(crate) fn silent(pod: &Pod, error: &str) -> FailedRead {
+pub(crate) fn silent(pod: &BrokerPod, error: &str) -> FailedRead {
     let read = format!("kubectl exec {}", pod.name);
     let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, error) };
 

@@ -202,7 +202,7 @@ mod tests {
     use crate::kube::target::Target;
     use crate::profile;
     use crate::release::drift::exposure::LIMIT;
-    use crate::release::state::StatefulSet;
+    use crate::release::state::BrokerSet;
 
     const SETTINGS: [&str; 4] = [
         "{}",
@@ -218,7 +218,7 @@ mod tests {
         let target =
             Target { namespace: "mq".to_owned(), release: "q".to_owned(), ..Target::default() };
         let state = ClusterState {
-            stateful_set: Some(StatefulSet::read(&json!({"spec": {"replicas": 3}})).unwrap()),
+            stateful_set: Some(BrokerSet::read(&json!({"spec": {"replicas": 3}})).unwrap()),
             external: live.map(|service| objects::read(service).unwrap()),
             nodes: vec!["10.0.0.1".to_owned()],
             ..ClusterState::default()

@@ -27,7 +27,7 @@ use crate::release::credentials::UnfinishedRotation;
 use crate::release::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
-use crate::release::state::{ClusterState, Pod};
+use crate::release::state::{BrokerPod, ClusterState};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -115,8 +115,12 @@ impl Outage {
 
         // A pod with a newer version than the profile is left from a version step that the user has
         // taken back.
-        let of_pods =
-            self.state.pods.iter().filter_map(Pod::tag).filter(|tag| Series::parse(tag) <= desired);
+        let of_pods = self
+            .state
+            .pods
+            .iter()
+            .filter_map(BrokerPod::tag)
+            .filter(|tag| Series::parse(tag) <= desired);
         let running = of_pods.chain(self.state.volume_image()).max_by_key(|tag| Series::parse(tag));
 
         if let Some(tag) = running

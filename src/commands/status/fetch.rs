@@ -21,7 +21,7 @@ use crate::rabbitmq::{self, queue_report};
 use crate::release::drift::{self, DriftInput};
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::{StateQuery, fetch_recovery_note};
-use crate::release::state::{ClusterState, Pod, PodState, ScaledToZero};
+use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::release::verdict::FailedRead;
 use crate::system::process::CommandOutput;
 use crate::system::secret::SecretStore;
@@ -155,7 +155,7 @@ fn from_replies<'a>(
 }
 
 /// Why a broker did not answer. A broker that still boots need not answer.
-fn silent_broker(pod: &Pod, reply: &CommandOutput) -> Option<FailedRead> {
+fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
     let read = format!("kubectl exec {}", pod.name);
     let is_explained = kubectl::kind_of(&reply.stderr) != ErrorKind::Failed || reply.timed_out;
 
@@ -189,14 +189,14 @@ fn fetch_scaled_to_zero(
 
 /// Reads from the logs how far the booting brokers have come. Without the logs, their phase is
 /// `starting`.
-fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [Pod]) -> Result<()> {
+fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [BrokerPod]) -> Result<()> {
     if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {
         return Ok(());
     }
 
     let call = kubectl::logs(target, Some(LOG_LINES));
     let logs = context.tools.run(&call, &SecretStore::default())?;
-    for Pod { name, state, .. } in pods {
+    for BrokerPod { name, state, .. } in pods {
         if let PodState::Booting(phase) = state {
             let log = kubectl::container_lines(&logs.stdout, name, &target.container);
             *phase = rabbitmq::phase(&trusted::trusted(&log), name);

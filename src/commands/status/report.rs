@@ -9,7 +9,7 @@ use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift::Difference;
 use crate::release::helm_records::HelmRecords;
-use crate::release::state::{ClusterState, Pod, PodState, ScaledToZero};
+use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::release::verdict::{FailedRead, Verdict};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{Command, mqctl};
@@ -65,7 +65,7 @@ impl StatusReport<'_> {
             if self.is_faulty() { Phase::Degraded } else { Phase::Running }
         } else if self.scaled_to_zero.is_some() {
             Phase::Stopped
-        } else if self.state.pods.iter().any(Pod::is_running) {
+        } else if self.state.pods.iter().any(BrokerPod::is_running) {
             Phase::Starting
         } else {
             Phase::Down
@@ -151,7 +151,7 @@ impl StatusReport<'_> {
             .collect()
     }
 
-    pub(super) fn pod(&self, name: &str) -> Option<&Pod> {
+    pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
         self.state.pods.iter().find(|pod| pod.name == name)
     }
 

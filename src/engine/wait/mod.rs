@@ -13,7 +13,7 @@ use crate::error::{self, ErrorKind, Failure};
 use crate::kube::objects::pod;
 use crate::kube::{kubectl, objects};
 use crate::rabbitmq::BootPhase::{RecoveringQueues, StartupComplete, WaitingForTables};
-use crate::release::state::{Pod, PodState, StatefulSet};
+use crate::release::state::{BrokerPod, BrokerSet, PodState};
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
@@ -44,7 +44,7 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
         Condition::AllReady => until(
             run,
             |_| true,
-            |rollout| rollout.stateful_set.as_ref().is_some_and(StatefulSet::all_ready),
+            |rollout| rollout.stateful_set.as_ref().is_some_and(BrokerSet::all_ready),
         ),
         Condition::Deleted(pods) => until_gone(run, pods),
         Condition::WaitingForPeers(pods) => until_each(run, pods, waits_or_serves),
@@ -58,7 +58,7 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
 /// that `is_shown` accepts.
 fn until(
     run: &Execution<'_>,
-    is_shown: impl Fn(&Pod) -> bool,
+    is_shown: impl Fn(&BrokerPod) -> bool,
     is_done: impl Fn(&Rollout) -> bool,
 ) -> Result<()> {
     let mut last = None;
@@ -80,7 +80,7 @@ fn until_each(
     pods: &[String],
     accepts: impl Fn(&PodState) -> bool,
 ) -> Result<()> {
-    let is_awaited = |pod: &Pod| pods.contains(&pod.name);
+    let is_awaited = |pod: &BrokerPod| pods.contains(&pod.name);
     until(run, is_awaited, |rollout| {
         rollout.pods.iter().filter(|pod| is_awaited(pod)).all(|pod| accepts(&pod.state))
     })

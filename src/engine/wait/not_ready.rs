@@ -8,7 +8,7 @@ use crate::engine::execution::{CONTINUE, Execution};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::rabbitmq::BootPhase;
-use crate::release::state::{Pod, PodState};
+use crate::release::state::{BrokerPod, PodState};
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
 
@@ -45,7 +45,7 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
         .into()
 }
 
-fn next_command(plan: &Plan, pods: &[Pod]) -> Text {
+fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
     let profile = plan.profile_name();
 
     // If a broker fails at every start, waiting does not help, and the user needs a diagnosis.
@@ -71,7 +71,7 @@ fn next_command(plan: &Plan, pods: &[Pod]) -> Text {
 }
 
 /// The error code for the most basic problem that keeps a pod from becoming ready.
-fn cause(pods: &[Pod]) -> ErrorCode {
+fn cause(pods: &[BrokerPod]) -> ErrorCode {
     let any = |matches: fn(&PodState) -> bool| pods.iter().any(|pod| matches(&pod.state));
     if any(|state| matches!(state, PodState::Unschedulable(_))) {
         ErrorCode::Unschedulable

@@ -11,14 +11,14 @@ use crate::kube::{kubectl, objects};
 use crate::rabbitmq;
 use crate::rabbitmq::log::trusted;
 use crate::release::events;
-use crate::release::state::{Pod, PodState, StatefulSet};
+use crate::release::state::{BrokerPod, BrokerSet, PodState};
 use crate::system::character_codes;
 
 /// The StatefulSet and its pods at one moment.
 pub(super) struct Rollout {
-    pub(super) stateful_set: Option<StatefulSet>,
+    pub(super) stateful_set: Option<BrokerSet>,
     /// Sorted by name, with those that should exist and are missing.
-    pub(super) pods: Vec<Pod>,
+    pub(super) pods: Vec<BrokerPod>,
     /// The redacted logs of the brokers that boot or have crashed, by the name of the pod.
     pub(super) logs: BTreeMap<String, String>,
 }
@@ -38,10 +38,10 @@ impl Rollout {
             let name = objects::name(object);
             match objects::kind(object) {
                 "StatefulSet" if name == names.stateful_set => {
-                    stateful_set = Some(StatefulSet::read(object)?);
+                    stateful_set = Some(BrokerSet::read(object)?);
                 }
                 "Pod" if names.is_broker_pod(name) => {
-                    pods.push(Pod::read(object, &target.container)?);
+                    pods.push(BrokerPod::read(object, &target.container)?);
                 }
                 _ => {}
             }
@@ -49,7 +49,7 @@ impl Rollout {
 
         for name in &names.pods {
             if !pods.iter().any(|pod| pod.name == *name) {
-                pods.push(Pod::missing(name));
+                pods.push(BrokerPod::missing(name));
             }
         }
         pods.sort_by(|left, right| left.name.cmp(&right.name));
@@ -67,8 +67,8 @@ impl Rollout {
 }
 
 /// Reads the logs of the pods that boot or have crashed, and sets the boot phase of the former.
-fn fetch_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<BTreeMap<String, String>> {
-    let starting: Vec<&mut Pod> = pods
+fn fetch_logs(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<BTreeMap<String, String>> {
+    let starting: Vec<&mut BrokerPod> = pods
         .iter_mut()
         .filter(|pod| matches!(pod.state, PodState::Booting(_) | PodState::Crashed(_)))
         .collect();
@@ -90,14 +90,14 @@ fn fetch_logs(run: &Execution<'_>, pods: &mut [Pod]) -> Result<BTreeMap<String, 
     Ok(logs)
 }
 
-fn lacks_container(pod: &Pod) -> bool {
+fn lacks_container(pod: &BrokerPod) -> bool {
     matches!(pod.state, PodState::Creating(_) | PodState::Rejected(_) | PodState::Missing)
 }
 
 /// Explains with events why pods do not start. For a pod whose container is not created yet, this
 /// is its newest event, such as an image pull or a missing volume. For a pod that the API server
 /// rejects, it is the reason, such as a quota or a policy.
-fn explain_by_events(run: &Execution<'_>, pods: &mut [Pod]) -> Result<()> {
+fn explain_by_events(run: &Execution<'_>, pods: &mut [BrokerPod]) -> Result<()> {
     let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
     let events = objects::read_all(&reply)?;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::diff::tags;
-use super::{Document, KINDS, Kind};
+use super::{DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::connections::may_restrict;
 
 const PATTERNS: [&str; 3] = ["configure", "write", "read"];
@@ -31,7 +31,7 @@ pub(super) fn grants(kind: &Kind, entry: &Value) -> Vec<String> {
 
 /// Returns a line with its grants for each user and each permission that `is_listed` accepts.
 pub(super) fn lines(
-    document: &Document,
+    document: &DefinitionsDocument,
     sign: char,
     is_listed: impl Fn(&Kind, &Value) -> bool,
 ) -> Vec<String> {
@@ -56,7 +56,7 @@ pub(super) fn user<'a>(kind: &Kind, entry: &'a Value) -> Option<&'a str> {
 
 /// Returns the lines for what these users keep. A new password hands all of that over.
 pub(super) fn kept(
-    exported: &Document,
+    exported: &DefinitionsDocument,
     users: &BTreeSet<String>,
     changed: &BTreeSet<String>,
 ) -> Vec<String> {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::content::{invalid, parse, read_document};
 use super::faults::{self, Fault};
 use super::{
-    Definitions, DefinitionsDiff, DefinitionsFile, Document, Import, KINDS, LeftOut, access,
-    limits, position,
+    Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile, Import, KINDS, LeftOut,
+    access, limits, position,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{InvalidProfile, Profile};
@@ -53,7 +53,7 @@ impl DefinitionsFile {
 
     fn examine_document(
         self,
-        document: Document,
+        document: DefinitionsDocument,
         profile: &Profile,
     ) -> Result<CheckedDefinitions, Failure> {
         // Any other file may be a backup, which contains all users.
@@ -81,7 +81,11 @@ impl DefinitionsFile {
 
     /// Refuses entries for the profile's `users`. Otherwise the file and the profile would
     /// overwrite each other.
-    fn require_other_users(&self, profile: &Profile, document: &Document) -> Result<(), Failure> {
+    fn require_other_users(
+        &self,
+        profile: &Profile,
+        document: &DefinitionsDocument,
+    ) -> Result<(), Failure> {
         let mut faults = Vec::new();
         for (kind, field) in [("users", "name"), ("permissions", "user")] {
             for (index, entry) in document.entries(kind).enumerate() {
@@ -199,7 +203,7 @@ fn failure_with(file: &Path, mistakes: Vec<Diagnostic>) -> Failure {
 }
 
 /// Adds line and column to each fault, and sorts by them.
-fn locate(faults: Vec<Fault>, document: &Document) -> Vec<Diagnostic> {
+fn locate(faults: Vec<Fault>, document: &DefinitionsDocument) -> Vec<Diagnostic> {
     let diagnostics = faults.into_iter().map(|fault| Diagnostic {
         position: position::find(document.text(), &fault.path),
         path: readable_path(&fault.path),
@@ -222,7 +226,7 @@ fn readable_path(path: &str) -> String {
 
 /// Finds kinds of definitions that are not lists, and entries without a field that identifies them.
 /// For example, an export of one virtual host has no `vhost` fields.
-fn find_malformed_entries(document: &Document) -> Vec<Fault> {
+fn find_malformed_entries(document: &DefinitionsDocument) -> Vec<Fault> {
     let mut faults = Vec::new();
     for kind in &KINDS {
         if document.fields.contains_key(kind.key) {

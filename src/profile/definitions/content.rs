@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use super::document::text_field;
 use super::queue_types::QueueTypes;
-use super::{DefinitionsDiff, Document, LeftOut, diff, left_out};
+use super::{DefinitionsDiff, DefinitionsDocument, LeftOut, diff, left_out};
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
 use crate::system::input_file;
@@ -110,7 +110,7 @@ const fn kind(key: &'static str, word: &'static str, identity: &'static [&'stati
 
 /// The definitions to import, without the entries that mqctl leaves out.
 pub struct Definitions {
-    pub(crate) document: Document,
+    pub(crate) document: DefinitionsDocument,
     pub(crate) left_out: LeftOut,
     pub(super) left_out_names: BTreeSet<String>,
     /// The user of the profile.
@@ -175,7 +175,7 @@ impl DefinitionsFile {
         Ok(self.selected(read_document(&self.file)?))
     }
 
-    pub(crate) fn selected(&self, document: Document) -> Definitions {
+    pub(crate) fn selected(&self, document: DefinitionsDocument) -> Definitions {
         let mut content = Definitions::select(document, &self.excluded_user, self.with_auto_delete);
         content.managed_users.clone_from(&self.managed_users);
         content.set_queue_types(self.queue_types);
@@ -187,7 +187,7 @@ impl DefinitionsFile {
 }
 
 /// Reads all entries of a file. The errors are those of `DefinitionsFile::read`.
-pub(crate) fn read_document(file: &Path) -> Result<Document, Failure> {
+pub(crate) fn read_document(file: &Path) -> Result<DefinitionsDocument, Failure> {
     let text = input_file::read_text(file, input_file::Kind::Definitions)
         .map_err(|error| invalid(file, &reason(&error)))?;
     parse(text).map_err(|why| invalid(file, &why))
@@ -209,8 +209,8 @@ fn reason(error: &io::Error) -> String {
     }
 }
 
-pub(crate) fn parse(text: Zeroizing<String>) -> Result<Document, String> {
-    let document = Document::parse(text)?;
+pub(crate) fn parse(text: Zeroizing<String>) -> Result<DefinitionsDocument, String> {
+    let document = DefinitionsDocument::parse(text)?;
 
     let has_definitions = KINDS
         .iter()
@@ -224,7 +224,7 @@ pub(crate) fn parse(text: Zeroizing<String>) -> Result<Document, String> {
 
 impl Definitions {
     pub(crate) fn select(
-        document: impl Into<Document>,
+        document: impl Into<DefinitionsDocument>,
         own_user: &str,
         with_auto_delete: bool,
     ) -> Self {
@@ -266,7 +266,7 @@ impl Definitions {
     }
 
     /// Returns all definitions of an export, in an order that does not depend on the broker.
-    pub(crate) fn sorted(document: impl Into<Document>) -> Self {
+    pub(crate) fn sorted(document: impl Into<DefinitionsDocument>) -> Self {
         let mut document = document.into();
         restore_objects(&mut document);
         for kind in &KINDS {
@@ -309,7 +309,7 @@ impl Definitions {
 
     /// Returns the definitions that the broker's export lacks. An import reports success even if it
     /// did not create the quorum queues.
-    pub(crate) fn missing(&self, exported: &Document) -> Vec<String> {
+    pub(crate) fn missing(&self, exported: &DefinitionsDocument) -> Vec<String> {
         let mut missing = Vec::new();
         for kind in &KINDS {
             let existing = exported.index(kind);
@@ -324,7 +324,7 @@ impl Definitions {
     }
 }
 
-impl Document {
+impl DefinitionsDocument {
     /// Returns a warning if this export lacks some of these queues, each given as virtual host and
     /// name. RabbitMQ leaves out classic queues that do not run.
     pub(crate) fn unexported_queues(&self, queues: &[[String; 2]]) -> Option<String> {
@@ -367,7 +367,7 @@ pub(crate) fn summarize(count: &dyn Fn(&str) -> usize) -> String {
 /// Turns lists of pairs back into objects. Before 4.2.6, `rabbitmqctl export_definitions` prints
 /// some objects in this form. An import refuses such an operator policy, and stores such a global
 /// parameter as a list.
-fn restore_objects(document: &mut Document) {
+fn restore_objects(document: &mut DefinitionsDocument) {
     let exported_by = document.version().and_then(|version| Version::parse(version).ok());
     if exported_by.is_some_and(|version| version >= Version::new(4, 2, 6)) {
         return;

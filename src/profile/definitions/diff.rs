@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::changes::{Change, ChangeKind};
 use super::left_out::{is_built_in, restricts};
-use super::{Definitions, Document, KINDS, Kind, access, limits};
+use super::{Definitions, DefinitionsDocument, KINDS, Kind, access, limits};
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::versions::Series;
@@ -43,7 +43,7 @@ pub struct DefinitionsDiff {
 impl DefinitionsDiff {
     /// Compares the kinds of definitions that `exported` contains. An export contains all kinds,
     /// but the status of a broker contains only some.
-    pub(crate) fn for_restore(content: &Definitions, exported: &Document) -> Self {
+    pub(crate) fn for_restore(content: &Definitions, exported: &DefinitionsDocument) -> Self {
         // An import into 3.10 does not change the default queue type of an existing virtual host.
         let can_change_vhosts = exported.version().and_then(Series::parse) >= Series::parse("4.0");
 

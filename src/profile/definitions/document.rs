@@ -16,7 +16,7 @@ use super::{KINDS, Kind};
 /// Definitions in RabbitMQ's JSON format. It does not implement `Debug`, because it contains
 /// password hashes.
 #[derive(Default)]
-pub struct Document {
+pub struct DefinitionsDocument {
     text: Zeroizing<String>,
     /// The entries by the key of their kind.
     lists: BTreeMap<String, Vec<Entry>>,
@@ -41,7 +41,7 @@ impl Entry {
     }
 }
 
-impl Document {
+impl DefinitionsDocument {
     /// # Errors
     /// The text is not a JSON object. The error names the position, but never the content.
     pub(crate) fn parse(text: Zeroizing<String>) -> Result<Self, String> {
@@ -153,21 +153,21 @@ pub(super) fn text_field<'a>(entry: &'a Value, field: &str) -> &'a str {
     entry[field].as_str().unwrap_or_default()
 }
 
-impl From<Map<String, Value>> for Document {
+impl From<Map<String, Value>> for DefinitionsDocument {
     fn from(map: Map<String, Value>) -> Self {
         Self::from(&Value::Object(map))
     }
 }
 
 /// A value that is not an object contains no definitions.
-impl From<&Value> for Document {
+impl From<&Value> for DefinitionsDocument {
     fn from(value: &Value) -> Self {
         Self::parse(Zeroizing::new(value.to_string())).unwrap_or_default()
     }
 }
 
 /// Writes the fields and the lists with sorted keys.
-impl Serialize for Document {
+impl Serialize for DefinitionsDocument {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let keys: BTreeMap<&str, Field<'_>> = self
             .fields
@@ -180,7 +180,7 @@ impl Serialize for Document {
 }
 
 /// The value of one key of a document.
-struct Field<'a>(&'a Document, &'a str);
+struct Field<'a>(&'a DefinitionsDocument, &'a str);
 
 impl Serialize for Field<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -195,7 +195,7 @@ impl Serialize for Field<'_> {
 /// Finds the entries of one kind by name. It stores hashes, because the names need as much memory
 /// as the text.
 pub(super) struct Index<'a> {
-    document: &'a Document,
+    document: &'a DefinitionsDocument,
     kind: &'a Kind,
     hasher: RandomState,
     /// The hash of the name and the position in the list, sorted.

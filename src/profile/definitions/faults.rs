@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::document::text_field;
 use super::known::{self, Support};
 use super::left_out::{ImportFilter, Reason, is_built_in};
-use super::{Document, KINDS, users};
+use super::{DefinitionsDocument, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::BUILTIN_PLUGINS;
@@ -39,7 +39,7 @@ impl Fault {
 
 /// The check of one file against the profile's brokers, with the faults that it has found so far.
 struct Checker<'a> {
-    content: &'a Document,
+    content: &'a DefinitionsDocument,
     own_user: &'a str,
     filter: &'a ImportFilter<'a>,
     /// `None` if the image's tag contains no version.
@@ -56,7 +56,7 @@ struct Checker<'a> {
 /// Returns all faults, and the complete list for `plugins` if the profile lists plugins and lacks
 /// some.
 pub(super) fn find(
-    content: &Document,
+    content: &DefinitionsDocument,
     own_user: &str,
     profile: &Profile,
 ) -> (Vec<Fault>, Option<Vec<String>>) {

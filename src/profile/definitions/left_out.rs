@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::diff::pairs;
 use super::document::text_field;
-use super::{Document, KINDS};
+use super::{DefinitionsDocument, KINDS};
 use crate::rabbitmq::{shovels, well_known_passwords};
 
 const GUEST: &str = "guest";
@@ -93,7 +93,11 @@ pub(super) struct ImportFilter<'a> {
 impl<'a> ImportFilter<'a> {
     /// `keeps_auto_delete` must be set if mqctl moves the messages of durable queues after the
     /// import.
-    pub(super) fn new(content: &Document, own_user: &'a str, keeps_auto_delete: bool) -> Self {
+    pub(super) fn new(
+        content: &DefinitionsDocument,
+        own_user: &'a str,
+        keeps_auto_delete: bool,
+    ) -> Self {
         let has_open_guest = content.entries("users").any(|user| {
             user["name"] == GUEST && well_known_passwords::known(&user, content.version()).is_some()
         });
@@ -197,7 +201,7 @@ fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
 
 /// Removes the entries that are not imported. Returns their numbers and their names.
 pub(super) fn leave_out(
-    content: &mut Document,
+    content: &mut DefinitionsDocument,
     own_user: &str,
     keeps_auto_delete: bool,
 ) -> (LeftOut, BTreeSet<String>) {

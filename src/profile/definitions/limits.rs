@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::diff::{is_same, pairs};
 use super::document::text_field;
-use super::{Definitions, Document, KINDS, Kind};
+use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::definitions::Identity;
 use crate::system::pattern::may_match;
 use crate::system::units::named;
@@ -60,7 +60,7 @@ impl Policy {
         })
     }
 
-    fn all_in(document: &Document) -> Vec<Self> {
+    fn all_in(document: &DefinitionsDocument) -> Vec<Self> {
         let mut policies = Vec::new();
         for kind in KINDS.iter().filter(|kind| matches!(kind.key, "policies" | "parameters")) {
             let entries = document.entries(kind.key);
@@ -70,7 +70,7 @@ impl Policy {
     }
 
     /// Returns the policies that the brokers have after an import of the file.
-    fn after_import(file: &Document, exported: &Document) -> Vec<Self> {
+    fn after_import(file: &DefinitionsDocument, exported: &DefinitionsDocument) -> Vec<Self> {
         let imported = Self::all_in(file);
         let mut policies = Self::all_in(exported);
         policies.retain(|old| imported.iter().all(|new| new.description != old.description));
@@ -150,7 +150,7 @@ pub(super) fn warning(
     kind: &Kind,
     entry: &Value,
     existing: Option<&Value>,
-    exported: &Document,
+    exported: &DefinitionsDocument,
 ) -> Option<String> {
     let policy = Policy::parse(kind, entry)?;
     let before = existing
@@ -177,7 +177,10 @@ pub(super) fn warning(
 
 /// Returns a warning for each policy that the import changes or outranks, so that messages are less
 /// safe.
-pub(super) fn displaced_by_import(file: &Document, exported: &Document) -> Vec<String> {
+pub(super) fn displaced_by_import(
+    file: &DefinitionsDocument,
+    exported: &DefinitionsDocument,
+) -> Vec<String> {
     let before = Policy::all_in(exported);
     let after = Policy::after_import(file, exported);
     let losses = displaced(&before, &after, exported, &[]);
@@ -189,7 +192,7 @@ impl Definitions {
     /// reason.
     pub(crate) fn needed_policies(
         &self,
-        exported: &Document,
+        exported: &DefinitionsDocument,
         surplus: &[Identity],
     ) -> Vec<(String, String)> {
         let before = Policy::after_import(&self.document, exported);
@@ -221,7 +224,7 @@ impl Definitions {
 fn displaced(
     before: &[Policy],
     after: &[Policy],
-    exported: &Document,
+    exported: &DefinitionsDocument,
     deleted: &[Identity],
 ) -> Vec<(String, String)> {
     if before.len() == after.len() && after.iter().all(|new| new.is_unchanged_since(before)) {

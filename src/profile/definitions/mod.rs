@@ -6,7 +6,7 @@ use content::{KINDS, Kind};
 pub use check::CheckedDefinitions;
 pub use content::{Definitions, DefinitionsFile, Import};
 pub use diff::DefinitionsDiff;
-pub use document::Document;
+pub use document::DefinitionsDocument;
 pub use left_out::LeftOut;
 
 mod access;
@@ -64,7 +64,7 @@ mod tests {
             "queues": [],
         });
         assert_eq!(
-            desired.missing(&Document::from(&existing)),
+            desired.missing(&DefinitionsDocument::from(&existing)),
             ["policy `/ some`", "queue `/ orders`"]
         );
     }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::diff::{self, has_same_properties};
 use super::document::text_field;
 use super::left_out::{ImportFilter, Reason, is_built_in, qualified_name};
-use super::{Definitions, Document, KINDS, Kind};
+use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::profile::Profile;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::shovels;
@@ -20,7 +20,11 @@ const PLUGIN_PREFIXES: [&str; 4] =
 impl Definitions {
     /// Returns the entries of the export that these definitions lack, in the order of `KINDS` and
     /// of their names.
-    pub(crate) fn surplus(&self, exported: &Document, profile: &Profile) -> Vec<Identity> {
+    pub(crate) fn surplus(
+        &self,
+        exported: &DefinitionsDocument,
+        profile: &Profile,
+    ) -> Vec<Identity> {
         let protected = Protected::new(exported, profile);
 
         let mut surplus = Vec::new();
@@ -72,7 +76,7 @@ impl Identity {
     }
 }
 
-impl Document {
+impl DefinitionsDocument {
     /// Returns the virtual hosts that RabbitMQ refuses to delete. Source: RabbitMQ documentation,
     /// Virtual Hosts, "Deletion Protection".
     pub(crate) fn protected_vhosts(&self) -> Vec<String> {
@@ -109,7 +113,7 @@ struct Protected<'a> {
 }
 
 impl<'a> Protected<'a> {
-    fn new(exported: &Document, profile: &'a Profile) -> Self {
+    fn new(exported: &DefinitionsDocument, profile: &'a Profile) -> Self {
         let own_user = &profile.credentials.username;
 
         // `upgrade` deletes the users that were once in `users`.

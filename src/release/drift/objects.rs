@@ -5,7 +5,7 @@ use super::{Difference, DriftInput, DriftKind, Remedy, exposure};
 use crate::chart::{self, ChartRef};
 use crate::profile::helm::expected_digest;
 use crate::profile::{Image, Profile};
-use crate::release::state::{StatefulSet, VolumeClaim};
+use crate::release::state::{BrokerSet, VolumeClaim};
 use crate::system::units::{count, parse_bytes, readable_size};
 use crate::text::mqctl;
 
@@ -37,7 +37,7 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
 /// Reports that the last revision was made with other values. The built-in chart stores a digest of
 /// them. The checks below report the image, the replicas and the storage, so a digest that differs
 /// only in these is accepted.
-fn values(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+fn values(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let profile = input.profile();
     if profile.chart != ChartRef::Builtin {
         return None;
@@ -63,7 +63,7 @@ fn values_digest(profile: &Profile) -> String {
 }
 
 /// The profile with the image, the replicas and the storage of the existing StatefulSet.
-fn as_deployed(profile: &Profile, set: &StatefulSet) -> Profile {
+fn as_deployed(profile: &Profile, set: &BrokerSet) -> Profile {
     let mut deployed = profile.clone();
     deployed.replicas = set.replicas;
 
@@ -98,7 +98,7 @@ pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
 
 /// Reports another number of replicas. During a recovery some brokers may be held back, so nothing
 /// is reported. For a stopped cluster, the number before the stop counts.
-pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let live = set.stopped.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
     let desired = input.profile().replicas;
     if desired == live || live == 0 || set.recovery.is_some() {
@@ -116,7 +116,7 @@ pub(crate) fn replicas(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Diff
 
 /// Reports another image. External charts add a registry of their own, so for them only the last
 /// part of the repository and the tag are compared.
-fn image(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let Image { repository, tag } = &input.profile().image;
     let live = image_of(set, &input.release.target.container)?;
     let (live_repository, live_tag) = split_image(live)?;
@@ -141,7 +141,7 @@ fn image(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
     Some(difference.between(desired, live))
 }
 
-fn image_of<'a>(set: &'a StatefulSet, container: &str) -> Option<&'a str> {
+fn image_of<'a>(set: &'a BrokerSet, container: &str) -> Option<&'a str> {
     set.pod_spec().container(container)?.image.as_deref()
 }
 
@@ -155,7 +155,7 @@ fn split_image(image: &str) -> Option<(&str, &str)> {
 
 /// Reports another `podManagementPolicy`. Either a recovery has set it to `Parallel` and the
 /// profile does not say so yet, or the profile has changed since the installation.
-pub(crate) fn policy(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     let profile = input.profile();
     let desired = if profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
     let live = set.spec.pod_management_policy.as_deref()?;
@@ -186,7 +186,7 @@ fn recreate_stateful_set(profile: &Profile) -> Remedy {
 
 /// Reports another storage size: of the existing volumes or, if there are none, of the volume claim
 /// template.
-pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Option<Difference> {
+pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
     let profile = input.profile();
     let desired = &profile.storage.size;
     let differs = |size: &str| parse_bytes(size).is_some_and(|bytes| bytes != desired.bytes());
@@ -230,15 +230,15 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&StatefulSet>) -> Opti
 }
 
 /// Whether new claims of the StatefulSet get the size of the profile.
-pub(crate) fn requests_size(set: &StatefulSet, profile: &Profile) -> bool {
+pub(crate) fn requests_size(set: &BrokerSet, profile: &Profile) -> bool {
     template_size(set).and_then(|size| parse_bytes(&size)) == Some(profile.storage.size.bytes())
 }
 
-fn template_size(set: &StatefulSet) -> Option<String> {
+fn template_size(set: &BrokerSet) -> Option<String> {
     set.spec.volume_claim_templates.first()?.spec.resources.request("storage").map(readable_size)
 }
 
-fn template_class(set: &StatefulSet) -> Option<&str> {
+fn template_class(set: &BrokerSet) -> Option<&str> {
     set.spec.volume_claim_templates.first()?.spec.storage_class_name.as_deref()
 }
 
@@ -272,10 +272,7 @@ fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
 
 /// Reports another StorageClass. If the profile names none, the built-in chart uses the cluster's
 /// default.
-pub(crate) fn storage_class(
-    input: &DriftInput<'_>,
-    set: Option<&StatefulSet>,
-) -> Option<Difference> {
+pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
     let profile = input.profile();
     let (subject, live) = match &profile.storage.class {
         Some(desired) => {
@@ -323,7 +320,7 @@ fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
 }
 
 /// Reports a paused operator. It has to be paused while brokers are stopped or held back.
-fn paused_operator(input: &DriftInput<'_>, set: &StatefulSet) -> Option<Difference> {
+fn paused_operator(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
     if !input.state.is_operator_paused() || set.needs_paused_operator() {
         return None;
     }

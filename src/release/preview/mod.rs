@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::ownership;
-use super::state::StatefulSet;
+use super::state::BrokerSet;
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
@@ -57,7 +57,7 @@ pub struct FieldConflict {
 pub(crate) fn preview(
     tools: &CommandRunner,
     target: &Target,
-    live: Option<&StatefulSet>,
+    live: Option<&BrokerSet>,
     render: (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
@@ -158,7 +158,7 @@ pub(crate) fn compare(
 fn lists_for_dry_run(
     target: &Target,
     mut objects: Vec<Value>,
-    live: Option<&StatefulSet>,
+    live: Option<&BrokerSet>,
     immutable: &[String],
 ) -> (String, String) {
     let Some(live) = live.filter(|_| !immutable.is_empty()) else {

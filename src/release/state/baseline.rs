@@ -8,7 +8,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::recovery_note::RecoveryInProgress;
-use super::{Pod, PodState};
+use super::{BrokerPod, PodState};
 use crate::chart::ResourceNames;
 use crate::helm;
 use crate::kube::{kubectl, objects};
@@ -99,7 +99,7 @@ impl Reading {
                 if objects::kind(&object) == "Pod" && self.names.is_broker_pod(name) {
                     // A pod that crashes or boots changes all the time, so only these two steps
                     // count.
-                    let pod = Pod::read(&object, &self.names.container)?;
+                    let pod = BrokerPod::read(&object, &self.names.container)?;
                     if pod.is_running() || pod.restarts > 0 {
                         facts.insert(format!("{START_OF}{name}"), json!(pod.uid));
                     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{ClusterState, Existence, Pod, RetiredSecrets, SecretAnnotations, StatefulSet};
+use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
 use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::helm::record;
@@ -41,14 +41,14 @@ impl ClusterState {
         let name = objects::name(object);
         match objects::kind(object) {
             "StatefulSet" if name == names.stateful_set => {
-                self.stateful_set = Some(StatefulSet::read(object)?);
+                self.stateful_set = Some(BrokerSet::read(object)?);
             }
             rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),
             "Pod" if names.volume_readers.iter().any(|reader| name == reader) => {
                 self.leftover_readers.push(name.to_owned());
             }
             "Pod" if names.is_broker_pod(name) => {
-                self.add_pod(Pod::read(object, &names.container)?);
+                self.add_pod(BrokerPod::read(object, &names.container)?);
             }
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
@@ -67,7 +67,7 @@ impl ClusterState {
         Ok(())
     }
 
-    fn add_pod(&mut self, pod: Pod) {
+    fn add_pod(&mut self, pod: BrokerPod) {
         if let Some(address) = &pod.object.status.host_ip
             && !self.nodes.contains(address)
         {

@@ -21,13 +21,13 @@ pub use super::helm_records::UnusableRecord;
 pub use crate::kube::objects::VolumeClaim;
 pub use baseline::Baseline;
 pub(crate) use from_objects::read_secret;
-pub use pod::{Pod, PodState};
+pub use pod::{BrokerPod, PodState};
 pub use scaled_to_zero::ScaledToZero;
 pub use secret_annotations::{
     COPIES_ANNOTATION, IMAGE_TAG, OUTDATED_PODS_ANNOTATION, REPLACED_SECRETS_ANNOTATION,
     ROTATING_ANNOTATION, SecretAnnotations,
 };
-pub use stateful_set::StatefulSet;
+pub use stateful_set::BrokerSet;
 
 mod baseline;
 mod from_objects;
@@ -53,12 +53,12 @@ pub(crate) mod volume_claim;
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct ClusterState {
     // `from_objects` fills these after every query.
-    pub stateful_set: Option<StatefulSet>,
+    pub stateful_set: Option<BrokerSet>,
     /// Only releases with `chart: operator` have one.
     pub rabbitmq_cluster: Option<RabbitmqCluster>,
     /// The pods of the brokers. Only the query by label finds those beyond the profile's
     /// `replicas`.
-    pub pods: Vec<Pod>,
+    pub pods: Vec<BrokerPod>,
     /// The addresses of the Kubernetes nodes that `pods` run on.
     pub nodes: Vec<String>,
     /// The volume claims of the brokers, with the same limit as `pods`.
@@ -157,7 +157,7 @@ impl ClusterState {
     }
 
     pub fn pod_spec(&self) -> Option<&PodSpec> {
-        self.stateful_set.as_ref().map(StatefulSet::pod_spec)
+        self.stateful_set.as_ref().map(BrokerSet::pod_spec)
     }
 
     /// Whether the release has a StatefulSet or volumes. Volumes count because they may contain
@@ -234,11 +234,11 @@ impl ClusterState {
     }
 
     /// During an upgrade the pods have two versions, and the older one counts.
-    fn oldest_tag(&self, has_run: fn(&Pod) -> bool) -> Option<&str> {
+    fn oldest_tag(&self, has_run: fn(&BrokerPod) -> bool) -> Option<&str> {
         self.pods
             .iter()
             .filter(|pod| has_run(pod))
-            .filter_map(Pod::tag)
+            .filter_map(BrokerPod::tag)
             .min_by_key(|tag| Series::parse(tag))
     }
 
@@ -266,6 +266,6 @@ impl ClusterState {
 
     /// The image tag that mqctl's Secret contains, or else the tag of the pods.
     pub fn image_tag(&self) -> Option<&str> {
-        self.secret_annotations.tag.as_deref().or_else(|| self.pods.iter().find_map(Pod::tag))
+        self.secret_annotations.tag.as_deref().or_else(|| self.pods.iter().find_map(BrokerPod::tag))
     }
 }

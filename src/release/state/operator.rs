@@ -1,6 +1,6 @@
 //! What the state of a release says about the RabbitMQ Cluster Operator.
 
-use super::{ClusterState, StatefulSet};
+use super::{BrokerSet, ClusterState};
 use crate::chart::VALUES_DIGEST;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -10,7 +10,7 @@ use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::text::{Command, mqctl};
 
-impl StatefulSet {
+impl BrokerSet {
     /// Whether brokers are stopped or held back, which the operator would undo.
     pub(crate) fn needs_paused_operator(&self) -> bool {
         self.replicas == 0 || self.stopped.is_some() || self.recovery.is_some()

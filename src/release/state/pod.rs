@@ -22,7 +22,7 @@ const CREATION_ERRORS: [&str; 2] = ["CreateContainerConfigError", "CreateContain
 
 /// The pod of a broker. [`pod::Pod`] is the plain object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pod {
+pub struct BrokerPod {
     pub name: String,
     /// The id that distinguishes this pod from an earlier one with the same name.
     pub uid: String,
@@ -79,7 +79,7 @@ pub enum PodState {
     Ready,
 }
 
-impl Pod {
+impl BrokerPod {
     /// Reads a pod. `container` is the name of the broker's container.
     pub fn read(manifest: &Value, container: &str) -> Result<Self, Failure> {
         let object: pod::Pod = objects::read(manifest)?;
@@ -311,7 +311,7 @@ mod tests {
     }
 
     fn status(status: &Value) -> PodState {
-        Pod::read(&json!({"metadata": {"name": "q-0"}, "status": status}), "rabbitmq")
+        BrokerPod::read(&json!({"metadata": {"name": "q-0"}, "status": status}), "rabbitmq")
             .unwrap()
             .state
     }
@@ -383,9 +383,12 @@ mod tests {
     #[test]
     fn recognizes_an_announced_stop() {
         let is_announced = |value: &str| {
-            Pod::read(&json!({"metadata": {"annotations": {"mqctl/stopping": value}}}), "rabbitmq")
-                .unwrap()
-                .full_stop_announced
+            BrokerPod::read(
+                &json!({"metadata": {"annotations": {"mqctl/stopping": value}}}),
+                "rabbitmq",
+            )
+            .unwrap()
+            .full_stop_announced
         };
         assert!(is_announced("true") && !is_announced("false"));
     }

@@ -3,13 +3,13 @@
 
 use serde_json::Value;
 
-use super::Pod;
+use super::BrokerPod;
 use crate::helm::manifest_diff::item_name;
 
 /// Lists to which Kubernetes adds items when it creates a pod.
 const EXTENDED: [&str; 3] = ["tolerations", "volumeMounts", "volumes"];
 
-impl Pod {
+impl BrokerPod {
     pub(crate) fn is_made_from(&self, template: &Value) -> bool {
         contains(&self.manifest, template)
     }
@@ -68,7 +68,7 @@ mod tests {
             {"name": "data"},
             {"name": "conf", "configMap": {"name": "mq", "defaultMode": 420}},
         ]);
-        let pod = Pod::read(&object, "rabbitmq").unwrap();
+        let pod = BrokerPod::read(&object, "rabbitmq").unwrap();
 
         assert!(pod.is_made_from(&template("mq:1", &env)));
         assert!(!pod.is_made_from(&template("mq:2", &env)));

@@ -15,7 +15,7 @@ const SET_BY_API_SERVER: [&str; 5] =
 
 /// What the planners need of the StatefulSet. [`stateful_set::StatefulSet`] is the plain object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StatefulSet {
+pub struct BrokerSet {
     pub replicas: u32,
     pub ready: u32,
     /// When it was created, as RFC 3339 in UTC.
@@ -42,7 +42,7 @@ pub struct StatefulSet {
     pub manifest: Value,
 }
 
-impl StatefulSet {
+impl BrokerSet {
     pub fn read(object: &Value) -> Result<Self, Failure> {
         let stateful_set::StatefulSet { metadata, spec, status } = objects::read(object)?;
         let replicas = spec.replicas.unwrap_or(0);

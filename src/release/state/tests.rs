@@ -7,7 +7,7 @@ use crate::system::secret::SecretKind;
 #[test]
 fn rollout_is_complete_if_all_pods_have_the_newest_template() {
     let object = |observed: u64, updated: u64| {
-        StatefulSet::read(&json!({
+        BrokerSet::read(&json!({
             "metadata": {"generation": 3},
             "spec": {"replicas": 3},
             "status": {
@@ -30,9 +30,9 @@ fn rejects_malformed_workloads_without_quoting_them() {
         "metadata": {"name": "q-0"},
         "spec": {"containers": [{"env": "PASS=hunter2"}]},
     });
-    let error = Pod::read(&pod, "rabbitmq").unwrap_err().to_string();
+    let error = BrokerPod::read(&pod, "rabbitmq").unwrap_err().to_string();
     assert!(error.contains("Pod/q-0") && !error.contains("hunter2"), "{error}");
-    assert!(StatefulSet::read(&json!({"spec": {"template": pod}})).is_err());
+    assert!(BrokerSet::read(&json!({"spec": {"template": pod}})).is_err());
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn accepts_nulls_and_unquoted_numbers() {
     let container =
         json!({"name": "q", "env": [null], "args": null, "resources": {"limits": {"cpu": 0.5}}});
     let set =
-        StatefulSet::read(&json!({"spec": {"template": {"spec": {"containers": [container]}}}}))
+        BrokerSet::read(&json!({"spec": {"template": {"spec": {"containers": [container]}}}}))
             .unwrap();
     assert_eq!(set.pod_spec().container("q").unwrap().resources.limit("cpu"), Some("0.5"));
 }
@@ -50,12 +50,12 @@ fn accepts_nulls_and_unquoted_numbers() {
 fn without_image() -> ClusterState {
     let set = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:01Z"}});
     let claim = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:01Z"}});
-    let mut pod = Pod::missing("q-0");
+    let mut pod = BrokerPod::missing("q-0");
     pod.state = PodState::ImagePullFailed("not found".to_owned());
     let release = json!({"revision": "1", "status": "deployed", "chart": "c", "updated": ""});
     ClusterState {
         release: serde_json::from_value(release).unwrap(),
-        stateful_set: Some(StatefulSet::read(&set).unwrap()),
+        stateful_set: Some(BrokerSet::read(&set).unwrap()),
         claims: vec![objects::read(&claim).unwrap()],
         pods: vec![pod],
         secret_annotations: SecretAnnotations {

@@ -92,7 +92,7 @@ mod tests {
 
     use super::*;
     use crate::kube::objects;
-    use crate::release::state::Pod;
+    use crate::release::state::BrokerPod;
 
     #[test]
     fn volume_is_bound_to_the_node_of_its_pod_unless_shared() {
@@ -100,7 +100,7 @@ mod tests {
             let object = json!({"metadata": {"name": "q-0"}, "spec": {"nodeName": node}});
             let claim = json!({"metadata": {"name": "data-q-0"}, "spec": {"accessModes": modes}});
             let state = ClusterState {
-                pods: vec![Pod::read(&object, "rabbitmq").unwrap()],
+                pods: vec![BrokerPod::read(&object, "rabbitmq").unwrap()],
                 claims: vec![objects::read(&claim).unwrap()],
                 ..ClusterState::default()
             };

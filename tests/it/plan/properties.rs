@@ -16,7 +16,7 @@ use mqctl::kube::target::Target;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
 use mqctl::release::credentials::{CredentialOrigin, ResolvedCredentials};
-use mqctl::release::state::{ClusterState, Existence, StatefulSet};
+use mqctl::release::state::{BrokerSet, ClusterState, Existence};
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
 use mqctl::system::secrets_file;
@@ -149,8 +149,8 @@ fn secrets() -> SecretStore {
     secrets_file::read_file(file.path()).unwrap()
 }
 
-fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> StatefulSet {
-    StatefulSet {
+fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
+    BrokerSet {
         replicas,
         ready,
         created: String::new(),

@@ -38,7 +38,7 @@ use crate::kube::op::Op;
 use crate::kube::{kubectl, restart};
 use crate::profile::Release;
 use crate::rabbitmq::membership;
-use crate::release::state::Pod;
+use crate::release::state::BrokerPod;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 
@@ -62,8 +62,8 @@ pub(crate) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDeliver
 }
 
 /// Returns the pods that were started with the old password, the highest ordinal first.
-fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a Pod> {
-    let mut pods: Vec<&Pod> = input.state.pods.iter().collect();
+fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a BrokerPod> {
+    let mut pods: Vec<&BrokerPod> = input.state.pods.iter().collect();
     if let Some(uids) = &input.state.secret_annotations.rotating {
         pods.retain(|pod| uids.contains(&pod.uid));
     }
@@ -71,7 +71,7 @@ fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a Pod> {
     pods
 }
 
-fn restart_pods(input: &RotationInput<'_>, old: &[&Pod]) -> Vec<Step> {
+fn restart_pods(input: &RotationInput<'_>, old: &[&BrokerPod]) -> Vec<Step> {
     let all_pods = &input.release.names.pods;
 
     let mut steps = Vec::new();

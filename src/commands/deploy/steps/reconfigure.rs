@@ -21,10 +21,10 @@ use crate::kube::{kubectl, restart};
 use crate::profile::Release;
 use crate::rabbitmq::membership;
 use crate::release::drift;
-use crate::release::state::{OUTDATED_PODS_ANNOTATION, Pod, PodState};
+use crate::release::state::{BrokerPod, OUTDATED_PODS_ANNOTATION, PodState};
 
 /// The pods that mqctl restarts itself, the highest ordinal first.
-pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a Pod> {
+pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
     if change.opt_ins.without_chart || distribution::needs_shutdown(change) {
         return Vec::new();
     }
@@ -90,14 +90,14 @@ fn changes_content(change: &ObjectChange, used_key: Option<&str>) -> bool {
     })
 }
 
-fn lacks_settings(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
+fn lacks_settings(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let Some(status) = change.status_of(&pod.name) else { return false };
     drift::is_lacking(status, &change.release.profile.broker_settings())
 }
 
 /// Whether the broker started before the last Helm revision. A broker that started later has read
 /// all of that revision. If it lacks a setting, every upgrade would restart it in vain.
-fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &Pod) -> bool {
+fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let started = pod.started.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
     let deployed = change.state.release.as_ref().and_then(HelmRelease::started_at);
     started.zip(deployed).is_some_and(|(started, deployed)| started < deployed)
@@ -123,7 +123,7 @@ pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 /// One step for each pod. They follow the wait for all brokers.
-pub(crate) fn restart_pods(change: &ReleaseChange<'_>, pods: &[&Pod]) -> Vec<Step> {
+pub(crate) fn restart_pods(change: &ReleaseChange<'_>, pods: &[&BrokerPod]) -> Vec<Step> {
     let Release { profile, target, names } = change.release;
 
     let is_ephemeral = change.forecast.iter().any(|warning| warning.code == ErrorCode::Ephemeral);
@@ -137,7 +137,7 @@ pub(crate) fn restart_pods(change: &ReleaseChange<'_>, pods: &[&Pod]) -> Vec<Ste
     };
 
     let mut steps = Vec::new();
-    for Pod { name: pod, .. } in pods {
+    for BrokerPod { name: pod, .. } in pods {
         let detail = format!("loads the configuration; {effect}");
         let step = Step::new(impact, format!("restart {pod}"), detail)
             .repeat(membership::await_dispensable(target, pod, profile.replicas))

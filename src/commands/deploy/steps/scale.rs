@@ -19,7 +19,7 @@ use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::release::drift::DriftKind;
-use crate::release::state::{ClusterState, Pod};
+use crate::release::state::{BrokerPod, ClusterState};
 use crate::system::units::{count, named};
 use crate::text::{Style, Text, mqctl, text};
 
@@ -224,7 +224,7 @@ impl ScaleInput<'_> {
             .max()?;
 
         let message = format!("`{pod}` is a member of the cluster and must run to leave it");
-        let needed_replicas = Pod::missing(&pod).ordinal()? + 1;
+        let needed_replicas = BrokerPod::missing(&pod).ordinal()? + 1;
         let hint = if needed_replicas > self.live as usize {
             mqctl!["scale", profile.name, needed_replicas]
                 .comment("starts it; then the same command again")

@@ -11,7 +11,7 @@ use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::release::lint::publishing;
-use crate::release::state::{Pod, PodState};
+use crate::release::state::{BrokerPod, PodState};
 use crate::system::pattern::pattern;
 use crate::text::mqctl;
 
@@ -64,7 +64,7 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
 /// is ignored, because something else sets its addresses.
 fn useless_selector(snapshot: &Snapshot) -> Option<String> {
     let selector = snapshot.headless["spec"]["selector"].as_object()?;
-    let pods: Vec<&Pod> =
+    let pods: Vec<&BrokerPod> =
         snapshot.brokers.iter().map(|broker| &broker.pod).filter(|pod| pod.exists()).collect();
     let selects_a_pod = pods.iter().any(|pod| {
         selector.iter().all(|(key, value)| pod.object.metadata.label(key) == value.as_str())

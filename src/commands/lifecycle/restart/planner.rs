@@ -14,7 +14,7 @@ use crate::profile::Release;
 use crate::rabbitmq::membership;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::release::lint;
-use crate::release::state::{ClusterState, Pod, PodState, StatefulSet};
+use crate::release::state::{BrokerPod, BrokerSet, ClusterState, PodState};
 use crate::system::units::{self, named};
 use crate::text::{Text, mqctl, text};
 
@@ -23,7 +23,7 @@ pub(crate) struct RestartInput<'a> {
     /// The release with the number of brokers that the StatefulSet has.
     pub(crate) release: &'a Release,
     pub(crate) state: &'a ClusterState,
-    pub(crate) set: &'a StatefulSet,
+    pub(crate) set: &'a BrokerSet,
     /// The answer of a ready broker, or why no broker answered.
     pub(crate) queues: Result<ClusterQueues, String>,
     /// The time limit for each wait.
@@ -42,7 +42,7 @@ pub(crate) fn restart(input: &RestartInput<'_>) -> Result<Plan, Failure> {
     // After an interruption, only the pods from before the restart are left to do.
     let recorded = recorded_uids(set);
     let resumes = recorded.is_some();
-    let mut pending: Vec<&Pod> =
+    let mut pending: Vec<&BrokerPod> =
         state.pods.iter().rev().filter(|pod| names.pods.contains(&pod.name)).collect();
     if let Some(uids) = &recorded {
         pending
@@ -77,7 +77,7 @@ pub(crate) fn restart(input: &RestartInput<'_>) -> Result<Plan, Failure> {
 }
 
 /// Records the generation of the StatefulSet and the uids of the pods, separated by spaces.
-fn record(input: &RestartInput<'_>, pods: &[&Pod]) -> Step {
+fn record(input: &RestartInput<'_>, pods: &[&BrokerPod]) -> Step {
     let uids: Vec<&str> = pods.iter().map(|pod| pod.uid.as_str()).collect();
     let note = format!("{} {}", input.set.generation, uids.join(" "));
 
@@ -88,7 +88,7 @@ fn record(input: &RestartInput<'_>, pods: &[&Pod]) -> Step {
 
 /// The uids of the pods that existed before an interrupted restart. The record is out of date if
 /// the StatefulSet has changed since, for example by an upgrade.
-fn recorded_uids(set: &StatefulSet) -> Option<Vec<&str>> {
+fn recorded_uids(set: &BrokerSet) -> Option<Vec<&str>> {
     let mut words = set.manifest["metadata"]["annotations"][RESTARTING].as_str()?.split(' ');
     if words.next()?.parse() != Ok(set.generation) {
         return None;
@@ -111,7 +111,7 @@ fn require_volumes(input: &RestartInput<'_>) -> Result<(), Failure> {
     Err(refusal(ErrorCode::Ephemeral, &message).hint(&ephemeral.fix))
 }
 
-fn require_majorities(input: &RestartInput<'_>, pending: &[&Pod]) -> Result<(), Failure> {
+fn require_majorities(input: &RestartInput<'_>, pending: &[&BrokerPod]) -> Result<(), Failure> {
     let profile = &input.release.profile;
     let name = &profile.name;
     let cluster = input.queues.as_ref().map_err(|reason| unread_queues(profile, reason))?;

@@ -18,7 +18,7 @@ use crate::kube::stop_note::StopNote;
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
 use crate::release::lint::{self, LintWarning};
-use crate::release::state::{ClusterState, StatefulSet};
+use crate::release::state::{BrokerSet, ClusterState};
 use crate::system::secret::SecretKind;
 use crate::system::units;
 use crate::text::{Text, mqctl, text};
@@ -133,7 +133,7 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
 }
 
 /// The number of brokers that the release has when it is not stopped.
-fn usual_replicas(input: &StopInput<'_>, set: &StatefulSet) -> u32 {
+fn usual_replicas(input: &StopInput<'_>, set: &BrokerSet) -> u32 {
     if let Some(stopped) = &set.stopped {
         return stopped.replicas;
     }
@@ -151,7 +151,7 @@ fn usual_replicas(input: &StopInput<'_>, set: &StatefulSet) -> u32 {
 /// volumes.
 fn require_data_survives(
     release: &Release,
-    set: &StatefulSet,
+    set: &BrokerSet,
     forecast: &[LintWarning],
 ) -> Result<(), Failure> {
     if let Some(failure) = deletes_volumes(&release.target, set, &["whenScaled"]) {
@@ -167,7 +167,7 @@ fn require_data_survives(
 }
 
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.
-fn require_data(release: &Release, state: &ClusterState, set: &StatefulSet) -> Result<(), Failure> {
+fn require_data(release: &Release, state: &ClusterState, set: &BrokerSet) -> Result<(), Failure> {
     let Release { profile, names, .. } = release;
     let needs_volumes = !set.spec.volume_claim_templates.is_empty();
     let needs_secret = set.pod_spec().uses_secret(&names.secret);
@@ -206,7 +206,7 @@ fn wait_for_pods(state: &ClusterState) -> Option<Step> {
 
 /// Starts the brokers. If they start in order, ordinal 0 is the first. It has stopped last, so on
 /// Mnesia it boots without the others.
-fn scale_up(target: &Target, set: &StatefulSet, replicas: u32) -> Step {
+fn scale_up(target: &Target, set: &BrokerSet, replicas: u32) -> Step {
     let brokers = units::count(replicas, "broker");
     let order = if set.parallel || replicas == 1 { "all at once" } else { "one after the other" };
 

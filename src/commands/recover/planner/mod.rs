@@ -24,7 +24,7 @@ use crate::kube::{annotations, kubectl, recovery};
 use crate::profile::{Profile, Release};
 use crate::release::credentials::UnfinishedRotation;
 use crate::release::state::recovery_note::{self, RecoveryInProgress, clear_note};
-use crate::release::state::{ClusterState, Pod, PodState};
+use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
 use start_first::ForceBootMethod;
@@ -286,7 +286,7 @@ impl Recovery<'_> {
         &self,
         step: Step,
         manifest: &Value,
-        stays: impl Fn(&Pod) -> bool,
+        stays: impl Fn(&BrokerPod) -> bool,
     ) -> Step {
         let recreated = self.pods_where(|pod| pod.state != PodState::Ready && !stays(pod));
 
@@ -338,7 +338,7 @@ impl Recovery<'_> {
         self.evidence.node(pod).is_some_and(|node| node.runs)
     }
 
-    fn pods_where(&self, condition: impl Fn(&Pod) -> bool) -> Vec<String> {
+    fn pods_where(&self, condition: impl Fn(&BrokerPod) -> bool) -> Vec<String> {
         self.state.pods.iter().filter(|pod| condition(pod)).map(|pod| pod.name.clone()).collect()
     }
 }
