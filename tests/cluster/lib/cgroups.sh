@@ -5,6 +5,9 @@ CGROUPS=/sys/fs/cgroup
 V1_CONTROLLERS=(cpu cpuacct cpuset memory devices freezer blkio pids systemd)
 V2_CONTROLLERS=(cpu cpuset memory pids io)
 
+# By default all pods together get as much CPU time as one process of the host. The tests that poll would then slow down the boots that they wait for.
+WEIGHT_OF_PODS=4
+
 make_cgroups() { # NAME NODES STATE
   if [ -f "$CGROUPS/cgroup.controllers" ]; then make_cgroups_v2 "$@"; else make_cgroups_v1 "$@"; fi
 }
@@ -15,6 +18,7 @@ make_cgroups_v1() {
     [ -d "$CGROUPS/$controller" ] || continue
     for n in $(seq "$2"); do mkdir -p "$CGROUPS/$controller/mq-$1/n$n"; done
   done
+  echo $((1024 * WEIGHT_OF_PODS)) >"$CGROUPS/cpu/mq-$1/cpu.shares"
   for n in "" $(seq -f /n%g "$2"); do # a new cpuset has no CPU and no memory, and nothing can run in it
     for file in cpuset.cpus cpuset.mems; do cat "$CGROUPS/cpuset/$file" >"$CGROUPS/cpuset/mq-$1$n/$file"; done
   done
@@ -25,6 +29,7 @@ make_cgroups_v2() { # controllers have to be passed down level by level; what th
   cp "$CGROUPS/cgroup.subtree_control" "$3/subtree_control.before"
   pass_controllers_down "$CGROUPS"
   mkdir -p "$CGROUPS/mq-$1" && pass_controllers_down "$CGROUPS/mq-$1"
+  echo $((100 * WEIGHT_OF_PODS)) >"$CGROUPS/mq-$1/cpu.weight"
   for n in $(seq "$2"); do mkdir -p "$CGROUPS/mq-$1/n$n"; done
 }
 
