@@ -58,7 +58,7 @@ fn make_install(world: &World, page: &Page) {
     let (work, namespace) = (world.work(), &world.namespace);
     std::fs::create_dir(work.join("charts")).expect("a folder");
     symlink(Family::Stable.look_alike(), work.join("charts/rabbitmq")).expect("a link");
-    let mut values = Family::Stable.values();
+    let mut values = Family::Stable.look_alike_values();
     values["fullnameOverride"] = NAME.into();
     values["image"] = image_values(&image(), MNESIA);
     values["resources"]["limits"]["memory"] = "1Gi".into(); // as in the documented plan of `migrate`

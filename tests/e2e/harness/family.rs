@@ -101,8 +101,17 @@ impl Family {
         matches!(self, Self::Stable | Self::Custom)
     }
 
-    /// Returns values for small Erlang VMs and fast probes, with the object names of the suite.
+    /// Returns the values for the chart that the suite runs.
     pub(crate) fn values(self) -> Value {
+        let mut values = self.look_alike_values();
+        if self.public_chart().is_some() {
+            self.fit_test_cluster(&mut values);
+        }
+        values
+    }
+
+    /// Returns values for small Erlang VMs and fast probes, with the object names of the suite.
+    pub(crate) fn look_alike_values(self) -> Value {
         let env = SMALL;
         let mut values = json!({
             "fullnameOverride": NAME, "readinessProbe": {"initialDelaySeconds": 15, "periodSeconds": 15},
@@ -130,10 +139,6 @@ impl Family {
                 values["terminationGracePeriodSeconds"] = json!(40);
             }
             Self::Custom => return custom_values(),
-        }
-
-        if self.public_chart().is_some() {
-            self.fit_test_cluster(&mut values);
         }
         values
     }
