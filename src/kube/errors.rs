@@ -174,6 +174,12 @@ const MARKERS: [(Cause, &[&str]); 11] = [
 
 impl Cause {
     fn from_stderr(stderr: &str) -> Self {
+        // This is the code of `call.sh` for a sentence of the broker, which may quote the name of a
+        // queue. A queue named `unauthorized` says nothing about the kube context.
+        if stderr.trim_end().ends_with("command terminated with exit code 70") {
+            return Self::Other;
+        }
+
         let message = stderr.to_lowercase();
         // In `context "prod" does not exist`, the name separates the two texts.
         if message.contains("context \"") && message.contains("\" does not exist") {
@@ -456,6 +462,13 @@ mod tests {
         for (stderr, reason) in cases {
             assert_eq!(last_error_line(&reply(1, "", stderr)), reason);
         }
+    }
+
+    #[test]
+    fn name_of_a_queue_is_no_error_of_kubernetes() {
+        let sentence = "Error: 2 queues still need this broker, such as `/ orders.unauthorized`";
+        let stderr = format!("{sentence}\ncommand terminated with exit code 70\n");
+        assert_eq!(kind_of(&stderr), ErrorKind::Failed);
     }
 
     #[test]
