@@ -53,6 +53,8 @@ pub(super) struct Loss {
 struct Book {
     last_number: u64,
     last_before_fault: u64,
+    /// No announced loss covers a later message: mqctl has called the release healthy by then.
+    last_before_audit: u64,
     /// The messages that each queue must have.
     messages: BTreeMap<String, BTreeSet<u64>>,
     /// The exchanges that must exist.
@@ -150,6 +152,9 @@ impl Ledger {
     /// Publishes and consumes through every broker. Returns who was not served, and what is lost
     /// beyond this loss.
     pub(super) fn audit(&self, loss: &Loss) -> Vec<String> {
+        let last_number = self.book().last_number;
+        self.book().last_before_audit = last_number;
+
         let mut broken = self.declare_classic_queues();
 
         let mut last = BTreeMap::new();
@@ -192,9 +197,10 @@ impl Ledger {
         }
 
         let is_announced = |number: u64| {
-            loss.all_messages
+            let is_covered = loss.all_messages
                 || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
-                || (loss.newest && number > book.last_before_fault)
+                || (loss.newest && number > book.last_before_fault);
+            is_covered && number <= book.last_before_audit
         };
         let missing: Vec<&u64> =
             confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
