@@ -113,6 +113,10 @@ pub(crate) fn check() {
         !kubeconfig.is_empty(),
         "KUBECONFIG is not set: the end-to-end suite needs a cluster (tests/cluster/up)"
     );
+    let is_meant = std::env::var("MQCTL_E2E_NODE").is_ok()
+        || std::env::var("MQCTL_E2E_USE_CURRENT").is_ok_and(|value| value == "1");
+    assert!(is_meant, "{kubeconfig} is no test cluster: MQCTL_E2E_USE_CURRENT=1 allows it");
+
     for helm in [Helm::Three, Helm::Four] {
         let said = output(Command::new(helm.program()).args(["version", "--short"]));
         assert!(
