@@ -124,7 +124,7 @@ fn uncounted(world: &World) {
     }
     world.mqctl(&["delete", NAME, "--confirm", NAME]).expect(0);
     assert!(world.namespace.object("statefulset", NAME).is_null());
-    assert!(!world.namespace.object("persistentvolumeclaim", "data-mq-0").is_null());
+    assert!(!world.namespace.object("persistentvolumeclaim", "rabbitmq-volume-mq-0").is_null());
 }
 
 /// Follows the documentation: delete, two changes in the profile, install.
