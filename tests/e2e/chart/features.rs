@@ -142,7 +142,7 @@ fn extended_values(world: &World) -> Value {
         "sidecars": [{"name": "sidecar", "command": ["sh", "-c", sidecar], "volumeMounts": mounts}],
         "ingress": {"enabled": true, "host": "mq.example.com", "tlsSecret": "web"},
         "networkPolicy": {"clients": [{"podSelector": {}}]},
-        "livenessProbe": {"enabled": true},
+        "livenessProbe": {"enabled": true}, "defaultQueueType": "quorum",
     })
 }
 
