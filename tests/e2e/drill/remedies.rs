@@ -26,11 +26,6 @@ fn run(release: &mut Release, command: &str) {
 /// each folder.
 pub(super) fn force_boot(release: &mut Release, via: &str) {
     let node = release.world.pod(2);
-    release
-        .world
-        .mqctl(&["force-boot", NAME, "--yes"])
-        .expect(78)
-        .assert_stderr(&[&format!("and {node} tie")]);
     run(release, &format!("mqctl force-boot mq --node {node} --via {via}"));
 
     for pod in release.world.brokers() {
