@@ -22,13 +22,21 @@ pub(crate) fn newest_message(events: &[Event], uid: &str) -> Option<String> {
 /// because the pod does not exist. Only its message names the pod: `create Pod q-0 in StatefulSet q
 /// failed error: …` or `create Claim data-q-0 for Pod q-0 in …`.
 pub(crate) fn pod_rejection(events: &[Event], pod: &str) -> Option<String> {
-    let rejections = events.iter().filter(|event| {
+    let attempts = events.iter().filter(|event| {
         let action = event.message.split(" StatefulSet ").next().unwrap_or_default();
-        event.reason == "FailedCreate"
-            && action.starts_with("create ")
-            && action.contains(&format!("Pod {pod} in"))
+        let is_of_pod = action.starts_with("create ") && action.contains(&format!("Pod {pod} in"));
+        match event.reason.as_str() {
+            // A claim that is being deleted is gone a moment later.
+            "FailedCreate" => is_of_pod && !event.message.ends_with("is being deleted"),
+            "SuccessfulCreate" => is_of_pod && action.starts_with("create Pod"),
+            _ => false,
+        }
     });
-    rejections.max_by_key(|event| event.time()).map(Event::one_line_message)
+
+    // An event stays for an hour, also if the pod has existed since.
+    let is_rejection = |event: &Event| event.reason == "FailedCreate";
+    let last = attempts.max_by_key(|event| (event.time(), is_rejection(event)))?;
+    is_rejection(last).then(|| last.one_line_message())
 }
 
 #[cfg(test)]
@@ -57,6 +65,25 @@ mod tests {
         assert_eq!(newest_message(&events, "q-0").unwrap(), "pulling image \"rabbitmq:4\"");
         assert_eq!(newest_message(&events[1..], "q-0"), None);
         assert_eq!(newest_message(&events, "q-1"), None);
+    }
+
+    #[test]
+    fn ignores_a_rejection_that_is_over() {
+        let event = |second: u32, reason: &str, end: &str| {
+            let event = json!({
+                "reason": reason,
+                "lastTimestamp": format!("2026-01-01T00:00:0{second}Z"),
+                "message": format!("create Pod q-1 in StatefulSet q {end}"),
+            });
+            objects::read(&event).unwrap()
+        };
+        let quota = |second| event(second, "FailedCreate", "failed error: exceeded quota");
+        let created = event(2, "SuccessfulCreate", "successful");
+        let deleting = event(1, "FailedCreate", "failed error: pvc data-q-1 is being deleted");
+
+        assert_eq!(pod_rejection(&[quota(1), Event::clone(&created)], "q-1"), None);
+        assert!(pod_rejection(&[created, quota(3)], "q-1").is_some());
+        assert_eq!(pod_rejection(&[deleting], "q-1"), None);
     }
 
     #[test]
