@@ -98,6 +98,8 @@ pub enum Function {
     ShrinkQuorumQueues,
     #[strum(serialize = "mqctl_cluster:require_forgotten")]
     RequireForgotten,
+    #[strum(serialize = "mqctl_cluster:register_projections")]
+    RegisterProjections,
 }
 
 impl Function {

@@ -93,6 +93,7 @@ fn call_function(
             ok
         }
         "mqctl_cluster:await_dispensable"
+        | "mqctl_cluster:register_projections"
         | "mqctl_cluster:require_forgotten"
         | "mqctl_cluster:shrink_quorum_queues"
         | "mqctl_definitions:delete"

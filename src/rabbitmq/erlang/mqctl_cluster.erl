@@ -2,6 +2,7 @@
 -module(mqctl_cluster).
 
 -export([evidence/1, await_dispensable/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
+-export([register_projections/1]).
 
 
 %% What the broker knows of the last stop. A fact that it cannot tell, or that its store does not have, is `null`.
@@ -52,6 +53,16 @@ force_load(_Input) ->
 shrink_quorum_queues(_Input) ->
     rabbit_quorum_queue:force_all_queues_shrink_member_to_current_member(),
     ok.
+
+
+%% Khepri routes messages through tables called projections, whose names differ between versions. A broker registers its
+%% own only in a new store, so in a store that 4.3 has made, 4.0 finds no binding of a direct exchange (seen on 4.0.5).
+-spec register_projections(map()) -> ok.
+register_projections(_Input) ->
+    case mqctl_versions:uses_khepri() =:= true andalso erlang:function_exported(rabbit_khepri, register_projections, 0) of
+        true -> ok = rabbit_khepri:register_projections();
+        false -> ok
+    end.
 
 
 %% A member that runs counts as forgotten: an earlier recovery was killed after it had joined again.

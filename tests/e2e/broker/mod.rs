@@ -259,6 +259,7 @@ fn members(caller: &Caller<'_>) {
 
     caller.call(Function::AwaitDispensable, json!({"size": 1}));
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
+    caller.call(Function::RegisterProjections, json!({}));
     caller.call(Function::ShrinkStreams, json!({"lost": ["rabbit@gone"]}));
     caller.call(Function::VerifyStreams, json!({}));
 

@@ -191,6 +191,6 @@ pub(crate) fn custom_values() -> Value {
     json!({
         "name": NAME, "asks": "login", "env": SMALL.into_iter().collect::<std::collections::BTreeMap<_, _>>(),
         "readinessProbe": {"initialDelaySeconds": 15, "periodSeconds": 15},
-        "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "512Mi"}},
+        "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}},
     })
 }

@@ -10,6 +10,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
+use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::versions::Series;
 use crate::system::process::StdinPart;
@@ -43,6 +44,7 @@ impl Recovery<'_> {
             steps.push(self.open_gate());
         }
         steps.push(self.all_ready());
+        steps.push(self.restore_routing());
         steps
     }
 
@@ -100,6 +102,13 @@ impl Recovery<'_> {
         let step =
             Step::changes("start all brokers", format!("StatefulSet {}", self.names.stateful_set));
         self.apply_as_parallel(step, &self.desired).done("all brokers started")
+    }
+
+    /// Without this step the brokers look whole, but direct exchanges route no message.
+    fn restore_routing(&self) -> Step {
+        let register = Function::RegisterProjections.without_input();
+        Step::changes("routing tables for this version", "4.3 has left only its own")
+            .run(register.op(self.target, self.earliest_pod()))
     }
 
     /// Adds the actions that apply the StatefulSet. It is recreated if `podManagementPolicy` has to
