@@ -70,14 +70,19 @@ fn starts_all_brokers_with_khepri() {
       -   force-boot          refused: would make the damage worse: use `repair`
       -   khepri-standalone   refused: would make the damage worse: use `repair`
 
-    test/rabbitmq/prodmq: recover: 6 to change, 0 to destroy
+    test/rabbitmq/prodmq: recover: 7 to change, 0 to destroy
     warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s feature flag khepri_db on prodmq-0, prodmq-1
        0.0s all brokers stopped
        0.0s the same feature flags on prodmq-2
        0.0s all brokers started
-       0.0s (3 brokers become ready, pass all checks, and the recovery ends)
+       0.0s (3 brokers become ready)
+       0.0s routing tables for this version
+       0.0s all brokers agree, logged in as user
+       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s all queues checked
+       0.0s saved progress deleted
     kubectl TARGET create '--validate=false' --filename - --output json (1 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "repair", first [])
@@ -90,6 +95,7 @@ fn starts_all_brokers_with_khepri() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
+    kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_cluster:register_projections {}
     (mqctl deletes the saved progress)
     "#);
     is_repaired(&world);
@@ -111,9 +117,10 @@ fn shows_the_lost_data_and_its_location() {
       4  changes   the same feature flags on prodmq-2            through helper pods, deleted afterwards
       5  changes   start all brokers                             StatefulSet prodmq
       6  waits     3 brokers ready                               up to 10m
-      7  reads     login as user                                 asks each broker for members, alarms and cookie
-      8  reads     a leader for every queue                      asks every queue
-      9  changes   delete the saved progress
+      7  changes   routing tables for this version               4.3 has left only its own
+      8  reads     login as user                                 asks each broker for members, alarms and cookie
+      9  reads     a leader for every queue                      asks every queue
+     10  changes   delete the saved progress
 
     warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
     test / rabbitmq / prodmq     read the volumes of prodmq-2 through helper pods
@@ -243,7 +250,7 @@ fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     assert_snapshot!(error.join("\n"), @"
     error: recover: the same feature flags on prodmq-2: the helper pod `prodmq-mqctl-reader-2` failed
     hint: kubectl --context test --namespace rabbitmq logs prodmq-mqctl-reader-2   # shows its output
-    steps not run: start all brokers, 3 brokers ready, login as user, a leader for every queue, delete the saved progress
+    steps not run: start all brokers, 3 brokers ready, routing tables for this version, login as user, a leader for every queue, delete the saved progress
     to finish the recovery: mqctl recover prodmq
     ");
     world.remove("rules/0");
