@@ -27,7 +27,6 @@ impl StatusReport<'_> {
             "target": self.release.target,
             "verdict": self.verdict().word(),
             "state": self.phase().to_string(),
-            "problems": self.problems,
             "failedReads": self.failed,
             "release": release,
             "nodes": self.brokers_json(),

@@ -91,7 +91,8 @@ fn lost_with_volumes_only(world: &World, before: &Credentials) -> Credentials {
     assert_settled(world);
     let now = world.credentials().agree();
     assert!(now != *before && now.password() != before.password(), "nobody knew the old ones");
-    assert_eq!(world.ready_messages(), 2 * MESSAGES);
+    let status = world.assert_healthy();
+    assert_eq!(status["messages"]["ready"], 2 * MESSAGES, "{status:#}");
     now
 }
 

@@ -27,7 +27,6 @@ pub(super) fn evaluate(
         Strategy::Forget => shutdown.forget(),
         Strategy::ForceBoot => shutdown.force_boot(),
         Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
-        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
@@ -96,7 +95,7 @@ impl FullShutdown<'_> {
             Some(pod) => pod,
             None if order.confidence == Confidence::Tie => {
                 let tied = order.newest.join(" and ");
-                return Err(format!("{tied} tie: use `newest-first`, or name one with --broker"));
+                return Err(format!("{tied} tie: use `newest-first`, or name one with --node"));
             }
             None => order.newest.first().map(String::as_str).unwrap_or_default(),
         };
