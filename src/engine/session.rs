@@ -10,7 +10,6 @@ use super::{Impact, Plan, hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
-use crate::kube::operation_record::OperationKind;
 use crate::system::secret::SecretStore;
 use crate::text::command_name;
 use crate::ui::output;
@@ -35,11 +34,10 @@ impl Context {
         plan_again: Option<&dyn Fn() -> Result<Plan>>,
     ) -> Result<ExitCode> {
         let plan = &hooks::add_to(self, plan, secrets)?;
-        lease::warn_of_unfinished(self, plan);
         if self.globals.dry_run || plan.steps.is_empty() {
             self.print_plan(plan);
             if !self.globals.dry_run {
-                lease::remove_abandoned(self, plan, self.operation.as_ref());
+                lease::remove_abandoned(self, plan);
             }
             return Ok(ExitCode::Success);
         }
@@ -53,7 +51,7 @@ impl Context {
             outdated::require_same_effects(self, plan, &with_hooks)?;
         }
 
-        let report = self.execute(plan, secrets, self.operation.as_ref())?;
+        let report = self.execute(plan, secrets)?;
         Ok(self.print_report(plan, report))
     }
 
@@ -78,7 +76,7 @@ impl Context {
         }
         require_consent(self, plan)?;
 
-        let report = self.execute(plan, secrets, None)?;
+        let report = self.execute(plan, secrets)?;
         Ok(self.print_problems(plan, report))
     }
 
@@ -104,7 +102,7 @@ impl Context {
             Ok(_) => {}
         }
 
-        let mut report = self.execute(plan, &mut SecretStore::default(), None)?;
+        let mut report = self.execute(plan, &mut SecretStore::default())?;
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
@@ -119,13 +117,7 @@ impl Context {
             || self.globals.confirm.is_some()
     }
 
-    /// `operation` is `None` for a plan that only prepares the operation of the command.
-    fn execute(
-        &self,
-        plan: &Plan,
-        secrets: &mut SecretStore,
-        operation: Option<&OperationKind>,
-    ) -> Result<ExecutionReport> {
+    fn execute(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExecutionReport> {
         self.stop_if_interrupted()?;
         run::require_writable(plan)?;
         if let Some(known) = self.known.get()
@@ -136,7 +128,7 @@ impl Context {
             ));
         }
 
-        let lock = ReleaseLease::new(self, plan, operation);
+        let lock = ReleaseLease::new(self, plan);
         lock.acquire()?;
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
@@ -153,10 +145,8 @@ impl Context {
         };
         let report = lock.with_renewal(|| run::execute(run));
 
-        lock.release(&report);
-        if report.failed.is_none() {
-            lease::remove_abandoned(self, plan, operation);
-        }
+        lock.release();
+        lease::remove_abandoned(self, plan);
         Ok(report)
     }
 

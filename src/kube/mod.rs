@@ -8,7 +8,6 @@ pub mod kubectl;
 pub mod lease;
 pub mod objects;
 pub mod op;
-pub mod operation_record;
 pub mod operator;
 pub mod permissions;
 pub mod rebuild_note;

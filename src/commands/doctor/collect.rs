@@ -49,8 +49,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let (mut state, mut failed) = query.read_objects(get, probes)?;
     if let Some(lease) = &mut state.lease {
-        let is_expired = lease.is_expired || lease.is_stale(context.now());
-        lease.is_expired = context.tools.remember("leaseIsExpired", is_expired);
+        lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
     }
     failed.extend(read_helm_release(context, release, helm, &mut state));
     failed.extend(unread::logs_failure(logs, &state.pods, &names.container));

@@ -85,7 +85,7 @@ impl StatusReport<'_> {
             || self.answers.iter().flatten().any(|broker| broker.running == Some(false))
             || self.running().any(is_impaired)
             || self.queues.has_fault()
-            || self.state.unfinished(&self.release.profile).is_some()
+            || self.state.rebuild().is_some()
             || self.credentials_agree() == Some(false)
     }
 

@@ -8,5 +8,4 @@ mod outdated;
 mod planned_calls;
 mod protection;
 mod same_cluster;
-mod unfinished;
 mod waits;

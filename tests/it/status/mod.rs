@@ -118,7 +118,6 @@ fn prints_the_status_as_json() {
         "namespace": "rabbitmq",
         "release": "prodmq"
       },
-      "unfinished": null,
       "verdict": "healthy",
       "volumes": [
         {
