@@ -33,8 +33,6 @@ pub(crate) enum Place {
     Tag,
     PullPolicy,
     VolumeSize,
-    /// The DNS domain in the names of the brokers.
-    ClusterDomain,
 }
 
 impl Place {
@@ -55,7 +53,6 @@ impl Place {
             Self::Tag => "tag",
             Self::PullPolicy => "imagePullPolicy",
             Self::VolumeSize => "storage",
-            Self::ClusterDomain => "clusterDomain",
         }
     }
 }
@@ -149,7 +146,6 @@ fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>>
         Place::Container => family?.container_security_context?,
         Place::PullSecrets => family?.pull_secrets,
         Place::PullPolicy => family?.pull_policy,
-        Place::ClusterDomain => family?.cluster_domain,
 
         // Values with the same name in every known family.
         _ if family.is_none() => return None,

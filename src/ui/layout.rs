@@ -59,7 +59,6 @@ impl Layout {
                 }
                 Span::Setting(yaml) => glue(&one_line(yaml)),
                 Span::Command(command) => glue(&one_line(&command.to_string())),
-                Span::Remark(remark) => self.paint(remark),
             };
         }
         painted

@@ -7,7 +7,7 @@ use super::definitions::export_first;
 use super::deploy::preconditions::require_started;
 use super::deploy::steps::{pending_release, replaced_secrets};
 use crate::context::Context;
-use crate::engine::Impact;
+use crate::engine::{Impact, Plan};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::recovery;
@@ -24,6 +24,7 @@ use crate::text::{mqctl, text};
 use crate::ui::output;
 use crate::ui::prompt::Interactivity;
 use outage::Outage;
+use planner::RecoveryInput;
 use planner::start_first::ForceBootMethod;
 use selection::SelectedStrategy;
 use strategy::tried::TimedOutStrategy;
@@ -34,8 +35,6 @@ pub mod force_boot;
 mod outage;
 mod page;
 pub mod planner;
-mod problem;
-mod profile_line;
 pub mod queues;
 mod reason;
 mod selection;
@@ -155,20 +154,14 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     }
 
     require_started(&outage.release.profile, &outage.state)?;
-    output::print_status(problem::page(&outage));
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, args.strategy.is_none())?;
 
-    let mut options = outage.strategies(args.node.as_deref());
+    let options = outage.strategies(args.node.as_deref());
     let shows_menu = context.interactivity == Interactivity::Interactive
         && args.strategy.is_none()
         && !context.globals.dry_run
         && outage.state.recovery().is_none();
-    if shows_menu && !outage.readings.evidence.may_involve_khepri() {
-        options.retain(|option| {
-            !matches!(option.strategy, Strategy::KhepriStandalone | Strategy::Repair)
-        });
-    }
     show_evidence(context, &outage, &options, shows_menu)?;
 
     match selection::select(args, context, &outage, &options)? {
@@ -276,9 +269,7 @@ fn run_recovery(
         outgoing = fetch_outgoing_secrets(context, outage, &secrets)?;
     }
 
-    let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-    let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
-    profile_line::add_to(&mut plan, context, &outage.release.profile)?;
+    let mut plan = make_plan(context, outage, selected, command, &outgoing)?;
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
@@ -301,6 +292,37 @@ fn run_recovery(
         output::print_status(text!["to finish the recovery: ", recover]);
     }
     Ok(outcome)
+}
+
+/// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
+fn make_plan(
+    context: &Context,
+    outage: &Outage,
+    selected: &SelectedStrategy,
+    command: &'static str,
+    outgoing: &[String],
+) -> Result<Plan> {
+    let in_progress = outage.recovery_in_progress();
+    let input = RecoveryInput {
+        command,
+        release: &outage.release,
+        state: &outage.state,
+        evidence: &outage.readings.evidence,
+        strategy: selected.strategy,
+        details: &selected.details,
+        force_boot_method: selected.force_boot_method,
+        helper_pods: outage.helper_pods,
+        in_progress: in_progress.as_ref(),
+        missing_secrets: &outage.missing_secrets,
+        outgoing,
+        rotation: outage.rotation,
+        timeout: context.timeout_or(outage.release.profile.timeouts.boot),
+    };
+
+    if selected.abandons {
+        return Ok(planner::abandon::abandon(&input)?);
+    }
+    Ok(planner::recover(&input)?)
 }
 
 /// Adds the Helm release to the state, and fails if Helm is changing it.

@@ -2,14 +2,12 @@
 //! force-boot`.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Result;
 
 use super::evidence::saved_readings::SavedReadings;
 use super::page::EvidenceReport;
-use super::planner::{self, RecoveryInput, save_evidence};
-use super::selection::SelectedStrategy;
+use super::planner::save_evidence;
 use super::strategy::tried::TimedOutStrategy;
 use super::strategy::{StrategyOption, evaluate_all};
 use super::volume_reader::{delete_helper_pods, read_unread_volumes};
@@ -18,7 +16,6 @@ use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_br
 use crate::commands::doctor::unknown::unknown;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
-use crate::error::Failure;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
@@ -133,55 +130,14 @@ impl Outage {
         }
     }
 
-    /// Evaluates each strategy by the evidence. Refuses the one that has already failed, and those
-    /// that mqctl cannot plan for this release.
+    /// Evaluates each strategy by the evidence, and refuses the one that has already failed.
     pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
         let evidence = &self.readings.evidence;
         let mut options = evaluate_all(evidence, requested_pod);
         if let Some(tried) = self.tried() {
             tried.mark_refused(evidence, &self.state.restarting_pods(), &mut options);
         }
-
-        for option in &mut options {
-            if let Some(failure) = self.planning_failure(option) {
-                option.details = Err(failure.message);
-            }
-        }
         options
-    }
-
-    /// Returns why a strategy that the evidence allows cannot be planned.
-    pub(super) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
-        let selected = SelectedStrategy::new(option.strategy, option.details.clone().ok()?);
-        self.plan(&selected, "recover", &[], self.release.profile.timeouts.boot).err()
-    }
-
-    /// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
-    pub(super) fn plan(
-        &self,
-        selected: &SelectedStrategy,
-        command: &'static str,
-        outgoing: &[String],
-        timeout: Duration,
-    ) -> Result<Plan, Failure> {
-        let in_progress = self.recovery_in_progress();
-        let input = RecoveryInput {
-            command,
-            release: &self.release,
-            state: &self.state,
-            evidence: &self.readings.evidence,
-            strategy: selected.strategy,
-            details: &selected.details,
-            force_boot_method: selected.force_boot_method,
-            helper_pods: self.helper_pods,
-            in_progress: in_progress.as_ref(),
-            missing_secrets: &self.missing_secrets,
-            outgoing,
-            rotation: self.rotation,
-            timeout,
-        };
-
-        if selected.abandons { planner::abandon::abandon(&input) } else { planner::recover(&input) }
     }
 
     pub(crate) fn report(&self) -> EvidenceReport<'_> {

@@ -15,7 +15,7 @@ pub(super) struct Advised {
     transcript: String,
 }
 
-/// The hint of a command that has failed.
+/// A part of a fix or a hint.
 enum Step<'a> {
     Command(&'a str),
     /// Lines for the profile, such as `values: {podManagementPolicy: Parallel}`.
@@ -51,16 +51,14 @@ impl Advised {
     }
 
     /// Takes the steps of a fix of `doctor` in their order.
-    pub(super) fn follow(&mut self, world: &mut World, finding: &Value) {
-        let fix = finding["fix"].as_str().expect("a fix");
+    pub(super) fn follow(&mut self, world: &mut World, fix: &str) {
         self.transcript += &format!("fix: {fix}\n");
 
-        for step in finding["steps"].as_array().expect("steps") {
-            if let Some(command) = step["command"].as_str() {
-                assert!(fix.contains(command), "`{command}` is not printed in: {fix}");
-                self.execute(world, command);
-            } else {
-                world.add_fields(step["profile"].as_object().expect("fields").clone());
+        for step in fix.split(", then: ").flat_map(|part| part.split("; then ")) {
+            match Step::parse(step) {
+                Step::Command(command) => drop(self.execute(world, command)),
+                Step::Setting(fields) => world.add_fields(fields),
+                Step::Manual => {}
             }
         }
     }

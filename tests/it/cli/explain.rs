@@ -99,9 +99,7 @@ fn explains_one_code() {
       the volumes, and the pods would stay Pending.
 
     How mqctl knows
-      It asks the API server for the StorageClass, if the release has no volumes yet. A class
-      without a StorageClass is accepted if an Available PersistentVolume has it for each broker, or if
-      you may not list the PersistentVolumes.
+      It asks the API server for the StorageClass, if the release has no volumes yet.
 
     Why it matters
       Nothing is lost. But the class of a StatefulSet or claim is immutable. A claim with a wrong class
@@ -211,7 +209,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::Immutable => {
             return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL));
         }
-        ErrorCode::NotWhole => return Some(with_a_missing_member(&upgrade::more_memory())),
+        ErrorCode::NotWhole => return Some(with_an_alarm(&upgrade::more_memory())),
         ErrorCode::Rotation => {
             let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
             let unfinished =
@@ -338,9 +336,9 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
     Some(installed.run(&["install", "prodmq", "--yes", "--context", "test"]))
 }
 
-fn with_a_missing_member(world: &World) -> Transcript {
+fn with_an_alarm(world: &World) -> Transcript {
     let mut answer = objects::broker_status("prodmq-1");
-    answer["up"] = serde_json::json!(["rabbit@prodmq-1"]);
+    answer["alarms"] = serde_json::json!(["memory"]);
     world.object("answer.prodmq-1", &answer);
     world.run(&INSTALL)
 }

@@ -30,8 +30,6 @@ pub struct StrategyOption {
     pub details: Result<StrategyDetails, String>,
     /// What the strategy loses. Empty if it is refused.
     pub risk: String,
-    /// The estimated duration.
-    pub seconds: u32,
 }
 
 impl StrategyOption {
@@ -58,7 +56,7 @@ impl StrategyOption {
 
     /// Returns the estimated duration, such as `about 30 s`.
     pub fn time(&self) -> String {
-        format!("about {} s", self.seconds)
+        format!("about {} s", self.strategy.seconds())
     }
 
     pub fn to_json(&self) -> Value {
@@ -68,7 +66,7 @@ impl StrategyOption {
             "destroys": self.strategy.destroys(),
             "way": self.details.as_ref().ok(),
             "dataRisk": self.risk,
-            "seconds": self.seconds,
+            "seconds": self.strategy.seconds(),
             "refusal": self.details.as_ref().err(),
         })
     }
@@ -84,11 +82,10 @@ pub fn evaluate(
     evidence: &Evidence,
     requested_pod: Option<&str>,
 ) -> StrategyOption {
-    let (details, risk) = match check(strategy, evidence, requested_pod) {
-        Ok((details, risk)) => (Ok(details), risk),
-        Err(why) => (Err(why), String::new()),
-    };
-    StrategyOption { strategy, details, risk, seconds: strategy.seconds() }
+    match check(strategy, evidence, requested_pod) {
+        Ok((details, risk)) => StrategyOption { strategy, details: Ok(details), risk },
+        Err(why) => StrategyOption { strategy, details: Err(why), risk: String::new() },
+    }
 }
 
 /// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user
