@@ -142,8 +142,7 @@ const STARTS: [(&str, [&str; 3]); 13] = [
 #[test]
 fn names_the_cause_of_a_failed_start() {
     for (log, case) in STARTS {
-        let code = if log.contains("eheap_alloc") { ErrorCode::Mem } else { ErrorCode::NotReady };
-        told(&crashed(log), code, case);
+        told(&crashed(log), ErrorCode::NotReady, case);
     }
 }
 

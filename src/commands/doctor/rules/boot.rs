@@ -1,19 +1,20 @@
 //! Rules for brokers that start but do not serve clients, because they wait for each other or the
 //! cluster rejects them.
 
+use std::sync::LazyLock;
+
 use regex::Regex;
 
 use super::cluster::is_empty_broker;
-use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
+use crate::commands::doctor::{failure, known_messages};
 use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::commands::recover::evidence::{Conclusion, last_run};
 use crate::commands::recover::strategy::{evaluate_all, recommended};
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
-use crate::release::catalogue::Name;
+use crate::system::pattern::pattern;
 use crate::text::mqctl;
 
 /// Seconds after which the first message of a wait is a finding. A healthy start also logs this
@@ -24,13 +25,24 @@ const FIRST_MESSAGE: i64 = 45;
 /// the Erlang VM is not included: it takes a minute on a busy node.
 const ELECTION: i64 = 60;
 
+static INCONSISTENT: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        "[Nn]ode '?(?<thinks>[^' ]+)'? thinks it's clustered with node '?(?<with>[^' ,]+)'?, \
+         but '?[^' ]+'? disagrees",
+    )
+});
+static GAVE_UP_TABLES: LazyLock<Regex> =
+    LazyLock::new(|| pattern("(timeout|failed)_waiting_for_(for_)?tables"));
+static GAVE_UP_LEADER: LazyLock<Regex> =
+    LazyLock::new(|| known_messages::any_of(known_messages::NO_KHEPRI_LEADER));
+
 /// Symptom: a broker stops with `inconsistent_cluster`.
 /// Cause: one of two brokers was reset, replaced or restored, and the other still counts it as a
 /// member.
 /// Source: RabbitMQ documentation, Clustering Guide, "Forgetting a Node".
 pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = failure::event_of_stopped_broker(broker, Name::Inconsistent.pattern())?;
-    let groups = Name::Inconsistent.pattern().captures(&event)?;
+    let event = failure::event_of_stopped_broker(broker, &INCONSISTENT)?;
+    let groups = INCONSISTENT.captures(&event)?;
     let peer = pod_of(&groups["thinks"]);
     let replaced = pod_of(&groups["with"]);
 
@@ -79,7 +91,7 @@ pub(super) fn khepri_leader(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    if gave_up(broker, Name::NoTables.pattern()) {
+    if gave_up(broker, &GAVE_UP_TABLES) {
         return true;
     }
 
@@ -97,7 +109,7 @@ fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 
     let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.runs_for(snapshot));
     let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && silent > ELECTION;
-    (broker.pod.is_running() && waits) || gave_up(broker, Name::NoLeader.pattern())
+    (broker.pod.is_running() && waits) || gave_up(broker, &GAVE_UP_LEADER)
 }
 
 /// Returns whether the log of this start or of the one before it says that the wait ended without
@@ -206,7 +218,7 @@ fn log_of_wait(broker: &BrokerSnapshot) -> Option<String> {
     let message = match failure::last_reasons(broker).into_iter().next() {
         Some(reason) => reason,
         None if matches!(broker.phase(), BootPhase::WaitingForTables { .. }) => {
-            events::without_stamp(last_step(broker)?)
+            failure::without_stamp(last_step(broker)?)
         }
         None => return None,
     };
