@@ -91,8 +91,7 @@ fn lost_with_volumes_only(world: &World, before: &Credentials) -> Credentials {
     assert_settled(world);
     let now = world.credentials().agree();
     assert!(now != *before && now.password() != before.password(), "nobody knew the old ones");
-    let status = world.assert_healthy();
-    assert_eq!(status["messages"]["ready"], 2 * MESSAGES, "{status:#}");
+    assert_eq!(world.ready_messages(), 2 * MESSAGES);
     now
 }
 

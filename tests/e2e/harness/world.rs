@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
+use super::running::becomes;
 use crate::harness::environment::{Helm, KHEPRI, image, version};
 use crate::harness::namespace::Namespace;
 use crate::harness::running::{RunResult, Running};
@@ -277,6 +278,17 @@ impl World {
         let releases = self.releases();
         assert!(releases.len() == 1 && releases[0].0 == "deployed", "{releases:?}");
         status
+    }
+
+    /// The ready messages that `status` counts. Queues report them some seconds after a boot.
+    #[track_caller]
+    pub(crate) fn ready_messages(&self) -> Value {
+        let mut ready = Value::Null;
+        becomes(Duration::from_secs(60), || {
+            ready = self.assert_healthy()["messages"]["ready"].take();
+            !ready.is_null()
+        });
+        ready
     }
 
     /// Checks that a rejected command has changed neither the cluster nor the files.

@@ -36,8 +36,7 @@ fn journey(world: &World) {
 
     world.install();
     assert_eq!(world.credentials().agree(), before, "cookie and password are those of the volumes");
-    let status = world.assert_healthy();
-    assert_eq!(status["messages"]["ready"], 2 * MESSAGES, "{status:#}");
+    assert_eq!(world.ready_messages(), 2 * MESSAGES);
     assert_every_message_is_there(world, before.password());
 
     world.purge();

@@ -131,7 +131,7 @@ impl Life<'_> {
 
     #[track_caller]
     fn all_messages_are_counted(&self) {
-        assert_eq!(self.world.assert_healthy()["messages"]["ready"], 2 * MESSAGES);
+        assert_eq!(self.world.ready_messages(), 2 * MESSAGES);
     }
 
     fn exposed(&self) {
