@@ -9,7 +9,6 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
-use super::running::becomes;
 use crate::harness::environment::{Helm, KHEPRI, image, version};
 use crate::harness::namespace::Namespace;
 use crate::harness::running::{RunResult, Running};
@@ -284,7 +283,7 @@ impl World {
     #[track_caller]
     pub(crate) fn ready_messages(&self) -> Value {
         let mut ready = Value::Null;
-        becomes(Duration::from_secs(60), || {
+        self.namespace.until("all queues report their messages", Duration::from_secs(60), |_| {
             ready = self.assert_healthy()["messages"]["ready"].take();
             !ready.is_null()
         });
